@@ -50,7 +50,10 @@ const CLI = ['cli/**', 'compat/cli/**'];
 export const importRules: readonly ImportRule[] = [
   { files: ['base/**'], mayImport: [], pure: true },
   // The clock, random, log and file adapters, and the asynchronous queues and channels.
-  { files: ['base/{backoff,clock,random,log,durable-files,channel,fan-in,semaphore}.ts'], mayImport: [] },
+  {
+    files: ['base/{abort,backoff,clock,random,log,durable-files,channel,fan-in,semaphore}.ts'],
+    mayImport: [],
+  },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['registry/**'], mayImport: LEAVES },
@@ -63,6 +66,10 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/*/**', 'registry/**', 'stacks/plan/**', 'rpc/**', 'pki/**'],
     // Only the types of proposal outcomes and membership; manager.ts alone drives Raft.
     mayImportTypes: ['raft/types.ts'],
+  },
+  {
+    files: ['manager/api/methods.ts', 'compat/api/**'],
+    mayImport: [...LEAVES, 'manager/*/**', 'compat/api/**'],
   },
   { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
   { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },

@@ -20,7 +20,7 @@ import { oidcHandlers } from './sign-in.ts';
 import type { Outcome } from '../state/actions.ts';
 import { atMostOnce, type IdempotencyKey, idempotencyKey } from '../calls/idempotency.ts';
 import { containerHandlers } from './containers.ts';
-import { deployHandlers } from './deploy.ts';
+import { deployHandlers } from '../../compat/api/deploy.ts';
 import { doctorHandlers } from './doctor.ts';
 import { forecastHandlers } from './forecasts.ts';
 import { nodeHandlers } from './nodes.ts';
@@ -65,9 +65,6 @@ export const handlers: Required<Handlers> = {
   ...volumeHandlers,
   ...webhookHandlers,
 };
-
-/** Names of every method the leader serves. */
-export const leaderMethodNames = Object.keys(handlers) as readonly LeaderMethod[];
 
 /** Whether `name` is a method the leader serves. */
 export function isLeaderMethod(name: string): name is LeaderMethod {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { openApi } from '../../../src/http/openapi.ts';
-import { leaderMethodNames } from '../../../src/manager/api/methods.ts';
+import { handlers } from '../../../src/manager/api/methods.ts';
 import { type ApiNode, startApiNode } from '../../support/api-node.ts';
 
 let node: ApiNode | null = null;
@@ -45,7 +45,7 @@ describe("swarmd's own API: its description", () => {
       'task.channel',
     ];
     const names = Object.values(document.paths).map(({ post }) => post.operationId);
-    assert.deepEqual([...names].sort(), [...leaderMethodNames, ...own].sort());
+    assert.deepEqual([...names].sort(), [...Object.keys(handlers), ...own].sort());
     const known = Object.keys(document.components.schemas).map((name) => `#/components/schemas/${name}`);
     assert.deepEqual(
       [...new Set(refsIn(document))].filter((ref) => !known.includes(ref)),

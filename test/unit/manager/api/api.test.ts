@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
-import { isLeaderMethod, leaderMethodNames, runMethod } from '../../../../src/manager/api/methods.ts';
+import { handlers, isLeaderMethod, runMethod } from '../../../../src/manager/api/methods.ts';
 import { nearest } from '../../../../src/manager/calls/lookup.ts';
 import type { NodeApiContext } from '../../../../src/manager/calls/context.ts';
 import { type Action, BATCH_BYTES_MAX } from '../../../../src/manager/state/actions.ts';
@@ -885,7 +885,7 @@ describe('API: parameters', () => {
   it('refuses every method an unknown parameter, and survives any value of a known one', async () => {
     const api = setUp();
     const values = [undefined, null, 0, -1, Number.NaN, '', 'x', true, [], {}, { name: 'x' }, [[]]];
-    for (const method of leaderMethodNames) {
+    for (const method of Object.keys(handlers).filter(isLeaderMethod)) {
       await assert.rejects(raw(api, method, { surprise: 1 }), { code: 'INVALID_ARGUMENT' });
       for (const value of values) {
         const params = { ref: value, version: value, spec: value, force: value, stack: value };

@@ -7,17 +7,17 @@ import { isObject } from '../../base/is-object.ts';
 import type { ApiParams, DeployedService } from '../../model/api.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { deployedServiceSchema } from '../../model/validation/rpc-schema.ts';
-import { nameOf, ownId } from '../access/visibility.ts';
-import type { Action } from '../state/actions.ts';
-import { commitLatest, rejectionError } from '../calls/commit.ts';
-import { credentialActions } from '../calls/credentials.ts';
-import { requireNoCycle } from '../admission/service-conflicts.ts';
-import { withUpdater } from '../admission/spec-checks.ts';
-import { findService } from '../calls/lookup.ts';
-import type { NodeApiContext } from '../calls/context.ts';
-import type { Handlers } from './handler.ts';
-import { newService, updatedService } from './services.ts';
-import { removal, requestedSpec } from '../calls/service-specs.ts';
+import { nameOf, ownId } from '../../manager/access/visibility.ts';
+import type { Action } from '../../manager/state/actions.ts';
+import { commitLatest, rejectionError } from '../../manager/calls/commit.ts';
+import { credentialActions } from '../../manager/calls/credentials.ts';
+import { requireNoCycle } from '../../manager/admission/service-conflicts.ts';
+import { withUpdater } from '../../manager/admission/spec-checks.ts';
+import { findService } from '../../manager/calls/lookup.ts';
+import type { NodeApiContext } from '../../manager/calls/context.ts';
+import type { Handlers } from '../../manager/api/handler.ts';
+import { newService, updatedService } from '../../manager/api/services.ts';
+import { removal, requestedSpec } from '../../manager/calls/service-specs.ts';
 
 async function deployServices(
   context: NodeApiContext,
