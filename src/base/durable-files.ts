@@ -12,6 +12,8 @@ export async function writeFileAtomically(
 ): Promise<void> {
   const temporary = `${path}.new`;
   try {
+    // A leftover temporary file would keep its mode.
+    await rm(temporary, { force: true });
     await writeFile(temporary, content, { mode, flush: true });
     await rename(temporary, path);
   } catch (error) {

@@ -1,5 +1,6 @@
 /** Builds the node's description from the machine and its runtimes. */
 import { arch, availableParallelism, hostname, platform, totalmem } from 'node:os';
+import { timeLimit } from '../base/abort.ts';
 import type { Clock } from '../base/clock.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { GenericResources } from '../model/placement/generic-resources.ts';
@@ -35,8 +36,7 @@ export function nodeDescriber(
     { readonly facts: Partial<NodeDescription>; readonly failedMs: number | null }
   >();
   return async () => {
-    const timeout = new AbortController();
-    const timer = clock.setTimer(DESCRIBE_TIMEOUT_MS, () => timeout.abort());
+    using timeout = timeLimit(clock, DESCRIBE_TIMEOUT_MS);
     await Promise.all(
       runtimes.map(async (runtime) => {
         const facts = await runtime.describe(timeout.signal).catch(() => null);
@@ -45,7 +45,6 @@ export function nodeDescriber(
         else if (last?.failedMs === null) known.set(runtime, { ...last, failedMs: clock.monotonicMs() });
       }),
     );
-    timer.cancel();
     const present = runtimes.filter((runtime) => {
       const last = known.get(runtime);
       if (last === undefined) return false;

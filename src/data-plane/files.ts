@@ -4,9 +4,10 @@
  * A new process listens on a socket named after its id, and renames it to the control socket once it serves. Invariant:
  * the process that owns the control socket is the directory's data plane; any other one exits by itself.
  */
-import { closeSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA_PLANE_ARGUMENT } from '../system/program.ts';
+import { readOrEmpty } from '../system/read-or-empty.ts';
 
 export const CONTROL_SOCKET = 'data-plane.sock';
 export const PID_FILE = 'data-plane.pid';
@@ -32,15 +33,6 @@ export async function withSocketPath<T>(
     return await use(`/proc/self/fd/${directory}/${name}`);
   } finally {
     closeSync(directory);
-  }
-}
-
-/** The content of a file; '' if it cannot be read. */
-export function readOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
   }
 }
 

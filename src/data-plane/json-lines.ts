@@ -1,5 +1,6 @@
 /** Framing of the control connection: one JSON object a line. */
 import type { Socket } from 'node:net';
+import { tryParseJson } from '../base/json.ts';
 
 /** Sends a message. Nothing happens on a closed socket. */
 export function sendLine(socket: Socket, message: object): void {
@@ -24,10 +25,6 @@ export function readLines(socket: Socket, onMessage: (message: { readonly kind: 
 }
 
 function parse(line: string): { readonly kind: string } | null {
-  try {
-    const message = JSON.parse(line) as { readonly kind: string };
-    return typeof message.kind === 'string' ? message : null;
-  } catch {
-    return null;
-  }
+  const message = tryParseJson(line) as { readonly kind: string } | null | undefined;
+  return typeof message?.kind === 'string' ? message : null;
 }

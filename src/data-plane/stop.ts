@@ -1,6 +1,7 @@
 /** Kills data-plane processes from outside, whatever state they are in. */
 import { setTimeout } from 'node:timers/promises';
-import { isPlaneOf, readOrEmpty, recordedPid, removeFiles } from './files.ts';
+import { readOrEmpty } from '../system/read-or-empty.ts';
+import { isPlaneOf, recordedPid, removeFiles } from './files.ts';
 
 const POLL_MS = 10;
 const POLLS_MAX = 500;

@@ -6,6 +6,7 @@
  * started before there is something to serve.
  */
 import { readlinkSync } from 'node:fs';
+import { abortable } from '../base/abort.ts';
 import { backoffMs } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
@@ -156,11 +157,7 @@ export class DataPlane {
   count(query: TrafficQuery, signal: AbortSignal): Promise<TrafficReport | null> {
     const link = this.#attached?.link;
     if (link?.isCompatible !== true || signal.aborted) return Promise.resolve(null);
-    const { promise, resolve } = Promise.withResolvers<TrafficReport | null>();
-    const giveUp = (): void => resolve(null);
-    signal.addEventListener('abort', giveUp, { once: true });
-    link.count(query).then(resolve, giveUp);
-    return promise.finally(() => signal.removeEventListener('abort', giveUp));
+    return abortable(signal, () => link.count(query)).catch(() => null);
   }
 
   /** Disconnects; the process keeps serving. */

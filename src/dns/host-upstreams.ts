@@ -4,9 +4,9 @@
  * The file is read again by its path when a query needs it, at most once a second. Unlike a file watcher, this follows
  * every kind of change: a rewrite, a rename, and a new target of a symbolic link.
  */
-import { readFileSync } from 'node:fs';
 import type { Clock } from '../base/clock.ts';
 import { parseResolvConf } from '../model/network/resolv-conf.ts';
+import { readOrEmpty } from '../system/read-or-empty.ts';
 import { type Upstream, upstreamsAt } from './forwarder.ts';
 
 const REREAD_MS = 1_000;
@@ -33,10 +33,6 @@ export class HostUpstreams {
   }
 
   #read(): Upstream[] {
-    try {
-      return upstreamsAt(parseResolvConf(readFileSync(this.#path, 'utf8')).nameservers);
-    } catch {
-      return [];
-    }
+    return upstreamsAt(parseResolvConf(readOrEmpty(this.#path)).nameservers);
   }
 }

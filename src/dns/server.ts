@@ -12,6 +12,7 @@ import { BlockList } from 'node:net';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
+import { isLoopback } from '../model/network/port-addresses.ts';
 import { ENGINE_RESOLVER } from '../model/network/resolv-conf.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { AddressChecks, type Probe } from './address-checks.ts';
@@ -313,8 +314,4 @@ function isLink(path: string): boolean {
   } catch {
     return false;
   }
-}
-
-function isLoopback(host: string): boolean {
-  return host.startsWith('127.') || host === '::1';
 }

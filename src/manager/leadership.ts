@@ -4,6 +4,7 @@
  * It is created once the leader has applied all entries committed before its term, and stopped when leadership ends.
  * Nothing here outlives a term; the next leader rebuilds it from the state.
  */
+import { timeLimit } from '../base/abort.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -328,18 +329,10 @@ export class Leadership {
 
   async #add(member: RaftMember): Promise<void> {
     const { raft, clock } = this.#dependencies;
-    const attempt = new AbortController();
-    const end = (): void => attempt.abort(this.#abort.signal.reason);
-    const timer = clock.setTimer(MEMBERSHIP_ATTEMPT_MS, () => {
-      attempt.abort(new SwarmdError('TIMEOUT', `it did not catch up within ${MEMBERSHIP_ATTEMPT_MS} ms`));
-    });
-    this.#abort.signal.addEventListener('abort', end, { once: true });
-    try {
-      await raft.addMember(member, attempt.signal);
-    } finally {
-      timer.cancel();
-      this.#abort.signal.removeEventListener('abort', end);
-    }
+    const late = (): Error =>
+      new SwarmdError('TIMEOUT', `it did not catch up within ${MEMBERSHIP_ATTEMPT_MS} ms`);
+    using attempt = timeLimit(clock, MEMBERSHIP_ATTEMPT_MS, late, this.#abort.signal);
+    await raft.addMember(member, attempt.signal);
   }
 
   /** Managers in the state that are not voters yet, or whose address in the Raft membership is outdated. */

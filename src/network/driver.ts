@@ -7,6 +7,7 @@
  * - The next full pass repairs what an engine restart or an administrator undid.
  * - Nothing that swarmd did not create is removed.
  */
+import { onAbort } from '../base/abort.ts';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Timer } from '../base/clock.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
@@ -465,12 +466,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
 async function abortable(work: Promise<void>, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
   const { promise, reject } = Promise.withResolvers<never>();
-  const onAbort = (): void =>
-    reject(new SwarmdError('CANCELLED', 'waiting for a task network was cancelled'));
-  signal.addEventListener('abort', onAbort, { once: true });
-  try {
-    await Promise.race([work, promise]);
-  } finally {
-    signal.removeEventListener('abort', onAbort);
-  }
+  using _listener = onAbort(signal, () =>
+    reject(new SwarmdError('CANCELLED', 'waiting for a task network was cancelled')),
+  );
+  await Promise.race([work, promise]);
 }

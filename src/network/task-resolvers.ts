@@ -4,7 +4,6 @@
  *
  * A task is created only after the DNS server knows it and listens on its gateway, so its first lookup works.
  */
-import { readFileSync } from 'node:fs';
 import type { DnsSettings } from '../dns/settings.ts';
 import { isNamesOnly } from '../model/network/names-only.ts';
 import type { Task } from '../model/objects.ts';
@@ -12,6 +11,7 @@ import { parseEngineDns, parseResolvConf } from '../model/network/resolv-conf.ts
 import { taskStateRank } from '../model/task-state.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import { canCreateNetworkNamespace } from '../system/network-namespace.ts';
+import { readOrEmpty } from '../system/read-or-empty.ts';
 import type { LocalTask } from '../worker/core/local-task.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import type { OverlayNetworks } from './driver.ts';
@@ -30,14 +30,6 @@ export interface TaskResolversDependencies {
 /** Whether the DNS server of this node gets bridge ports of its own, and the rules that redirect queries there. */
 export function redirectsDns({ mode, features }: NetworkCapabilities): boolean {
   return mode === 'overlay' && features !== null && canCreateNetworkNamespace();
-}
-
-function readOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
 }
 
 export class TaskResolvers implements TaskNetworkProvider {

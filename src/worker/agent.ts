@@ -7,6 +7,7 @@
  * - Tasks keep running while no manager is reachable and while the worker itself is down, unless they are fenced.
  * - A task is never reported as failed because its runtime is unreachable.
  */
+import { abortable, timeLimit } from '../base/abort.ts';
 import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { NodeDescription } from '../model/objects.ts';
@@ -461,22 +462,9 @@ async function withTimeout<T>(
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const inner = new AbortController();
-  const onAbort = (): void => inner.abort(signal.reason);
-  signal.addEventListener('abort', onAbort, { once: true });
-  const timer = clock.setTimer(limitMs, () =>
-    inner.abort(new SwarmdError('TIMEOUT', `timed out after ${limitMs} ms`)),
-  );
-  try {
-    return await new Promise<T>((resolve, reject) => {
-      if (signal.aborted) inner.abort(signal.reason);
-      inner.signal.addEventListener('abort', () => reject(inner.signal.reason as Error), { once: true });
-      work(inner.signal).then(resolve, reject);
-    });
-  } finally {
-    timer.cancel();
-    signal.removeEventListener('abort', onAbort);
-  }
+  const late = (): Error => new SwarmdError('TIMEOUT', `timed out after ${limitMs} ms`);
+  using limit = timeLimit(clock, limitMs, late, signal);
+  return await abortable(limit.signal, work);
 }
 
 function restoredAssignments(stored: StoredRouting): Assignments {

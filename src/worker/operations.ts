@@ -4,6 +4,7 @@
  * Every operation results in exactly one `done` or `failed` event within its timeout, even if the runtime hangs. A hung
  * runtime blocks only its own tasks.
  */
+import { onAbort } from '../base/abort.ts';
 import type { Clock } from '../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
@@ -127,11 +128,8 @@ export class OperationRunner {
     };
     // The next worker process repeats an aborted stop.
     abortAll(['prepare', 'listen', 'stop', 'inspect']);
-    const force = (): void => abortAll(['create', 'start', 'remove']);
-    if (signal.aborted) force();
-    signal.addEventListener('abort', force, { once: true });
+    using _listener = onAbort(signal, () => abortAll(['create', 'start', 'remove']));
     await Promise.all(this.#settled);
-    signal.removeEventListener('abort', force);
   }
 
   async #perform(effect: RunEffect, abort: AbortController): Promise<WorkerEvent> {
@@ -183,13 +181,13 @@ export class OperationRunner {
         const message = `${operation} of task ${taskId} did not end in time; the ${effect.runtime} runtime may hang`;
         abort.abort(new SwarmdError('TIMEOUT', message, { details: { waits: true } }));
       });
-      const onAbort = (): void => reject(abort.signal.reason as Error);
-      abort.signal.addEventListener('abort', onAbort, { once: true });
+      const giveUp = (): void => reject(abort.signal.reason as Error);
+      abort.signal.addEventListener('abort', giveUp, { once: true });
       void work()
         .then(resolve, reject)
         .finally(() => {
           timer.cancel();
-          abort.signal.removeEventListener('abort', onAbort);
+          abort.signal.removeEventListener('abort', giveUp);
         });
     });
   }

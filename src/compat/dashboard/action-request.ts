@@ -1,5 +1,6 @@
 /** Serves the requests to `/api/action/`. */
 import { SwarmdError } from '../../base/errors.ts';
+import { tryParseJson } from '../../base/json.ts';
 import { actionKinds } from './views.ts';
 import { ACTION_PREFIX } from '../../dashboard/server/guard.ts';
 import { applyAction, planAction } from '../../dashboard/shared/actions.ts';
@@ -8,7 +9,7 @@ import type { ApiClient } from '../../model/api.ts';
 
 /** Parses an untrusted action request. Throws INVALID_ARGUMENT if it is malformed. */
 export function readAction(text: string): ActionRequest {
-  const action = parseJson(text) as Partial<ActionRequest> | null;
+  const action = tryParseJson(text) as Partial<ActionRequest> | null | undefined;
   const isValid =
     typeof action === 'object' &&
     actionKinds.some((kind) => kind === action?.kind) &&
@@ -20,14 +21,6 @@ export function readAction(text: string): ActionRequest {
   if (!Number.isSafeInteger(count) || count < 0)
     throw new SwarmdError('INVALID_ARGUMENT', 'invalid number of tasks: must be a non-negative integer');
   return action as ActionRequest;
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
 }
 
 /** Previews or applies an action. */

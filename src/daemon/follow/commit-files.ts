@@ -25,8 +25,7 @@ const HEADER_BYTES = 128;
 export function commitReader(commit: string): ReadFile {
   const files = new Map<string, Result<Uint8Array>>();
   return (path) => {
-    const file = files.get(path) ?? readBlob(commit, normalize(path));
-    files.set(path, file);
+    const file = files.getOrInsertComputed(path, () => readBlob(commit, normalize(path)));
     return file;
   };
 }

@@ -144,12 +144,12 @@ export async function writeIdentity(
   lock: KeyLock = UNLOCKED,
 ): Promise<void> {
   try {
-    await writeDurably(join(dataDir, files.root), credentials.rootPem, 0o644);
-    await writeDurably(join(dataDir, files.certificate), credentials.certificatePem, 0o644);
-    await writeDurably(join(dataDir, files.key), encodeKeys(credentials.keyPem, lock), 0o600);
+    await writeFileAtomically(join(dataDir, files.root), credentials.rootPem, 0o644);
+    await writeFileAtomically(join(dataDir, files.certificate), credentials.certificatePem, 0o644);
+    await writeFileAtomically(join(dataDir, files.key), encodeKeys(credentials.keyPem, lock), 0o600);
     // The other files must be durable before identity.json is.
     await syncDirectory(dataDir);
-    await writeDurably(join(dataDir, files.identity), `${JSON.stringify(identity, null, 2)}\n`, 0o600);
+    await writeFileAtomically(join(dataDir, files.identity), `${JSON.stringify(identity, null, 2)}\n`, 0o600);
     await syncDirectory(dataDir);
   } catch (error) {
     throw dataDirError(dataDir, error);
@@ -168,10 +168,4 @@ export async function removeIdentity(dataDir: string): Promise<void> {
 export async function removeManagerData(dataDir: string): Promise<void> {
   for (const name of ['raft', 'history', 'samples'])
     await rm(join(dataDir, name), { recursive: true, force: true });
-}
-
-async function writeDurably(path: string, text: string, mode: number): Promise<void> {
-  // A leftover temporary file would keep its mode.
-  await rm(`${path}.new`, { force: true });
-  await writeFileAtomically(path, text, mode);
 }

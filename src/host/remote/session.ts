@@ -7,6 +7,8 @@
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
+import { abortable, timeLimit } from '../../base/abort.ts';
+import { systemClock } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { printable } from './text.ts';
 
@@ -119,19 +121,12 @@ export class Session {
     timeout: SwarmdError,
     signal: AbortSignal,
   ): Promise<T> {
-    const stopped = Promise.withResolvers<never>();
-    const onAbort = (): void => stopped.reject(signal.reason);
-    const timer = setTimeout(() => stopped.reject(timeout), timeoutMs);
-    signal.addEventListener('abort', onAbort);
-    if (signal.aborted) onAbort();
+    using limit = timeLimit(systemClock(), timeoutMs, () => timeout, signal);
     try {
-      return await Promise.race([work, stopped.promise]);
+      return await abortable(limit.signal, () => work);
     } catch (error) {
       this.kill();
       throw error;
-    } finally {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', onAbort);
     }
   }
 

@@ -4,6 +4,7 @@
  */
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import type { Duplex } from 'node:stream';
+import { onAbort } from '../../base/abort.ts';
 import { shellQuote } from '../../base/shell-word.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { type Exit, type Launcher, Session } from './session.ts';
@@ -49,13 +50,8 @@ export class Tunnel {
   /** Resolves once the host's `dial-stdio` runs. If `signal` aborts first, the tunnel is closed. */
   async open(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    const onAbort = (): void => this.#closed.abort(signal.reason);
-    signal.addEventListener('abort', onAbort);
-    try {
-      await this.#connected();
-    } finally {
-      signal.removeEventListener('abort', onAbort);
-    }
+    using _listener = onAbort(signal, () => this.#closed.abort(signal.reason));
+    await this.#connected();
   }
 
   /** A new connection to the daemon. */

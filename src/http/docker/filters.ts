@@ -3,6 +3,7 @@
  *
  * Keys are ANDed. The values of one key are ORed, except for labels, which are ANDed.
  */
+import { tryParseJson } from '../../base/json.ts';
 import { DockerError } from './errors.ts';
 
 /** Values by key; a key without values is absent. */
@@ -11,12 +12,7 @@ export type Filters = ReadonlyMap<string, readonly string[]>;
 /** Parses the parameter, rejecting keys that are not in `known`. */
 export function parseFilters(text: string | undefined, known: readonly string[]): Filters {
   if (text === undefined || text === '') return new Map();
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    throw new DockerError(400, 'invalid filter');
-  }
+  const value = tryParseJson(text);
   if (value === null) return new Map();
   if (typeof value !== 'object' || Array.isArray(value)) throw new DockerError(400, 'invalid filter');
   const filters = new Map<string, readonly string[]>();

@@ -5,6 +5,7 @@ import { WebSocketServer } from 'ws';
 import { joinChannels } from '../../base/channel.ts';
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { tally } from '../../base/tally.ts';
 import type { TaskChannel } from '../../model/task-io.ts';
 import { CHANNEL_METHOD } from '../socket-channel.ts';
 import { LOGS_METHOD, STREAM_PROTOCOL } from '../wire.ts';
@@ -138,9 +139,7 @@ export class StreamServer {
     }
     this.#counts.set(caller, count + 1);
     void socket.closed.then(() => {
-      const left = (this.#counts.get(caller) ?? 1) - 1;
-      if (left === 0) this.#counts.delete(caller);
-      else this.#counts.set(caller, left);
+      tally(this.#counts, caller, -1);
     });
   }
 

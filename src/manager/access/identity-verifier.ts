@@ -6,6 +6,7 @@
  * 3. A legacy certificate is exempt from 2, as in 0.1.0: without the quorum it is checked against this replica alone.
  * 4. An open `cluster.watch` needs no quorum either: a revocation reaches the replica before any later change does.
  */
+import { timeLimit } from '../../base/abort.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Caller } from '../../model/access/caller.ts';
@@ -146,10 +147,8 @@ export class IdentityVerifier {
   }
 
   async #catchUp(): Promise<void> {
-    const timeout = new AbortController();
-    const timer = this.#dependencies.clock.setTimer(CATCH_UP_MS, () =>
-      timeout.abort(new SwarmdError('TIMEOUT', 'the leader did not respond')),
-    );
+    const late = (): Error => new SwarmdError('TIMEOUT', 'the leader did not respond');
+    using timeout = timeLimit(this.#dependencies.clock, CATCH_UP_MS, late);
     try {
       await this.#dependencies.catchUp(timeout.signal);
     } catch (cause) {
@@ -158,8 +157,6 @@ export class IdentityVerifier {
         `this manager cannot check tokens and certificates without the quorum; use another manager, or its unix socket without a token (${errorMessage(timeout.signal.reason ?? cause)})`,
         { cause },
       );
-    } finally {
-      timer.cancel();
     }
   }
 }

@@ -65,8 +65,7 @@ async function withProvider<T>(
   nowMs: number,
   use: (party: RelyingParty) => Promise<T>,
 ): Promise<T> {
-  const link = links.get(provider) ?? { calls: 0, discovered: null };
-  links.set(provider, link);
+  const link = links.getOrInsertComputed(provider, () => ({ calls: 0, discovered: null }));
   if (link.calls >= PROVIDER_CALLS_MAX)
     throw new SwarmdError(
       'RESOURCE_EXHAUSTED',

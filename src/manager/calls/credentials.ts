@@ -1,6 +1,7 @@
 /** Stores the registry credentials that are sent with a service. */
 import { Buffer } from 'node:buffer';
 import { SwarmdError } from '../../base/errors.ts';
+import { tryParseJson } from '../../base/json.ts';
 import { registryOf } from '../../model/image-reference.ts';
 import { NEW_META } from '../../model/meta.ts';
 import type { Service } from '../../model/objects.ts';
@@ -35,12 +36,7 @@ export function isEmptyAuth(text: string): boolean {
     'invalid registryAuth: must be a base64-encoded JSON object with username and password, or identitytoken',
   );
   if (text.length > REGISTRY_AUTH_BYTES_MAX) throw malformed;
-  let value: unknown;
-  try {
-    value = JSON.parse(Buffer.from(text, 'base64url').toString('utf8'));
-  } catch {
-    throw malformed;
-  }
+  const value = tryParseJson(Buffer.from(text, 'base64url').toString('utf8'));
   if (value === null) return true;
   if (typeof value !== 'object' || Array.isArray(value)) throw malformed;
   return Object.values(value).every((member) => member === '');

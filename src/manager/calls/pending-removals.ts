@@ -2,6 +2,7 @@
  * The Raft members whose removal is in progress, which the leader must not add back meanwhile. They are reference
  * counted, so that one failed removal does not unmark a member that another call is still removing.
  */
+import { tally } from '../../base/tally.ts';
 export class PendingRemovals {
   readonly #callers = new Map<number, number>();
 
@@ -15,9 +16,7 @@ export class PendingRemovals {
     try {
       return await run();
     } finally {
-      const left = (this.#callers.get(memberId) ?? 1) - 1;
-      if (left === 0) this.#callers.delete(memberId);
-      else this.#callers.set(memberId, left);
+      tally(this.#callers, memberId, -1);
     }
   }
 }

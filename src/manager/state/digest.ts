@@ -43,11 +43,7 @@ export class ContentDigests {
   }
 
   #ofObject(object: object): string {
-    const known = this.#known.get(object);
-    if (known !== undefined) return known;
-    const digest = hash('sha256', this.#textOf(object));
-    this.#known.set(object, digest);
-    return digest;
+    return this.#known.getOrInsertComputed(object, () => hash('sha256', this.#textOf(object)));
   }
 
   #textOf(object: object): string {

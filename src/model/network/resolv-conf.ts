@@ -1,5 +1,6 @@
 /** Parses, formats and edits resolv.conf(5). */
 import { isIP } from 'node:net';
+import { tryParseJson } from '../../base/json.ts';
 
 /** The engine's embedded resolver, which applications such as nginx are configured with. */
 export const ENGINE_RESOLVER = '127.0.0.11';
@@ -26,12 +27,8 @@ export function parseResolvConf(text: string): ResolverConfig {
 
 /** The `dns`, `dns-search` and `dns-opts` settings in the text of an engine's daemon.json; empty if it is invalid. */
 export function parseEngineDns(text: string): ResolverConfig {
-  let settings: Readonly<Record<string, unknown>> | null = null;
-  try {
-    settings = JSON.parse(text.trim()) as Readonly<Record<string, unknown>> | null;
-  } catch {
-    // The engine itself refuses to start with such a file and reports why.
-  }
+  // The engine itself refuses to start with such a file and reports why.
+  const settings = tryParseJson(text.trim()) as Readonly<Record<string, unknown>> | null | undefined;
   const list = (key: string): string[] => [settings?.[key]].flat().filter((one) => typeof one === 'string');
   return {
     nameservers: list('dns').filter((one) => isIP(one) !== 0),

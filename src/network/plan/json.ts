@@ -1,13 +1,9 @@
 /** Lenient readers for the JSON that `ip` and `bridge` print: a malformed value reads as empty. */
+import { tryParseJson } from '../../base/json.ts';
 
 /** The objects in a JSON array. */
 export function parseList(output: string): Record<string, unknown>[] {
-  let value: unknown;
-  try {
-    value = JSON.parse(output === '' ? '[]' : output);
-  } catch {
-    return [];
-  }
+  const value = tryParseJson(output);
   return Array.isArray(value) ? value.filter((item) => typeof item === 'object' && item !== null) : [];
 }
 

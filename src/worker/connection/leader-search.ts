@@ -7,6 +7,7 @@
  * - A manager with several addresses gets one request at a time, since a second session would end the first.
  * - Only the winner's connection stays open.
  */
+import { onAbort } from '../../base/abort.ts';
 import { backoffMs, withJitter } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
@@ -85,13 +86,10 @@ export class LeaderSearch<Opened> {
     signal: AbortSignal,
   ): Promise<Found<Opened> | null> {
     if (signal.aborted) return null;
-    const cancel = (): void => this.#finish(null);
-    signal.addEventListener('abort', cancel, { once: true });
+    using _listener = onAbort(signal, () => this.#finish(null));
     if (silentLeader !== null) this.#unreachable.add(silentLeader);
     for (const address of addresses) this.#add(address, silentLeader);
-    const found = await this.#result.promise;
-    signal.removeEventListener('abort', cancel);
-    return found;
+    return await this.#result.promise;
   }
 
   #finish(found: Found<Opened> | null): void {

@@ -4,6 +4,7 @@
  * There is at most one session at a time. When it ends, for whatever reason, a new search begins (leader-search.ts),
  * until `stop`. Statuses are reported only within a session, and stay queued until they are acknowledged.
  */
+import { timeLimit } from '../../base/abort.ts';
 import type { NeededNames } from '../../model/session/needs.ts';
 import { sleep, type Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
@@ -204,26 +205,16 @@ export class ManagerLink {
   /** A manager whose kernel accepts the connection has `waitMs` more: to give up would only lose the place in its queue. */
   async #dial(address: string, signal: AbortSignal, waitMs = 0): Promise<RpcConnection> {
     const { clock, connect, handlers } = this.#dependencies;
-    const abort = new AbortController();
-    const onAbort = (): void => abort.abort(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
-    const timer = clock.setTimer(CONNECT_TIMEOUT_MS, () =>
-      abort.abort(
-        new SwarmdError('TIMEOUT', `manager ${address} did not answer in ${CONNECT_TIMEOUT_MS} ms`),
-      ),
-    );
-    try {
-      if (waitMs === 0) return await connect(address, handlers, abort.signal);
-      const connection = await connect(address, handlers, abort.signal, {
-        waitMs,
-        onQueued: () => timer.cancel(),
-      });
-      connection.allowSilence(waitMs);
-      return connection;
-    } finally {
-      timer.cancel();
-      signal.removeEventListener('abort', onAbort);
-    }
+    const late = (): Error =>
+      new SwarmdError('TIMEOUT', `manager ${address} did not answer in ${CONNECT_TIMEOUT_MS} ms`);
+    using limit = timeLimit(clock, CONNECT_TIMEOUT_MS, late, signal);
+    if (waitMs === 0) return await connect(address, handlers, limit.signal);
+    const connection = await connect(address, handlers, limit.signal, {
+      waitMs,
+      onQueued: () => limit.cancel(),
+    });
+    connection.allowSilence(waitMs);
+    return connection;
   }
 
   /** Requests a session and waits for its first message. */

@@ -6,6 +6,7 @@
  * - Nothing is removed during a push, whose image the managers do not know yet.
  * - Only tags under `swarmd.internal/` are removed from the engine.
  */
+import { timeLimit } from '../../base/abort.ts';
 import type { Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
@@ -286,15 +287,12 @@ export class NodeImages {
   }
 
   async #call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
-    const timeout = new AbortController();
-    const timer = this.#dependencies.clock.setTimer(CALL_TIMEOUT_MS, () => timeout.abort());
+    using timeout = timeLimit(this.#dependencies.clock, CALL_TIMEOUT_MS);
     try {
       return await this.#dependencies.callLeader(method, params, AbortSignal.any([signal, timeout.signal]));
     } catch (error) {
       if (timeout.signal.aborted) throw new SwarmdError('UNAVAILABLE', 'the managers did not respond');
       throw error;
-    } finally {
-      timer.cancel();
     }
   }
 

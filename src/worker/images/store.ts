@@ -11,7 +11,7 @@ import { createWriteStream } from 'node:fs';
 import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
+import { ignoreMissing, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import type { ImageReport } from '../../model/images/messages.ts';
 import { hexOf, isDigest } from '../../model/images/reference.ts';
 import type { Platform } from '../../model/objects.ts';
@@ -219,12 +219,8 @@ export class ImageStore {
   }
 
   async #list(part: 'configs' | 'layers'): Promise<string[]> {
-    try {
-      return (await readdir(join(this.#directory, part))).map((name) => `sha256:${name}`).filter(isDigest);
-    } catch (error) {
-      if (systemErrorCode(error) === 'ENOENT') return [];
-      throw error;
-    }
+    const names = (await readdir(join(this.#directory, part)).catch(ignoreMissing)) ?? [];
+    return names.map((name) => `sha256:${name}`).filter(isDigest);
   }
 
   #pathOf(blob: string): string {

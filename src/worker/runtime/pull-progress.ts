@@ -1,4 +1,6 @@
 /** Progress messages for image pulls and downloads. */
+import { isObject } from '../../base/is-object.ts';
+import { tryParseJson } from '../../base/json.ts';
 
 interface Layer {
   readonly current: number;
@@ -61,12 +63,8 @@ export class PullProgress {
 }
 
 function parsed(line: string): ProgressLine {
-  try {
-    const value: unknown = JSON.parse(line);
-    return typeof value === 'object' && value !== null ? value : {};
-  } catch {
-    return {};
-  }
+  const value = tryParseJson(line);
+  return isObject(value) ? value : {};
 }
 
 /** Delay before the first progress report; most downloads finish sooner. */

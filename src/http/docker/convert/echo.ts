@@ -6,20 +6,18 @@
  * Whoever writes a spec can forge its echo, and an admin's client sends back what it reads, so an echo is decoded like a request.
  */
 import { ECHO_FEATURE_LEVEL } from '../../../base/feature-level.ts';
+import { isObject } from '../../../base/is-object.ts';
+import { tryParseJson } from '../../../base/json.ts';
 import type { DockerEcho } from '../../../model/spec.ts';
 import { decode, type Decoder } from '../go-json.ts';
 import type { SwarmCalls } from '../request.ts';
 
 type Members = Readonly<Record<string, unknown>>;
 
-function isMembers(value: unknown): value is Members {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 /** Whether the value is Go's zero value, or a struct of zero values. */
 function isZero(value: unknown): boolean {
   if (Array.isArray(value)) return value.length === 0;
-  return isMembers(value)
+  return isObject(value)
     ? Object.values(value).every(isZero)
     : value === 0 || value === false || value === '';
 }
@@ -31,7 +29,7 @@ export function omittedZeros(sent: unknown, response: unknown): unknown {
     const items = sent.map((item, index) => omittedZeros(item, response[index]) ?? null);
     return items.some((item) => item !== null) ? items : undefined;
   }
-  if (!isMembers(sent) || !isMembers(response)) return undefined;
+  if (!isObject(sent) || !isObject(response)) return undefined;
   const members = Object.entries(sent)
     .map(([name, value]) => [name, omittedZeros(value, response[name])] as const)
     .filter(([, value]) => value !== undefined);
@@ -44,19 +42,15 @@ export function filledIn<T>(response: T, echo: unknown): T {
   // If the lengths differ, the list has since been changed through swarmd's own API.
   if (Array.isArray(response) && Array.isArray(echo) && response.length === echo.length)
     return response.map((item: unknown, index) => filledIn(item, echo[index])) as T;
-  if (!isMembers(response) || !isMembers(echo)) return response;
+  if (!isObject(response) || !isObject(echo)) return response;
   const members = Object.entries(echo).map(([name, value]) => [name, filledIn(response[name], value)]);
   return { ...response, ...Object.fromEntries(members) };
 }
 
 /** Parses a spec's echo leniently, because a client of swarmd's own API may have stored anything there. */
 export function echoOf({ dockerEcho = '{}' }: DockerEcho): Members {
-  try {
-    const echo: unknown = JSON.parse(dockerEcho);
-    return isMembers(echo) ? echo : {};
-  } catch {
-    return {};
-  }
+  const echo = tryParseJson(dockerEcho);
+  return isObject(echo) ? echo : {};
 }
 
 /** The fields of the echo that `decoder` knows; none if one has a wrong type. */

@@ -44,11 +44,7 @@ export function serviceToDocker(service: ServiceView, options: ServiceOptions = 
 const specTexts = new WeakMap<ServiceSpec, string>();
 
 function specText(spec: ServiceSpec): string {
-  const known = specTexts.get(spec);
-  if (known !== undefined) return known;
-  const text = JSON.stringify(serviceSpecToDocker(spec));
-  specTexts.set(spec, text);
-  return text;
+  return specTexts.getOrInsertComputed(spec, () => JSON.stringify(serviceSpecToDocker(spec)));
 }
 
 /** Serializes a service using the cached JSON of its specs; for long lists. */

@@ -18,25 +18,18 @@ export type NetworkText = (id: string) => string;
 export function networkTexts(networks: readonly Network[]): NetworkText {
   const byId = new Map<string, Network>(networks.map((network) => [network.id, network]));
   const texts = new Map<string, string>();
-  return (id) => {
-    const known = texts.get(id);
-    if (known !== undefined) return known;
-    const network = byId.get(id);
-    const text = JSON.stringify(network === undefined ? { ID: id } : attachedNetwork(network));
-    texts.set(id, text);
-    return text;
-  };
+  return (id) =>
+    texts.getOrInsertComputed(id, () => {
+      const network = byId.get(id);
+      return JSON.stringify(network === undefined ? { ID: id } : attachedNetwork(network));
+    });
 }
 
 /** Caches the JSON of task specs, which the tasks of a service share and which is most of their size. */
 const specTexts = new WeakMap<Task['spec'], string>();
 
 function specText(spec: Task['spec']): string {
-  const known = specTexts.get(spec);
-  if (known !== undefined) return known;
-  const text = JSON.stringify(taskSpecToDocker(spec));
-  specTexts.set(spec, text);
-  return text;
+  return specTexts.getOrInsertComputed(spec, () => JSON.stringify(taskSpecToDocker(spec)));
 }
 
 export function taskText(task: Task, network: NetworkText): string {

@@ -7,6 +7,7 @@
  * - A slow worker costs bounded memory.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { onAbort } from '../../../base/abort.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -192,15 +193,13 @@ export class DispatcherServer {
     const leave = (): void => session.over.abort();
     // Closing the stream or the connection ends the session at once. The node is marked down only when its heartbeat
     // deadline passes, so a quick reconnect costs nothing.
-    context.signal.addEventListener('abort', leave, { once: true });
+    using _listener = onAbort(context.signal, leave);
     void stream.closed.then(leave);
-    if (context.signal.aborted) leave();
     session.over.signal.addEventListener('abort', () => session.wake?.(), { once: true });
     try {
       await this.#writer.pump(session, stream);
     } finally {
       leave();
-      context.signal.removeEventListener('abort', leave);
       if (this.#sessions.get(nodeId) === session) this.#sessions.delete(nodeId);
       this.#closeKeepalive(session);
       log.info('session ended', { node: nodeId });

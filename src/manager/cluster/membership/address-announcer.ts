@@ -8,6 +8,7 @@
  *
  * Invariant: a manager can announce only its own address; its certificate identifies it.
  */
+import { timeLimit } from '../../../base/abort.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -126,20 +127,13 @@ export class Announcer {
   /** Returns the result of `run`, or null if it fails or times out. */
   async #attempt<T>(to: string, run: (signal: AbortSignal) => Promise<T>): Promise<T | null> {
     const { clock, log } = this.#dependencies;
-    const attempt = new AbortController();
-    const end = (): void => attempt.abort(this.#abort.signal.reason);
-    const timer = clock.setTimer(ANNOUNCE_TIMEOUT_MS, () =>
-      attempt.abort(new SwarmdError('TIMEOUT', 'no response')),
-    );
-    this.#abort.signal.addEventListener('abort', end, { once: true });
+    const late = (): Error => new SwarmdError('TIMEOUT', 'no response');
+    using attempt = timeLimit(clock, ANNOUNCE_TIMEOUT_MS, late, this.#abort.signal);
     try {
       return await run(attempt.signal);
     } catch (error) {
       log.debug('failed to announce the new address to a manager', { to, error: errorMessage(error) });
       return null;
-    } finally {
-      timer.cancel();
-      this.#abort.signal.removeEventListener('abort', end);
     }
   }
 }

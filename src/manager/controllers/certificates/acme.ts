@@ -4,6 +4,7 @@
  * The library's own retries and polling cannot be aborted, so they are not used. Its one HTTP client is given the
  * signal, the roots and the limits of the order on whose behalf it runs.
  */
+import { timeLimit } from '../../../base/abort.ts';
 import '../../../pki/reflect-metadata.ts';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Agent } from 'node:https';
@@ -182,10 +183,8 @@ export class AcmeOrders {
     talk: (client: Client, exchange: Exchange) => Promise<T>,
   ): Promise<Result<T, OrderError>> {
     const clock = this.#clock;
-    const timeout = new AbortController();
-    const timer = clock.setTimer(ORDER_TIMEOUT_MS, () =>
-      timeout.abort(new Error(`the CA did not finish within ${ORDER_TIMEOUT_MS / 1_000} s`)),
-    );
+    const late = (): Error => new Error(`the CA did not finish within ${ORDER_TIMEOUT_MS / 1_000} s`);
+    using timeout = timeLimit(clock, ORDER_TIMEOUT_MS, late);
     const agent = new Agent({ keepAlive: true, ca: acme.directoryRootsPem });
     const signal = AbortSignal.any([ended, timeout.signal]);
     const exchange = { clock, agent, signal, status: 0, retryAfterMs: undefined, isRateLimited: false };
@@ -196,7 +195,6 @@ export class AcmeOrders {
     } catch (error) {
       return refuse(errorOf(error, exchange));
     } finally {
-      timer.cancel();
       agent.destroy();
     }
   }

@@ -3,6 +3,7 @@
  * port, and a validation that comes earlier fails and counts against the CA's limits.
  */
 import { get } from 'node:http';
+import { timeLimit } from '../../../base/abort.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { routerRecordOf } from '../../cluster/dispatcher/core/router-records.ts';
 import type { StateView } from '../../state/view.ts';
@@ -51,13 +52,11 @@ export async function awaitRouters(
   const routers = Iterator.from(view.all('node'))
     .filter((node) => node.status.state === 'ready' && node.status.address !== '' && isRouter(node))
     .take(ROUTERS_ASKED_MAX);
-  const timeout = new AbortController();
-  const timer = clock.setTimer(ROUTERS_WAIT_MS, () => timeout.abort());
+  using timeout = timeLimit(clock, ROUTERS_WAIT_MS);
   const ask = async (address: string): Promise<void> => {
     const signal = AbortSignal.any([ended, timeout.signal]);
     const probe = { address, port, host, proof: `${TOKEN}.${acmeThumbprint}` };
     while (!(await answers(probe, signal))) await sleep(clock, ASK_AGAIN_MS, signal);
   };
   await Promise.allSettled(routers.map(({ status }) => ask(status.address)));
-  timer.cancel();
 }

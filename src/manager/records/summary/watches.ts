@@ -2,8 +2,10 @@
  * Serves `cluster.watch` from this manager's replica (ADR 78).
  * Invariant: while nobody watches, there is no listener, no timer and no row.
  */
+import { onAbort, timeLimit } from '../../../base/abort.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../../../base/errors.ts';
+import { tally } from '../../../base/tally.ts';
 import type { Caller } from '../../../model/access/caller.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import { WATCHES_MAX, type WatchMessage } from '../../../model/summary/api.ts';
@@ -60,8 +62,7 @@ export class Watches {
     const session = (this.#session ??= this.#start());
     session.wakers.add(wake);
     cleanup.defer(() => this.#leave(session, wake));
-    signal.addEventListener('abort', wake);
-    cleanup.defer(() => signal.removeEventListener('abort', wake));
+    using _listener = onAbort(signal, wake);
     await Promise.all([this.#catchUp(), session.measured]);
     session.ended.signal.throwIfAborted();
     const watcher = session.broadcast.join(caller, selection, wake);
@@ -99,9 +100,7 @@ export class Watches {
       );
     this.#counts.set(key, count + 1);
     return () => {
-      const left = (this.#counts.get(key) ?? 1) - 1;
-      if (left === 0) this.#counts.delete(key);
-      else this.#counts.set(key, left);
+      tally(this.#counts, key, -1);
     };
   }
 
@@ -151,16 +150,12 @@ export class Watches {
   async #askLeader(ask: (signal: AbortSignal) => Promise<unknown>): Promise<unknown> {
     const { clock, status } = this.#dependencies;
     if (status().leaderId === null) return null;
-    const timeout = new AbortController();
-    const timer = clock.setTimer(LEADER_TIMEOUT_MS, () =>
-      timeout.abort(new SwarmdError('TIMEOUT', 'the leader did not respond')),
-    );
+    const late = (): Error => new SwarmdError('TIMEOUT', 'the leader did not respond');
+    using timeout = timeLimit(clock, LEADER_TIMEOUT_MS, late);
     try {
       return await ask(timeout.signal);
     } catch {
       return null;
-    } finally {
-      timer.cancel();
     }
   }
 }

@@ -68,8 +68,7 @@ function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor |
     const querySocket = open(NETLINK_ROUTE);
     const names = new Map<number, string>();
     const deviceName = (index: number): string => {
-      const name = names.get(index) ?? nameOf(querySocket, index);
-      names.set(index, name);
+      const name = names.getOrInsertComputed(index, () => nameOf(querySocket, index));
       return name;
     };
     for (const [protocol, groups, ignored] of [

@@ -6,6 +6,7 @@
  * - After a failure, or if a table has drifted, all tables are reloaded.
  */
 import { createHash } from 'node:crypto';
+import { tryParseJson } from '../../../base/json.ts';
 import type { CommandRunner } from '../commands.ts';
 import { parseList, record, text } from '../../plan/json.ts';
 import type { NftSession } from './session.ts';
@@ -161,12 +162,8 @@ function tableScript(
  * Dynamic sets are ignored.
  */
 export function tableDigest(output: string, table: NftTable): string | null {
-  let listing: unknown;
-  try {
-    listing = JSON.parse(output);
-  } catch {
-    return null;
-  }
+  const listing = tryParseJson(output);
+  if (listing === undefined) return null;
   const items = parseList(JSON.stringify(record(listing)['nftables'] ?? []));
   const rules = new Map<string, number>();
   const hash = createHash('sha256');

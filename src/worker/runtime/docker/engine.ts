@@ -4,6 +4,7 @@
  * `facts` is null while the engine is unreachable. The event stream is reopened until `close`.
  */
 import type Dockerode from 'dockerode';
+import { abortable, onAbort, timeLimit } from '../../../base/abort.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -99,16 +100,7 @@ export class DockerEngine {
   /** The engine's part of the node description; null while it is down. Waits for the first attempt to connect. */
   async facts(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
     this.start();
-    if (!signal.aborted) {
-      await new Promise<void>((resolve) => {
-        const done = (): void => {
-          signal.removeEventListener('abort', done);
-          resolve();
-        };
-        signal.addEventListener('abort', done, { once: true });
-        void this.#firstTry.then(done);
-      });
-    }
+    await abortable(signal, () => this.#firstTry).catch(() => {});
     return this.#facts;
   }
 
@@ -159,22 +151,12 @@ export class DockerEngine {
     limitMs = ENGINE_CALL_MS,
   ): Promise<T> {
     signal.throwIfAborted();
-    const inner = new AbortController();
-    const onAbort = (): void => inner.abort(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
-    const timer = this.#dependencies.clock.setTimer(limitMs, () =>
-      inner.abort(engineOutage(this.host, `${what}: no answer in ${limitMs} ms`)),
-    );
+    const late = (): Error => engineOutage(this.host, `${what}: no answer in ${limitMs} ms`);
+    using limit = timeLimit(this.#dependencies.clock, limitMs, late, signal);
     try {
-      return await new Promise<T>((resolve, reject) => {
-        inner.signal.addEventListener('abort', () => reject(inner.signal.reason as Error), { once: true });
-        work(inner.signal).then(resolve, reject);
-      });
+      return await abortable(limit.signal, work);
     } catch (error) {
       throw engineError(error, this.host, what);
-    } finally {
-      timer.cancel();
-      signal.removeEventListener('abort', onAbort);
     }
   }
 
@@ -281,35 +263,30 @@ export class DockerEngine {
   async #follow(signal: AbortSignal, connected: () => void): Promise<void> {
     const filters = JSON.stringify({ type: ['container'], label: [...this.#dependencies.labels] });
     const inner = new AbortController();
-    const onAbort = (): void => inner.abort(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
+    using _listener = onAbort(signal, () => inner.abort(signal.reason));
+    const info = await this.call('info', inner.signal, (s) => this.#plain('info', s));
+    const stream = await this.stream('events', inner.signal, {
+      method: 'GET',
+      path: '/events',
+      query: { filters },
+    });
+    this.#facts = engineFacts(info as Readonly<Record<string, unknown>>);
+    const { SecurityOptions: options } = info as { SecurityOptions?: readonly string[] | null };
+    this.#remapsUsers = (options ?? []).some((option) => /name=(userns|rootless)/.test(option));
+    this.#tried();
+    if (this.#downSinceMs !== null) {
+      const toMs = this.#dependencies.clock.nowMs();
+      this.#outage = { fromMs: this.#downSinceMs - ENGINE_SHUTDOWN_MS, toMs };
+      this.#downSinceMs = null;
+    }
+    connected();
+    this.#dependencies.onConnected();
+    const pings = this.#ping(inner);
     try {
-      const info = await this.call('info', inner.signal, (s) => this.#plain('info', s));
-      const stream = await this.stream('events', inner.signal, {
-        method: 'GET',
-        path: '/events',
-        query: { filters },
-      });
-      this.#facts = engineFacts(info as Readonly<Record<string, unknown>>);
-      const { SecurityOptions: options } = info as { SecurityOptions?: readonly string[] | null };
-      this.#remapsUsers = (options ?? []).some((option) => /name=(userns|rootless)/.test(option));
-      this.#tried();
-      if (this.#downSinceMs !== null) {
-        const toMs = this.#dependencies.clock.nowMs();
-        this.#outage = { fromMs: this.#downSinceMs - ENGINE_SHUTDOWN_MS, toMs };
-        this.#downSinceMs = null;
-      }
-      connected();
-      this.#dependencies.onConnected();
-      const pings = this.#ping(inner);
-      try {
-        await this.#read(stream);
-      } finally {
-        inner.abort(engineOutage(this.host, 'the event stream ended'));
-        await pings;
-      }
+      await this.#read(stream);
     } finally {
-      signal.removeEventListener('abort', onAbort);
+      inner.abort(engineOutage(this.host, 'the event stream ended'));
+      await pings;
     }
   }
 

@@ -2,12 +2,13 @@
  * Starts the command of a process task. The command does not run until its limits are in place and its pid is on disk.
  */
 import { execFile } from 'node:child_process';
-import { constants, readFileSync } from 'node:fs';
+import { constants } from 'node:fs';
 import { mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { readOrEmpty } from '../../../system/read-or-empty.ts';
 import type { TaskCgroups } from './sandbox/cgroup.ts';
 import { memberId } from '../../core/pod.ts';
 import { holderId, type ProcessRecord, type ProcessRun, writeRun } from './task-directory.ts';
@@ -127,9 +128,5 @@ async function setUlimits(pid: number, ulimits: NonNullable<ProcessRecord['ulimi
 
 /** The error output of a failed sandbox setup; empty if there is none. */
 export function setupFailure(directory: string): string {
-  try {
-    return readFileSync(join(directory, 'setup'), 'utf8').trim().split('\n').slice(0, 3).join('; ');
-  } catch {
-    return '';
-  }
+  return readOrEmpty(join(directory, 'setup')).trim().split('\n').slice(0, 3).join('; ');
 }

@@ -20,7 +20,7 @@ import { promisify } from 'node:util';
 import { binarySearch } from '../../../base/order.ts';
 import { writeFileAtomically } from '../../../base/durable-files.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { systemErrorCode } from '../../../base/errors.ts';
+import { ignoreMissing, systemErrorCode } from '../../../base/errors.ts';
 import type { LogStream } from '../../../model/task-io.ts';
 
 export const logStreams: readonly LogStream[] = ['stdout', 'stderr'];
@@ -66,12 +66,8 @@ export function timeAt(checkpoints: readonly Checkpoint[], position: number, fal
 
 /** Reads a stream's checkpoints from disk. */
 export async function readCheckpoints(directory: string, stream: LogStream): Promise<readonly Checkpoint[]> {
-  try {
-    return parseCheckpoints(await readFile(`${logPath(directory, stream)}.times`, 'utf8'));
-  } catch (error) {
-    if (systemErrorCode(error) === 'ENOENT') return [];
-    throw error;
-  }
+  const text = await readFile(`${logPath(directory, stream)}.times`, 'utf8').catch(ignoreMissing);
+  return text === undefined ? [] : parseCheckpoints(text);
 }
 
 /** Deallocates the first `bytes` of a file. Rejects if the file system does not support holes. */

@@ -12,7 +12,7 @@
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeFileAtomically } from '../../../base/durable-files.ts';
-import { systemErrorCode } from '../../../base/errors.ts';
+import { ignoreMissing } from '../../../base/errors.ts';
 import { isId, type TaskId } from '../../../model/ids.ts';
 import type { PortMapping } from '../../../model/objects.ts';
 import type { ContainerSpec, HealthCheck, ResourceAmount } from '../../../model/spec.ts';
@@ -95,12 +95,8 @@ export function partialDirectory(root: string, taskId: string): string {
 
 /** Ids of all tasks with a complete directory. */
 export async function listTaskDirectories(root: string): Promise<TaskId[]> {
-  try {
-    return (await readdir(root)).filter(isId) as TaskId[];
-  } catch (error) {
-    if (systemErrorCode(error) === 'ENOENT') return [];
-    throw error;
-  }
+  const names = (await readdir(root).catch(ignoreMissing)) ?? [];
+  return names.filter(isId) as TaskId[];
 }
 
 /** Paths of the files that state a format; that of task.json covers the rest of its task's directory. */
@@ -149,12 +145,7 @@ export async function removePartialDirectories(root: string): Promise<void> {
 }
 
 async function readText(path: string): Promise<string | null> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    if (systemErrorCode(error) === 'ENOENT') return null;
-    throw error;
-  }
+  return (await readFile(path, 'utf8').catch(ignoreMissing)) ?? null;
 }
 
 async function readJson<T>(path: string): Promise<T | null> {

@@ -3,6 +3,7 @@
  * Invariant: a task has one exactly while it is assigned and has not ended, and its service has a policy or is a peer in
  * one. A cluster without policies sends none.
  */
+import { tally } from '../../../../base/tally.ts';
 import type { Service, Task } from '../../../../model/objects.ts';
 import type { AssignmentItem } from '../../../../model/session/messages.ts';
 import { holdsPlace } from '../../../../model/task-state.ts';
@@ -26,9 +27,7 @@ class PolicyIndex implements Follower {
 
   #add(service: Service | null, step: number): void {
     for (const name of concernedBy(service)) {
-      const count = (this.counts.get(name) ?? 0) + step;
-      if (count === 0) this.counts.delete(name);
-      else this.counts.set(name, count);
+      tally(this.counts, name, step);
     }
   }
 }

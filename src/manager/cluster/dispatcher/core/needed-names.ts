@@ -1,4 +1,5 @@
 /** Answers which of a node's images, services and volumes are still needed, at a cost that grows only with the question. */
+import { tally } from '../../../../base/tally.ts';
 import type { Service } from '../../../../model/objects.ts';
 import type { NeededNames } from '../../../../model/session/needs.ts';
 import type { Change } from '../../../state/actions.ts';
@@ -23,9 +24,7 @@ class ImageIndex implements Follower {
 
   #add(service: Service | null, step: number): void {
     for (const image of service === null ? [] : imagesOf(service)) {
-      const count = (this.counts.get(image) ?? 0) + step;
-      if (count === 0) this.counts.delete(image);
-      else this.counts.set(image, count);
+      tally(this.counts, image, step);
     }
   }
 }

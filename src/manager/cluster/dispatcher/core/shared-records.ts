@@ -2,6 +2,7 @@
  * Keeps the services, endpoints, members and peers in their topics as the state has them.
  * Invariant: a service is published on every network on which it has an endpoint.
  */
+import { tally } from '../../../../base/tally.ts';
 import type { NodeId, ServiceId } from '../../../../model/ids.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import type { AssignmentItem, AssignmentKind } from '../../../../model/session/messages.ts';
@@ -76,9 +77,7 @@ export class SharedRecords {
     const { size } = counts;
     for (const scope of endpoint.scopes) {
       if (!scope.startsWith('network/')) continue;
-      const count = (counts.get(scope) ?? 0) + step;
-      if (count === 0) counts.delete(scope);
-      else counts.set(scope, count);
+      tally(counts, scope, step);
     }
     if (counts.size === 0) this.#inUse.delete(id);
     if (counts.size !== size) this.refreshService(view, id);
