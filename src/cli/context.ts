@@ -1,7 +1,7 @@
 /** The environment of a command. Terminal, variables, clock and daemon are injected, so that tests can replace them. */
 import type { Duplex, Readable, Writable } from 'node:stream';
 import type { Clock } from '../base/clock.ts';
-import type { ApiClient } from '../model/api.ts';
+import type { ApiClient, ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
 import type { TerminalSize } from '../model/task-io.ts';
 import type { NodeOptions, RunningNode, StartMode } from '../daemon/types.ts';
 import type { SshSettings } from '../host/remote/ssh.ts';
@@ -29,11 +29,20 @@ export interface KeyboardInput {
   close(): void;
 }
 
-export type ApiConnection = ApiClient & {
+export type DaemonConnection = ApiClient & {
   /** Over ssh: authenticates now instead of at the first call. */
   logIn?(signal: AbortSignal): Promise<void>;
   close(): void;
 };
+
+/** A command's connection. A call without a signal of its own ends when the command is interrupted. */
+export interface ApiConnection extends ApiClient {
+  call<M extends ApiMethod>(
+    method: M,
+    params: ApiParams<M>,
+    options?: { readonly signal: AbortSignal },
+  ): Promise<ApiResult<M>>;
+}
 
 /** A daemon and what is needed to reach it. */
 export interface Endpoint {
@@ -73,7 +82,7 @@ export interface CliEnv {
   readonly executable: string | null;
   /** Aborts at SIGINT, SIGTERM or SIGUSR2; the details of its reason name the `signal`. */
   readonly interrupt: AbortSignal;
-  connect(endpoint: Endpoint | string): ApiConnection;
+  connect(endpoint: Endpoint | string): DaemonConnection;
   /** Sends a Docker API GET request to the engine of the daemon at `endpoint`. */
   queryEngine(
     endpoint: Endpoint,

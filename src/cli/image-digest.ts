@@ -31,7 +31,7 @@ export async function resolveImage(
   image: string,
   registryAuth?: string,
 ): Promise<ResolvedImage> {
-  const pushed = image === '' ? [] : await listPushed(api, cli.interrupt);
+  const pushed = image === '' ? [] : await listPushed(api);
   const found = exactImage(pushed, image) ?? (await queryRegistry(cli, command, api, image, registryAuth));
   if (found !== null) return found;
   printError(
@@ -75,7 +75,7 @@ export async function pinStack(
     );
     return { image };
   };
-  const pushed = await listPushed(api, cli.interrupt);
+  const pushed = await listPushed(api);
   return await pinServices(mode, services, { existing, pushed }, query);
 }
 
@@ -88,7 +88,7 @@ async function queryRegistry(
   registryAuth: string | undefined,
 ): Promise<ResolvedImage | null> {
   if (image === '') return { image };
-  const seesLocalImages = await mayCall(api, 'engine.read', cli.interrupt);
+  const seesLocalImages = await mayCall(api, 'engine.read');
   const timeout = new AbortController();
   const timer = cli.clock.setTimer(RESOLVE_TIMEOUT_MS, () => timeout.abort());
   const signal = AbortSignal.any([cli.interrupt, timeout.signal]);

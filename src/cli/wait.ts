@@ -70,11 +70,11 @@ export interface ServiceState {
   readonly nodes: readonly ClusterNode[];
 }
 
-async function readService(api: ApiConnection, ref: string, signal: AbortSignal): Promise<ServiceState> {
-  const service = await api.call('service.inspect', { ref }, { signal });
+async function readService(api: ApiConnection, ref: string): Promise<ServiceState> {
+  const service = await api.call('service.inspect', { ref });
   const [tasks, nodes] = await Promise.all([
-    api.call('task.list', { service: service.id, node: null, stack: null }, { signal }),
-    api.call('node.list', {}, { signal }),
+    api.call('task.list', { service: service.id, node: null, stack: null }),
+    api.call('node.list', {}),
   ]);
   return { service, tasks, nodes };
 }
@@ -89,9 +89,9 @@ async function poll(
   api: ApiConnection,
   ref: string,
   options: WaitOptions,
-  { clock, interrupt: signal }: CliEnv,
+  { clock }: CliEnv,
 ): Promise<PollResult> {
-  const { service: read, tasks, nodes } = await (options.read?.(ref) ?? readService(api, ref, signal));
+  const { service: read, tasks, nodes } = await (options.read?.(ref) ?? readService(api, ref));
   const service = withoutKnownUpdate(read, options);
   return { service, tasks, view: progressView(service, tasks, nodes, clock.nowMs()) };
 }

@@ -25,8 +25,7 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
     const terms = termsOf(self, cli.clock.nowMs());
     return withApi(self, cli, async (api) => {
       const { name = 'client' } = self.opts<{ name?: string }>();
-      const options = { signal: cli.interrupt };
-      const issued = await api.call('cluster.certificate', { name, hosts: null, ...terms }, options);
+      const issued = await api.call('cluster.certificate', { name, hosts: null, ...terms });
       const path = resolve(cli.cwd, directory);
       mkdirSync(path, { recursive: true, mode: 0o700 });
       // Docker and its client libraries expect these file names.
@@ -41,13 +40,13 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
       const isDefault = identity === undefined || Object.keys(terms).length === 0;
       const grant = isDefault ? 'grants full access to this cluster for 90 days' : grantText(identity);
       printLine(cli, `The certificate in ${path} ${grant}.\n`);
-      const { rootRotation } = await api.call('cluster.inspect', {}, options);
+      const { rootRotation } = await api.call('cluster.inspect', {});
       if (rootRotation !== undefined)
         printError(
           cli,
           'warning: the root certificate is being rotated; this certificate becomes invalid when the rotation completes',
         );
-      const { apiAddress } = await api.call('info', {}, options);
+      const { apiAddress } = await api.call('info', {});
       const address = clientAddress(apiAddress ?? `:${API_PORT}`);
       printLine(cli, `    export SWARMD_HOST=tcp://${address} SWARMD_CERT_PATH=${path}`);
       printLine(cli, `    export DOCKER_HOST=tcp://${address} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=${path}`);

@@ -14,6 +14,7 @@ import { printError, printInspect, printLine } from '../output/format.ts';
 import { registerNamedJoinTokens } from './access/join-token.ts';
 import { printUnlockKey } from '../daemon/unlock-key.ts';
 import { warnOfForcedCluster } from '../output/fence-warnings.ts';
+import { runWithApi } from '../connection/run.ts';
 
 export function registerInit(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
@@ -75,7 +76,7 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
     }
     const remote = parseAddress(self, 'join', args[0] ?? '', CLUSTER_PORT);
     return runDaemon(cli, self, { kind: 'join', token, remote }, async (api) => {
-      const info = await api.call('info', {}, { signal: cli.interrupt });
+      const info = await api.call('info', {});
       printLine(cli, `This node joined the cluster as a ${info.role} (${info.nodeId}).`);
     });
   });
@@ -95,7 +96,7 @@ export function registerDaemon(program: SwarmdCommand, run: Run): void {
         printLine(cli, `Node ${node.nodeId} resumed at ${node.advertised}.`);
         return;
       }
-      const { isLocked } = await api.call('info', {}, { signal: cli.interrupt });
+      const { isLocked } = await api.call('info', {});
       if (isLocked === true) {
         printLine(
           cli,
@@ -120,7 +121,7 @@ async function waitUntilStopped(api: ApiConnection, nodeId: string, cli: CliEnv)
   const signal = cli.interrupt;
   try {
     // A daemon that a supervisor has restarted in the meantime reports no node id.
-    while ((await api.call('info', {}, { signal })).nodeId === nodeId && nodeId !== '') {
+    while ((await api.call('info', {})).nodeId === nodeId && nodeId !== '') {
       await sleep(cli.clock, POLL_MS, signal);
     }
   } catch (error) {
@@ -129,43 +130,35 @@ async function waitUntilStopped(api: ApiConnection, nodeId: string, cli: CliEnv)
 }
 
 export function registerLeave(program: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = program
     .sub('leave', 'leave the cluster and stop the daemon')
     .flag('-f, --force', 'leave even as a manager, as the last manager, or while the daemon is stopped');
-  withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const force = self.opts<{ force?: boolean }>().force === true;
-      const options = { signal: cli.interrupt };
-      let nodeId: string;
-      try {
-        ({ nodeId } = await api.call('info', {}, options));
-      } catch (error) {
-        if (!force) throw error;
-        return await (await import('../daemon/leave-offline.ts')).leaveOffline(self, cli, error);
-      }
-      await api.call('node.leave', { force }, options);
-      await waitUntilStopped(api, nodeId, cli);
-      printLine(cli, 'This node left the cluster.');
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const force = command.opts<{ force?: boolean }>().force === true;
+    let nodeId: string;
+    try {
+      ({ nodeId } = await api.call('info', {}));
+    } catch (error) {
+      if (!force) throw error;
+      return await (await import('../daemon/leave-offline.ts')).leaveOffline(command, cli, error);
+    }
+    await api.call('node.leave', { force });
+    await waitUntilStopped(api, nodeId, cli);
+    printLine(cli, 'This node left the cluster.');
+    return 0;
+  });
 }
 
 export function registerInfo(program: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = program
     .sub('info', 'show the status of the daemon and its cluster')
     .value('-f, --format <format>', 'json or a template such as "{{.NodeId}}"');
-  withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const info = await api.call('info', {}, { signal: cli.interrupt });
-      const { format } = self.opts<{ format?: string }>();
-      if (format === undefined) cli.terminal.stdout.write(infoText(info));
-      else printInspect(cli, [info], format);
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const info = await api.call('info', {});
+    const { format } = command.opts<{ format?: string }>();
+    if (format === undefined) cli.terminal.stdout.write(infoText(info));
+    else printInspect(cli, [info], format);
+  });
 }
 
 function infoText(info: InfoView): string {
@@ -221,14 +214,13 @@ export function registerJoinToken(program: SwarmdCommand, run: Run): void {
     }
     const { rotate, quiet } = self.opts<{ rotate?: boolean; quiet?: boolean }>();
     return withApi(self, cli, async (api) => {
-      const options = { signal: cli.interrupt };
-      const tokens = await api.call('cluster.tokens', { rotate: rotate === true ? role : null }, options);
+      const tokens = await api.call('cluster.tokens', { rotate: rotate === true ? role : null });
       if (quiet === true) {
         printLine(cli, tokens[role]);
         return 0;
       }
       if (rotate === true) printLine(cli, `The ${role} token was rotated; the old one no longer works.\n`);
-      const info = await api.call('info', {}, options);
+      const info = await api.call('info', {});
       await printJoinCommand(cli, api, role, info.advertiseAddress);
       return 0;
     });
@@ -241,15 +233,15 @@ async function printJoinCommand(
   role: 'worker' | 'manager',
   address: string,
 ): Promise<void> {
-  const tokens = await tokensOf(cli, api);
+  const tokens = await tokensOf(api);
   printLine(cli, `To add a ${role} to this cluster, run on the other machine:\n`);
   printLine(cli, `    swarmd join --token ${tokens[role]} ${address}`);
 }
 
 /** Reads the join tokens, which requires a leader. */
-async function tokensOf(cli: CliEnv, api: ApiConnection): Promise<{ worker: string; manager: string }> {
+async function tokensOf(api: ApiConnection): Promise<{ worker: string; manager: string }> {
   try {
-    return await api.call('cluster.tokens', { rotate: null }, { signal: cli.interrupt });
+    return await api.call('cluster.tokens', { rotate: null });
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'NO_LEADER') throw error;
     throw new SwarmdError('NO_LEADER', `cannot read the join tokens yet: ${error.message}`, {

@@ -6,7 +6,7 @@ import { fullName, UsageError, type Run, type SwarmdCommand } from '../command.t
 import { type Candidate, type NameKind, completionTargetAt } from '../complete.ts';
 import { DEFAULT_CONTEXT, readContexts } from '../connection/context-store.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
-import { endpointOf } from '../connection/host.ts';
+import { endpointOf, withSignal } from '../connection/host.ts';
 import { listConfigs } from '../connection/lookup.ts';
 import { printLine } from '../output/format.ts';
 import { storesStacks } from './stack/managers.ts';
@@ -109,34 +109,31 @@ async function clusterNames(
   // A password prompt in the middle of a command line would be worse than no completion.
   const api = cli.connect({ ...endpointOf(program, cli), neverPrompts: true });
   try {
-    return await listNames(api, kind, signal);
+    return await listNames(withSignal(api, signal), kind);
   } finally {
     api.close();
   }
 }
 
-async function listNames(api: ApiConnection, kind: ClusterKind, signal: AbortSignal): Promise<string[]> {
+async function listNames(api: ApiConnection, kind: ClusterKind): Promise<string[]> {
   const named = (objects: readonly { readonly spec: { readonly name: string } }[]): string[] =>
     objects.map(({ spec }) => spec.name);
   const all = { stack: null };
   switch (kind) {
     case 'service':
-      return named(await api.call('service.list', all, { signal }));
+      return named(await api.call('service.list', all));
     case 'network':
-      return named(await api.call('network.list', all, { signal }));
+      return named(await api.call('network.list', all));
     case 'secret':
-      return named(await api.call('secret.list', all, { signal }));
+      return named(await api.call('secret.list', all));
     case 'config':
-      return named(await listConfigs(api, null, signal));
+      return named(await listConfigs(api, null));
     case 'node':
-      return (await api.call('node.list', {}, { signal })).map((node) => node.description.hostname);
+      return (await api.call('node.list', {})).map((node) => node.description.hostname);
     case 'framework':
-      return (await api.call('framework.list', {}, { signal })).map(({ name }) => name);
+      return (await api.call('framework.list', {})).map(({ name }) => name);
     case 'stack':
-      if (await storesStacks(api, signal))
-        return (await api.call('stack.list', {}, { signal })).map(({ id }) => id);
-      return (await api.call('service.list', all, { signal })).flatMap(
-        ({ spec }) => spec.labels[STACK_LABEL] ?? [],
-      );
+      if (await storesStacks(api)) return (await api.call('stack.list', {})).map(({ id }) => id);
+      return (await api.call('service.list', all)).flatMap(({ spec }) => spec.labels[STACK_LABEL] ?? []);
   }
 }

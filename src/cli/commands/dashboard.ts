@@ -25,7 +25,7 @@ async function dashboard(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const { withSummaries } = await import('../../compat/dashboard/summary-fallback.ts');
   return await withApi(command, cli, async (api) => {
     // Report connection errors in the terminal, before a page is opened.
-    await api.call('node.list', {}, { signal }).catch((error: unknown) => {
+    await api.call('node.list', {}).catch((error: unknown) => {
       // Without a leader the pages show the last known state.
       if (!(error instanceof SwarmdError && error.code === 'NO_LEADER')) throw error;
     });

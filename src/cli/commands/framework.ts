@@ -13,6 +13,7 @@ import {
   type Row,
 } from '../output/format.ts';
 import { humanDuration, naturalCompare, shortId } from '../../presentation/format.ts';
+import { runForEach, runWithApi } from '../connection/run.ts';
 
 const columns: readonly Column[] = [
   ['ID', 'ID'],
@@ -42,81 +43,64 @@ export function registerFramework(program: SwarmdCommand, run: Run): void {
 }
 
 function registerList(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('ls', 'list frameworks with what their tasks reserve')
     .alias('list')
     .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
     .flag('-q, --quiet', 'ids only');
-  withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const frameworks = await api.call('framework.list', {}, { signal: cli.interrupt });
-      const rows = frameworks
-        .toSorted((a, b) => naturalCompare(a.name, b.name))
-        .map((framework) => frameworkRow(framework, cli.clock.nowMs()));
-      printList(cli, rows, columns, self.opts<ListOptions>(), 'ID');
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const frameworks = await api.call('framework.list', {});
+    const rows = frameworks
+      .toSorted((a, b) => naturalCompare(a.name, b.name))
+      .map((framework) => frameworkRow(framework, cli.clock.nowMs()));
+    printList(cli, rows, columns, command.opts<ListOptions>(), 'ID');
+  });
 }
 
 function registerInspect(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('inspect', 'show frameworks as JSON')
     .argument('<framework...>', 'names or ids')
     .value('-f, --format <format>', 'json, or a template such as "{{.dominantShare}}"');
-  withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, cli, async (api) => {
-      const found: FrameworkView[] = [];
-      const exitCode = await forEachRef(
-        cli,
-        refs,
-        async (ref) =>
-          void found.push(await api.call('framework.inspect', { ref }, { signal: cli.interrupt })),
-      );
-      printInspect(cli, found, self.opts<ListOptions>().format);
-      return exitCode;
-    }),
-  );
+  runWithApi(command, run, async (api, cli, refs) => {
+    const found: FrameworkView[] = [];
+    const exitCode = await forEachRef(
+      cli,
+      refs,
+      async (ref) => void found.push(await api.call('framework.inspect', { ref })),
+    );
+    printInspect(cli, found, command.opts<ListOptions>().format);
+    return exitCode;
+  });
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('rm', 'remove frameworks and stop their tasks')
     .alias('remove')
     .argument('<framework...>', 'names or ids');
-  withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, cli, (api) =>
-      forEachRef(cli, refs, async (ref) => {
-        await api.call('framework.remove', { ref }, { signal: cli.interrupt });
-        printLine(cli, ref);
-      }),
-    ),
-  );
+  runForEach(command, run, async (api, cli, ref) => {
+    await api.call('framework.remove', { ref });
+    printLine(cli, ref);
+  });
 }
 
 function registerRoles(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('roles', 'list the roles of frameworks with their weights')
     .value('--format <format>', 'table, json, or a template such as "{{.Weight}}"')
     .flag('-q, --quiet', 'roles only');
-  withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const roles = await api.call('framework.roles', {}, { signal: cli.interrupt });
-      const rows = roles
-        .toSorted((a, b) => naturalCompare(a.role, b.role))
-        .map(({ role, weight, frameworks }) => ({
-          Role: role,
-          Weight: String(weight),
-          Frameworks: frameworks.join(','),
-        }));
-      printList(cli, rows, roleColumns, self.opts<ListOptions>(), 'Role');
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const roles = await api.call('framework.roles', {});
+    const rows = roles
+      .toSorted((a, b) => naturalCompare(a.role, b.role))
+      .map(({ role, weight, frameworks }) => ({
+        Role: role,
+        Weight: String(weight),
+        Frameworks: frameworks.join(','),
+      }));
+    printList(cli, rows, roleColumns, command.opts<ListOptions>(), 'Role');
+  });
 }
 
 function registerWeight(parent: SwarmdCommand, run: Run): void {
@@ -130,7 +114,7 @@ function registerWeight(parent: SwarmdCommand, run: Run): void {
     if (!/^\d*\.?\d+$/.test(text) || weight === 0)
       throw new UsageError(`invalid weight "${text}": give a positive number, such as 2 or 0.5`);
     return withApi(self, cli, async (api) => {
-      await api.call('framework.set-weight', { role, weight }, { signal: cli.interrupt });
+      await api.call('framework.set-weight', { role, weight });
       printLine(cli, role);
       return 0;
     });

@@ -17,6 +17,7 @@ import { forEachRef, withNearestName } from '../connection/lookup.ts';
 import { taskName } from '../output/rows.ts';
 import { printInspect, printLine, printList, type Column } from '../output/format.ts';
 import { withListFlags } from './service/list.ts';
+import { runForEach, runWithApi } from '../connection/run.ts';
 
 const columns: readonly Column[] = [
   ['NETWORK ID', 'ID'],
@@ -66,7 +67,7 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
     const { cli } = run;
     const spec = networkSpecOf(args[0] ?? '', new FlagReader(self.opts()));
     return withApi(self, cli, async (api) => {
-      const network = await api.call('network.create', { spec }, { signal: cli.interrupt });
+      const network = await api.call('network.create', { spec });
       printLine(cli, network.id);
       return 0;
     });
@@ -108,63 +109,56 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     '--no-trunc',
     'do not truncate ids',
   );
-  command.run(run, (_args, self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
-      const options = self.opts<{ filter: string[]; format?: string; quiet?: boolean; trunc?: boolean }>();
-      const filters = parseFilters(options.filter, ['id', 'name', 'label', 'driver', 'scope']);
-      const networks = await api.call('network.list', { stack: null }, { signal: cli.interrupt });
-      const rows = networks
-        .filter(
-          ({ id, spec }) =>
-            matchesFilter(filters, 'id', (value) => id.startsWith(value)) &&
-            matchesFilter(filters, 'name', (value) => spec.name.includes(value)) &&
-            matchesFilter(filters, 'driver', (value) => spec.driver === value) &&
-            matchesFilter(filters, 'scope', (value) => value === 'swarm') &&
-            matchesLabels(filters, 'label', spec.labels),
-        )
-        .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
-        .map(({ id, spec, subnet }) => ({
-          ID: shortId(id, options.trunc === false),
-          Name: spec.name,
-          Driver: spec.driver,
-          Scope: 'swarm',
-          Internal: String(spec.internal),
-          Subnet: subnet,
-          Labels: labelsText(spec.labels),
-        }));
-      printList(cli, rows, columns, options);
-      return 0;
-    });
+  runWithApi(command, run, async (api, cli) => {
+    const options = command.opts<{ filter: string[]; format?: string; quiet?: boolean; trunc?: boolean }>();
+    const filters = parseFilters(options.filter, ['id', 'name', 'label', 'driver', 'scope']);
+    const networks = await api.call('network.list', { stack: null });
+    const rows = networks
+      .filter(
+        ({ id, spec }) =>
+          matchesFilter(filters, 'id', (value) => id.startsWith(value)) &&
+          matchesFilter(filters, 'name', (value) => spec.name.includes(value)) &&
+          matchesFilter(filters, 'driver', (value) => spec.driver === value) &&
+          matchesFilter(filters, 'scope', (value) => value === 'swarm') &&
+          matchesLabels(filters, 'label', spec.labels),
+      )
+      .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
+      .map(({ id, spec, subnet }) => ({
+        ID: shortId(id, options.trunc === false),
+        Name: spec.name,
+        Driver: spec.driver,
+        Scope: 'swarm',
+        Internal: String(spec.internal),
+        Subnet: subnet,
+        Labels: labelsText(spec.labels),
+      }));
+    printList(cli, rows, columns, options);
   });
 }
 
 function registerInspect(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('inspect', 'show details of networks')
     .argument('<network...>', 'names or ids')
     .value('-f, --format <format>', 'json or a template')
     .flag('-v, --verbose', 'include attached services and tasks');
-  withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, cli, async (api) => {
-      const { format, verbose } = self.opts<{ format?: string; verbose?: boolean }>();
-      const found: unknown[] = [];
-      const exitCode = await forEachRef(cli, refs, async (ref) => {
-        const network = await inspectNetwork(cli, api, ref);
-        found.push(verbose === true ? { ...network, services: await usersOf(cli, api, network) } : network);
-      });
-      printInspect(cli, found, format);
-      return exitCode;
-    }),
-  );
+  runWithApi(command, run, async (api, cli, refs) => {
+    const { format, verbose } = command.opts<{ format?: string; verbose?: boolean }>();
+    const found: unknown[] = [];
+    const exitCode = await forEachRef(cli, refs, async (ref) => {
+      const network = await inspectNetwork(api, ref);
+      found.push(verbose === true ? { ...network, services: await usersOf(api, network) } : network);
+    });
+    printInspect(cli, found, format);
+    return exitCode;
+  });
 }
 
-async function inspectNetwork(cli: CliEnv, api: ApiConnection, ref: string): Promise<Network> {
+async function inspectNetwork(api: ApiConnection, ref: string): Promise<Network> {
   try {
-    return await api.call('network.inspect', { ref }, { signal: cli.interrupt });
+    return await api.call('network.inspect', { ref });
   } catch (error) {
-    const networks = await api.call('network.list', { stack: null }, { signal: cli.interrupt });
+    const networks = await api.call('network.list', { stack: null });
     throw withNearestName(
       error,
       ref,
@@ -174,11 +168,10 @@ async function inspectNetwork(cli: CliEnv, api: ApiConnection, ref: string): Pro
 }
 
 /** The services attached to a network, each with its virtual IP and task addresses there. */
-async function usersOf(cli: CliEnv, api: ApiConnection, network: Network): Promise<object> {
-  const options = { signal: cli.interrupt };
+async function usersOf(api: ApiConnection, network: Network): Promise<object> {
   const [services, tasks] = await Promise.all([
-    api.call('service.list', { stack: null }, options),
-    api.call('task.list', { service: null, node: null, stack: null }, options),
+    api.call('service.list', { stack: null }),
+    api.call('task.list', { service: null, node: null, stack: null }),
   ]);
   const users = services.filter(({ spec }) => spec.task.networks.some(({ target }) => target === network.id));
   return Object.fromEntries(
@@ -200,60 +193,50 @@ async function usersOf(cli: CliEnv, api: ApiConnection, network: Network): Promi
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('rm', 'remove networks')
     .alias('remove')
     .argument('<network...>', 'names or ids')
     .flag('-f, --force', 'ignore networks that do not exist');
-  withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, cli, (api) =>
-      forEachRef(cli, refs, async (ref) => {
-        try {
-          const { id } = await inspectNetwork(cli, api, ref);
-          await api.call('network.remove', { ref: id }, { signal: cli.interrupt });
-        } catch (error) {
-          const isGone = error instanceof SwarmdError && error.code === 'NOT_FOUND';
-          if (!isGone || self.opts<{ force?: boolean }>().force !== true) throw error;
-          return;
-        }
-        printLine(cli, ref);
-      }),
-    ),
-  );
+  runForEach(command, run, async (api, cli, ref) => {
+    try {
+      const { id } = await inspectNetwork(api, ref);
+      await api.call('network.remove', { ref: id });
+    } catch (error) {
+      const isGone = error instanceof SwarmdError && error.code === 'NOT_FOUND';
+      if (!isGone || command.opts<{ force?: boolean }>().force !== true) throw error;
+      return;
+    }
+    printLine(cli, ref);
+  });
 }
 
 function registerPrune(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('prune', 'remove unused networks')
     .list('--filter <key=value>', 'label=NAME[=VALUE], label!=NAME[=VALUE], or until=AGE such as 24h')
     .flag('-f, --force', 'do not ask for confirmation');
-  withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const options = { signal: cli.interrupt };
-      const matches = pruneFilter(self.opts<{ filter: string[] }>().filter, cli.clock.nowMs());
-      const [networks, services] = await Promise.all([
-        api.call('network.list', { stack: null }, options),
-        api.call('service.list', { stack: null }, options),
-      ]);
-      const used = new Set(services.flatMap(({ spec }) => spec.task.networks.map(({ target }) => target)));
-      const unused = networks.filter(
-        (network) => !network.spec.ingress && !used.has(network.id) && matches(network),
-      );
-      if (self.opts<{ force?: boolean }>().force !== true) {
-        const question = `This will remove ${unused.length} networks that no service uses: ${unused.map(({ spec }) => spec.name).join(', ')}`;
-        if (unused.length > 0 && !(await confirmed(cli, question))) return 0;
-      }
-      const removed: string[] = [];
-      for (const { id, spec } of unused) {
-        await api.call('network.remove', { ref: id }, options);
-        removed.push(spec.name);
-      }
-      if (removed.length > 0) printLine(cli, `Deleted Networks:\n${removed.join('\n')}\n`);
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const matches = pruneFilter(command.opts<{ filter: string[] }>().filter, cli.clock.nowMs());
+    const [networks, services] = await Promise.all([
+      api.call('network.list', { stack: null }),
+      api.call('service.list', { stack: null }),
+    ]);
+    const used = new Set(services.flatMap(({ spec }) => spec.task.networks.map(({ target }) => target)));
+    const unused = networks.filter(
+      (network) => !network.spec.ingress && !used.has(network.id) && matches(network),
+    );
+    if (command.opts<{ force?: boolean }>().force !== true) {
+      const question = `This will remove ${unused.length} networks that no service uses: ${unused.map(({ spec }) => spec.name).join(', ')}`;
+      if (unused.length > 0 && !(await confirmed(cli, question))) return;
+    }
+    const removed: string[] = [];
+    for (const { id, spec } of unused) {
+      await api.call('network.remove', { ref: id });
+      removed.push(spec.name);
+    }
+    if (removed.length > 0) printLine(cli, `Deleted Networks:\n${removed.join('\n')}\n`);
+  });
 }
 
 /** The predicate for the `--filter` values of `network prune`. */
@@ -301,25 +284,22 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
     } else {
       command.flag('-f, --force', 'no effect: the container is always disconnected');
     }
-    withConnectionFlags(command).run(run, ([ref = '', container = ''], self) =>
-      withApi(self, run.cli, async (api) => {
-        const options = { signal: run.cli.interrupt };
-        const { nodeId } = await api.call('info', {}, options);
-        const inspect = () => inspectContainer(run.cli, endpointOf(self, run.cli), container);
-        const found = await inspect();
-        const place = { ref, node: nodeId, container: found.Id };
-        if (verb === 'connect') {
-          const params = {
-            ...place,
-            address: self.opts<{ ip?: string }>().ip ?? null,
-            names: containerNames(found, []),
-          };
-          await connectWithNames((one) => api.call('network.connect', one, options), params);
-        } else await api.call('network.disconnect', place, options);
-        await networksChanged(found, inspect, run.cli.clock, options.signal);
-        return 0;
-      }),
-    );
+    runWithApi(command, run, async (api, cli, [ref = '', container = '']) => {
+      const options = { signal: cli.interrupt };
+      const { nodeId } = await api.call('info', {});
+      const inspect = () => inspectContainer(cli, endpointOf(command, cli), container);
+      const found = await inspect();
+      const place = { ref, node: nodeId, container: found.Id };
+      if (verb === 'connect') {
+        const params = {
+          ...place,
+          address: command.opts<{ ip?: string }>().ip ?? null,
+          names: containerNames(found, []),
+        };
+        await connectWithNames((one) => api.call('network.connect', one), params);
+      } else await api.call('network.disconnect', place);
+      await networksChanged(found, inspect, cli.clock, options.signal);
+    });
   }
 }
 

@@ -22,6 +22,7 @@ import { retryOnConflict } from '../../presentation/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { loadSources, readSources } from './stack/compose-files.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
+import { withSignal } from '../connection/host.ts';
 
 const STACK = 'hello';
 const SAMPLE_COMMAND = '__sample';
@@ -64,7 +65,8 @@ async function quickstart(cli: CliEnv, command: SwarmdCommand): Promise<number> 
   const node = await cli.startNode(optionsOf(cli, dataDir, flags.logLevel), {
     kind: isNew ? 'init' : 'resume',
   });
-  const api = cli.connect(`unix://${node.socketPath}`);
+  const connection = cli.connect(`unix://${node.socketPath}`);
+  const api = withSignal(connection, cli.interrupt);
   let exitCode = 1;
   try {
     await deploySample(cli, api, plan, foreign);
@@ -74,7 +76,7 @@ async function quickstart(cli: CliEnv, command: SwarmdCommand): Promise<number> 
       exitCode = await waitForExit(cli, node, { stopTasks: true });
     }
   } finally {
-    api.close();
+    connection.close();
     await node.stop({ stopTasks: true });
   }
   return exitCode;
@@ -111,8 +113,7 @@ async function deploySample(
   plan: StackPlan,
   foreign: ReadonlySet<number>,
 ): Promise<void> {
-  const call = { signal: cli.interrupt };
-  const existing = await api.call('service.list', { stack: STACK }, call);
+  const existing = await api.call('service.list', { stack: STACK });
   // Manual changes such as scaling are kept as long as the compose file is unchanged.
   if (isDeployed(plan, existing)) {
     for (const service of existing) await moveOffForeignPorts(cli, api, service, foreign);
@@ -134,14 +135,13 @@ async function moveOffForeignPorts(
   { id, spec }: ServiceView,
   foreign: ReadonlySet<number>,
 ): Promise<void> {
-  const call = { signal: cli.interrupt };
   const before = spec.endpoint.ports;
   const ports = await withFreePorts(cli, before, before, foreign);
   if (ports.every((port, i) => port === before[i])) return;
   await retryOnConflict(async () => {
-    const { meta, spec: latest } = await api.call('service.inspect', { ref: id }, call);
+    const { meta, spec: latest } = await api.call('service.inspect', { ref: id });
     const moved = { ...latest, endpoint: { ...latest.endpoint, ports } };
-    await api.call('service.update', { ref: id, version: meta.version, spec: moved }, call);
+    await api.call('service.update', { ref: id, version: meta.version, spec: moved });
   });
 }
 
@@ -151,8 +151,7 @@ async function waitAndShow(
   node: RunningNode,
   dataDir: string,
 ): Promise<number> {
-  const signal = cli.interrupt;
-  const services = await api.call('service.list', { stack: STACK }, { signal });
+  const services = await api.call('service.list', { stack: STACK });
   for (const { id, spec } of services) {
     printLine(cli, `Waiting for ${spec.name} …`);
     const wait = { quiet: false, strict: true, watchMaxMs: 0, timeoutMs: READY_MS };
@@ -160,7 +159,7 @@ async function waitAndShow(
     if (outcome.kind !== 'converged') return reportOutcome(cli, outcome, true, spec.name);
   }
   // List again: the managers allocate dynamic ports shortly after a service is created.
-  const ready = await api.call('service.list', { stack: STACK }, { signal });
+  const ready = await api.call('service.list', { stack: STACK });
   const [port] = ready.flatMap(({ spec, endpoint }) =>
     spec.endpoint.ports.map(({ publishedPort }, i) => publishedPort || endpoint.ports[i]?.publishedPort),
   );

@@ -5,12 +5,13 @@ import { normalizeHost } from '../../model/routes/normalize.ts';
 import { routerDefaults } from '../../model/routes/settings.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
 import { type Run, type SwarmdCommand } from '../command.ts';
-import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { withConnectionFlags } from '../connection/host.ts';
 import { withApiAt, withAtFlag } from '../connection/past.ts';
 import { matchesFilter, parseFilters } from '../flags/filters.ts';
 import { type ListOptions, printInspect, printLine, printList } from '../output/format.ts';
 import { routeColumns, routeRow } from '../output/routes.ts';
 import { registerRouteCertificates } from './route-certificates.ts';
+import { runWithApi } from '../connection/run.ts';
 
 export function registerRoute(program: SwarmdCommand, run: Run): void {
   const route = program.sub('route', 'show the HTTP routes of services and their certificates');
@@ -30,7 +31,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     const options = self.opts<ListOptions & { readonly filter: readonly string[] }>();
     const matches = routeFilter(options.filter);
     return withApiAt(self, run.cli, async (api, cli) => {
-      const routes = await api.call('route.list', { stack: null, service: null }, { signal: cli.interrupt });
+      const routes = await api.call('route.list', { stack: null, service: null });
       const rows = routes.filter(matches).map((route) => routeRow(route, cli.clock.nowMs()));
       printList(cli, rows, routeColumns, options, 'URL');
       return 0;
@@ -52,22 +53,17 @@ function routeFilter(given: readonly string[]): (route: RouteView) => boolean {
 }
 
 function registerSettings(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('settings', 'show the settings of the router and ACME; `swarmd swarm update` changes them')
     .value('-f, --format <format>', 'json or a template such as "{{.Router.HttpsPort}}"');
-  withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const { spec } = await api.call('cluster.inspect', {}, { signal: cli.interrupt });
-      const { format } = self.opts<{ format?: string }>();
-      const router = { ...routerDefaults, constraints: [], trustedProxies: [], ...spec.router };
-      if (format !== undefined) printInspect(cli, [{ router, acme: spec.acme ?? null }], format);
-      else
-        for (const [label, value] of settingsLines(spec))
-          printLine(cli, label.padEnd(20) + escapeValue(value));
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const { spec } = await api.call('cluster.inspect', {});
+    const { format } = command.opts<{ format?: string }>();
+    const router = { ...routerDefaults, constraints: [], trustedProxies: [], ...spec.router };
+    if (format !== undefined) printInspect(cli, [{ router, acme: spec.acme ?? null }], format);
+    else
+      for (const [label, value] of settingsLines(spec)) printLine(cli, label.padEnd(20) + escapeValue(value));
+  });
 }
 
 function settingsLines({ router = {}, acme }: ClusterSpec): (readonly [label: string, value: string])[] {

@@ -16,6 +16,7 @@ import { printInspect, printLine, printList, type Column } from '../output/forma
 import { fileProblem } from './stack/compose-files.ts';
 import { withListFlags } from './service/list.ts';
 import { humanDuration, labelsText, naturalCompare } from '../../presentation/format.ts';
+import { runForEach, runWithApi } from '../connection/run.ts';
 
 type Kind = 'secret' | 'config';
 
@@ -81,77 +82,60 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
       ...(templating === undefined ? {} : { templating }),
     };
     return withApi(self, cli, async (api) => {
-      const options = { signal: cli.interrupt };
-      const created =
-        kind === 'secret'
-          ? await api.call('secret.create', { spec }, options)
-          : await api.call('config.create', { spec }, options);
+      const created = await api.call(`${kind}.create`, { spec });
       printLine(cli, created.id);
       return 0;
     });
   });
 }
 
-function list(cli: CliEnv, api: ApiConnection, kind: Kind): Promise<readonly (Secret | Config)[]> {
-  const options = { signal: cli.interrupt };
-  return kind === 'secret'
-    ? api.call('secret.list', { stack: null }, options)
-    : listConfigs(api, null, cli.interrupt);
+function list(api: ApiConnection, kind: Kind): Promise<readonly (Secret | Config)[]> {
+  return kind === 'secret' ? api.call('secret.list', { stack: null }) : listConfigs(api, null);
 }
 
 function registerList(parent: SwarmdCommand, run: Run, kind: Kind): void {
-  const { cli } = run;
-  withListFlags(parent.sub('ls', `list ${kind}s`).alias('list')).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const options = self.opts<{ filter: string[]; format?: string; quiet?: boolean }>();
-      const filters = parseFilters(options.filter, ['id', 'label', 'name']);
-      const now = cli.clock.nowMs();
-      const ago = (at: number): string => `${humanDuration(now - at)} ago`;
-      const rows = (await list(cli, api, kind))
-        .filter(
-          ({ id, spec }) =>
-            matchesFilter(filters, 'id', (value) => id.startsWith(value)) &&
-            matchesFilter(filters, 'name', (value) => spec.name.startsWith(value)) &&
-            matchesLabels(filters, 'label', spec.labels),
-        )
-        .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
-        .map(({ id, spec, meta }) => ({
-          ID: id,
-          Name: spec.name,
-          CreatedAt: ago(meta.createdAt),
-          UpdatedAt: ago(meta.updatedAt),
-          Labels: labelsText(spec.labels),
-        }));
-      printList(cli, rows, columns, options);
-      return 0;
-    }),
-  );
+  const command = withListFlags(parent.sub('ls', `list ${kind}s`).alias('list'));
+  runWithApi(command, run, async (api, cli) => {
+    const options = command.opts<{ filter: string[]; format?: string; quiet?: boolean }>();
+    const filters = parseFilters(options.filter, ['id', 'label', 'name']);
+    const now = cli.clock.nowMs();
+    const ago = (at: number): string => `${humanDuration(now - at)} ago`;
+    const rows = (await list(api, kind))
+      .filter(
+        ({ id, spec }) =>
+          matchesFilter(filters, 'id', (value) => id.startsWith(value)) &&
+          matchesFilter(filters, 'name', (value) => spec.name.startsWith(value)) &&
+          matchesLabels(filters, 'label', spec.labels),
+      )
+      .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
+      .map(({ id, spec, meta }) => ({
+        ID: id,
+        Name: spec.name,
+        CreatedAt: ago(meta.createdAt),
+        UpdatedAt: ago(meta.updatedAt),
+        Labels: labelsText(spec.labels),
+      }));
+    printList(cli, rows, columns, options);
+  });
 }
 
 function registerInspect(parent: SwarmdCommand, run: Run, kind: Kind): void {
-  const { cli } = run;
   const command = parent
     .sub('inspect', `show details of ${kind}s`)
     .argument(`<${kind}...>`, 'names or ids')
     .value('-f, --format <format>', 'json or a template')
     .flag('--pretty', 'print in a human-readable format');
-  withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, cli, async (api) => {
-      const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
-      const found: (Secret | Config)[] = [];
-      const exitCode = await forEachRef(cli, refs, async (ref) => {
-        const options = { signal: cli.interrupt };
-        const object =
-          kind === 'secret'
-            ? await api.call('secret.inspect', { ref }, options)
-            : await api.call('config.inspect', { ref }, options);
-        found.push(kind === 'secret' ? withoutData(object as Secret) : object);
-      });
-      if (pretty === true) for (const object of found) cli.terminal.stdout.write(prettyFile(object, kind));
-      else printInspect(cli, found, format);
-      return exitCode;
-    }),
-  );
+  runWithApi(command, run, async (api, cli, refs) => {
+    const { format, pretty } = command.opts<{ format?: string; pretty?: boolean }>();
+    const found: (Secret | Config)[] = [];
+    const exitCode = await forEachRef(cli, refs, async (ref) => {
+      const object = await api.call(`${kind}.inspect`, { ref });
+      found.push(kind === 'secret' ? withoutData(object as Secret) : object);
+    });
+    if (pretty === true) for (const object of found) cli.terminal.stdout.write(prettyFile(object, kind));
+    else printInspect(cli, found, format);
+    return exitCode;
+  });
 }
 
 /** Strips a secret's data, even if the daemon sent it. */
@@ -177,19 +161,12 @@ function prettyFile(object: Secret | Config, kind: Kind): string {
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run, kind: Kind): void {
-  const { cli } = run;
   const command = parent
     .sub('rm', `remove ${kind}s`)
     .alias('remove')
     .argument(`<${kind}...>`, 'names or ids');
-  withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, cli, (api) =>
-      forEachRef(cli, refs, async (ref) => {
-        const options = { signal: cli.interrupt };
-        if (kind === 'secret') await api.call('secret.remove', { ref }, options);
-        else await api.call('config.remove', { ref }, options);
-        printLine(cli, ref);
-      }),
-    ),
-  );
+  runForEach(command, run, async (api, cli, ref) => {
+    await api.call(`${kind}.remove`, { ref });
+    printLine(cli, ref);
+  });
 }

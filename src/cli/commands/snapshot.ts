@@ -7,8 +7,8 @@ import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.t
 import type { CliEnv } from '../context.ts';
 import { nodeOptionsOf, withLocationFlags } from '../flags/daemon.ts';
 import { dataDirOf } from '../daemon/data-dir.ts';
-import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { formatTable, printInspect, printLine, printWarnings } from '../output/format.ts';
+import { runWithApi } from '../connection/run.ts';
 
 const FORMAT = 'json or a template such as "{{.index}}"';
 
@@ -20,33 +20,27 @@ export function registerSnapshot(program: SwarmdCommand, run: Run): void {
 }
 
 function registerSave(group: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = group
     .sub('save', 'write the state of the running cluster to a file')
     .argument('<file>', 'output file');
-  withConnectionFlags(command as SwarmdCommand).run(run, (args, self) =>
-    withApi(self, cli, async (api) => {
-      const path = resolve(cli.cwd, args[0] ?? '');
-      const taken = await api.call('cluster.snapshot', {}, { signal: cli.interrupt });
-      const state = Buffer.from(taken.state, 'base64');
-      const { clusterId, index, term, members } = taken;
-      const takenAt = cli.clock.nowMs();
-      const { encodeSnapshotFile, writeSnapshotFile } = await import(
-        '../../daemon/recovery/snapshot-file.ts'
-      );
-      const bytes = encodeSnapshotFile(
-        { format: 1, clusterId, index, term, takenAt, version: cli.version, members },
-        state,
-      );
-      await writeSnapshotFile(path, bytes);
-      printLine(
-        cli,
-        `Saved cluster ${clusterId} at entry ${index}, term ${term}: ${bytes.length} bytes in ${path}.`,
-      );
-      printLine(cli, 'The file contains the root key and every secret of the cluster: store it securely.');
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli, args) => {
+    const path = resolve(cli.cwd, args[0] ?? '');
+    const taken = await api.call('cluster.snapshot', {});
+    const state = Buffer.from(taken.state, 'base64');
+    const { clusterId, index, term, members } = taken;
+    const takenAt = cli.clock.nowMs();
+    const { encodeSnapshotFile, writeSnapshotFile } = await import('../../daemon/recovery/snapshot-file.ts');
+    const bytes = encodeSnapshotFile(
+      { format: 1, clusterId, index, term, takenAt, version: cli.version, members },
+      state,
+    );
+    await writeSnapshotFile(path, bytes);
+    printLine(
+      cli,
+      `Saved cluster ${clusterId} at entry ${index}, term ${term}: ${bytes.length} bytes in ${path}.`,
+    );
+    printLine(cli, 'The file contains the root key and every secret of the cluster: store it securely.');
+  });
 }
 
 function registerInspect(group: SwarmdCommand, run: Run): void {

@@ -45,11 +45,11 @@ async function stats(cli: CliEnv, command: SwarmdCommand, service: string | null
   const isLive = flags.stream !== false && cli.terminal.isTty && flags.format === undefined;
   const { interrupt, clock } = cli;
   return withApi(command, cli, async (api) => {
-    let before = await sample(api, service, interrupt);
+    let before = await sample(api, service);
     try {
       for (;;) {
         await sleep(clock, STATS_INTERVAL_MS, interrupt);
-        const now = await sample(api, service, interrupt);
+        const now = await sample(api, service);
         if (isLive) printRaw(cli, HOME);
         printList(cli, statsRows(before, now, flags.trunc === false), COLUMNS, flags);
         if (isLive) printRaw(cli, CLEAR_REST);
@@ -66,8 +66,8 @@ async function stats(cli: CliEnv, command: SwarmdCommand, service: string | null
   });
 }
 
-function sample(api: ApiConnection, service: string | null, signal: AbortSignal): Promise<TaskStatsView> {
-  return api.call('task.stats', { service }, { signal });
+function sample(api: ApiConnection, service: string | null): Promise<TaskStatsView> {
+  return api.call('task.stats', { service });
 }
 
 /** One row per task; CPU usage is the difference between the two samples. */

@@ -18,6 +18,7 @@ import { readGiven } from './stack/compose-files.ts';
 import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';
 import { registerInit, registerJoin, registerJoinToken, registerLeave } from './cluster.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
+import { runWithApi } from '../connection/run.ts';
 
 export function registerSwarm(program: SwarmdCommand, run: Run): void {
   const swarm = program.sub('swarm', 'manage the cluster');
@@ -32,14 +33,13 @@ export function registerSwarm(program: SwarmdCommand, run: Run): void {
 
 /** A mistyped label would otherwise close every published port unnoticed. */
 async function printIngressNodes(cli: CliEnv, api: ApiConnection): Promise<void> {
-  const options = { signal: cli.interrupt };
-  const { ingressConstraints = [] } = (await api.call('cluster.inspect', {}, options)).spec;
+  const { ingressConstraints = [] } = (await api.call('cluster.inspect', {})).spec;
   const constraints = parseConstraints(ingressConstraints);
   if (ingressConstraints.length === 0) {
     printLine(cli, 'Published ports are open on all nodes.');
     return;
   }
-  const nodes = await api.call('node.list', {}, options);
+  const nodes = await api.call('node.list', {});
   const { length } = nodes.filter((node) => constraints.ok && constraintsHold(constraints.value, node));
   printLine(
     cli,
@@ -83,9 +83,8 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       );
     }
     return withApi(self, cli, async (api) => {
-      const options = { signal: cli.interrupt };
       const before = await retryOnConflict(async () => {
-        const { meta, spec } = await api.call('cluster.inspect', {}, options);
+        const { meta, spec } = await api.call('cluster.inspect', {});
         const defaultProcessUser = (user ?? spec.defaultProcessUser) || undefined;
         const router = routerOf(flags, spec.router);
         const acme = acmeOf(flags, spec.acme, (file) => readGiven(cli, file));
@@ -98,7 +97,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
           router,
           acme,
         });
-        await api.call('cluster.update', { version: meta.version, spec: changed }, options);
+        await api.call('cluster.update', { version: meta.version, spec: changed });
         return spec;
       });
       printLine(cli, 'Swarm updated.');
@@ -135,7 +134,6 @@ interface AuthorityFlags {
 }
 
 function registerCertificateAuthority(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('ca', "show or rotate the cluster's root certificate")
     .flag(
@@ -150,26 +148,22 @@ function registerCertificateAuthority(parent: SwarmdCommand, run: Run): void {
       '--external-ca <url>': 'the managers always sign node certificates',
       '--cert-expiry <duration>': 'use `swarmd swarm update --cert-expiry`',
     });
-  withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const flags = self.opts<AuthorityFlags>();
-      if (flags.rotate !== true && (flags.caCert ?? flags.caKey) !== undefined) {
-        throw new UsageError('--ca-cert and --ca-key require --rotate', fullName(self), 1);
-      }
-      const options = { signal: cli.interrupt };
-      if (flags.rotate === true) {
-        await api.call('cluster.rotate-root', newRoot(cli, flags), options);
-        if (flags.detach === true) return 0;
-        const waiting = waitForRenewal(cli, api, flags.quiet === true);
-        const isOverTcp = hostOf(self, cli).startsWith('tcp://');
-        if (!(await (isOverTcp ? untilDisconnected(cli, waiting) : waiting))) return 0;
-      }
-      const { rootCertificatePem, rootRotation } = await api.call('cluster.inspect', {}, options);
-      if (rootRotation !== undefined) printError(cli, waitingLine(rootRotation.waitingFor));
-      cli.terminal.stdout.write(rootCertificatePem);
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const flags = command.opts<AuthorityFlags>();
+    if (flags.rotate !== true && (flags.caCert ?? flags.caKey) !== undefined) {
+      throw new UsageError('--ca-cert and --ca-key require --rotate', fullName(command), 1);
+    }
+    if (flags.rotate === true) {
+      await api.call('cluster.rotate-root', newRoot(cli, flags));
+      if (flags.detach === true) return;
+      const waiting = waitForRenewal(cli, api, flags.quiet === true);
+      const isOverTcp = hostOf(command, cli).startsWith('tcp://');
+      if (!(await (isOverTcp ? untilDisconnected(cli, waiting) : waiting))) return;
+    }
+    const { rootCertificatePem, rootRotation } = await api.call('cluster.inspect', {});
+    if (rootRotation !== undefined) printError(cli, waitingLine(rootRotation.waitingFor));
+    cli.terminal.stdout.write(rootCertificatePem);
+  });
 }
 
 function newRoot(
@@ -186,7 +180,7 @@ function newRoot(
 async function waitForRenewal(cli: CliEnv, api: ApiConnection, quiet: boolean): Promise<boolean> {
   let printed = '';
   while (!cli.interrupt.aborted) {
-    const { rootRotation } = await api.call('cluster.inspect', {}, { signal: cli.interrupt });
+    const { rootRotation } = await api.call('cluster.inspect', {});
     if (rootRotation === undefined) return true;
     const line = waitingLine(rootRotation.waitingFor);
     if (!quiet && line !== printed) printError(cli, line);
@@ -223,13 +217,10 @@ function waitingLine(nodes: readonly string[]): string {
 function registerUnlock(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const unlock = parent.sub('unlock', 'unlock a restarted manager; reads the key from standard input');
-  withConnectionFlags(unlock).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const key = await readUnlockKey(cli);
-      await api.call('node.unlock', { key }, { signal: cli.interrupt });
-      return 0;
-    }),
-  );
+  runWithApi(unlock, run, async (api, cli) => {
+    const key = await readUnlockKey(cli);
+    await api.call('node.unlock', { key });
+  });
   const key = parent
     .sub('unlock-key', 'show or rotate the unlock key')
     .flag('-q, --quiet', 'print only the key')
@@ -237,8 +228,7 @@ function registerUnlock(parent: SwarmdCommand, run: Run): void {
   withConnectionFlags(key).run(run, (_args, self) => {
     const { quiet, rotate } = self.opts<{ quiet?: boolean; rotate?: boolean }>();
     return withApi(self, cli, async (api) => {
-      const options = { signal: cli.interrupt };
-      const { unlockKey } = await api.call('cluster.unlock-key', { rotate: rotate === true }, options);
+      const { unlockKey } = await api.call('cluster.unlock-key', { rotate: rotate === true });
       if (unlockKey === null) {
         throw new SwarmdError(
           'FAILED_PRECONDITION',

@@ -15,7 +15,7 @@ export function registerVolume(program: SwarmdCommand, run: Run): void {
     const { node = null } = self.opts<{ node?: string }>();
     return withApi(self, cli, (api) =>
       forEachRef(cli, names, async (name) => {
-        await api.call('volume.abandon', { name, node }, { signal: cli.interrupt });
+        await api.call('volume.abandon', { name, node });
         printLine(cli, name);
       }),
     );

@@ -12,7 +12,7 @@ import { isSshUrl, parseSshAddress } from '../../host/remote/ssh-address.ts';
 import { type SshSettings, sshLauncher } from '../../host/remote/ssh.ts';
 import type { Tunnel } from '../../host/remote/tunnel.ts';
 import { readClientCertificates } from './client-certificates.ts';
-import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
+import type { DaemonConnection, Endpoint, CliEnv } from '../context.ts';
 import { retryChanges } from './idempotent-retry.ts';
 
 /** Opens connections on demand; `close` ends the ssh processes behind them. */
@@ -24,7 +24,7 @@ export class Connections {
     this.#sshSettings = sshSettings;
   }
 
-  readonly connect: CliEnv['connect'] = (target): ApiConnection => {
+  readonly connect: CliEnv['connect'] = (target): DaemonConnection => {
     const endpoint = typeof target === 'string' ? { host: target } : target;
     const client = connectApi(endpoint.host, this.#transport(endpoint), endpoint.token);
     const api = retryChanges(client, { clock: systemClock(), newKey: () => crypto.randomUUID() });

@@ -7,6 +7,7 @@ import { DEFAULT_CONTEXT, findContext, readContexts } from './context-store.ts';
 import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
+import type { ApiClient } from '../../model/api.ts';
 
 /** Adds `--host`, `--context` and `--data-dir` to a command, so that they may also follow its name. */
 export function withConnectionFlags(command: SwarmdCommand, names = '-H, --host <address>'): SwarmdCommand {
@@ -73,32 +74,35 @@ export function isRemote({ host }: Endpoint): boolean {
   return /^(ssh|tcp):\/\//.test(host);
 }
 
-/** Calls `work` with a connection to the daemon and closes it. */
-export async function withApi<T>(
-  command: SwarmdCommand,
-  cli: CliEnv,
-  work: (api: ApiConnection) => Promise<T>,
-): Promise<T> {
-  const api = cli.connect(endpointOf(command, cli));
+/** `api` with `signal` as the default of its calls. */
+export function withSignal(api: ApiClient, signal: AbortSignal): ApiConnection {
+  return {
+    call: (method, params, options = { signal }) => api.call(method, params, options),
+    serviceLogs: (params, options) => api.serviceLogs(params, options),
+    openChannel: (params, options) => api.openChannel(params, options),
+    ...(api.watch && { watch: api.watch.bind(api) }),
+  };
+}
+
+type Work<T> = (api: ApiConnection) => Promise<T>;
+
+/** Calls `work` with a connection to `endpoint` and closes it. */
+export async function withEndpoint<T>(cli: CliEnv, endpoint: Endpoint | string, work: Work<T>): Promise<T> {
+  const connection = cli.connect(endpoint);
   try {
     // ssh's prompts must be over before a command reads the terminal or starts a timer.
-    await api.logIn?.(cli.interrupt);
-    return await work(api);
+    await connection.logIn?.(cli.interrupt);
+    return await work(withSignal(connection, cli.interrupt));
   } finally {
-    api.close();
+    connection.close();
   }
 }
 
-/** Calls `work` with a connection to the daemon at a local socket and closes it. */
-export async function withLocalApi<T>(
-  cli: CliEnv,
-  socketPath: string,
-  work: (api: ApiConnection) => Promise<T>,
-): Promise<T> {
-  const api = cli.connect(`unix://${socketPath}`);
-  try {
-    return await work(api);
-  } finally {
-    api.close();
-  }
+/** Connects to the daemon that the command selects. */
+export async function withApi<T>(command: SwarmdCommand, cli: CliEnv, work: Work<T>): Promise<T> {
+  return await withEndpoint(cli, endpointOf(command, cli), work);
+}
+
+export function withLocalApi<T>(cli: CliEnv, socketPath: string, work: Work<T>): Promise<T> {
+  return withEndpoint(cli, `unix://${socketPath}`, work);
 }

@@ -7,16 +7,16 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
 import { findContract } from '../../model/access/permissions.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
-import type { ApiConnection } from '../context.ts';
+import type { DaemonConnection } from '../context.ts';
 
 /** Delay before the retry; long enough for a leader election. */
 export const RETRY_WAIT_MS = 1_000;
 
 /** Wraps `api` to add an idempotency key to the writes that clients retry, and to retry once after OUTCOME_UNKNOWN or NO_LEADER. */
 export function retryChanges(
-  api: ApiConnection,
+  api: DaemonConnection,
   dependencies: { readonly clock: Clock; newKey(): string },
-): ApiConnection {
+): DaemonConnection {
   return {
     serviceLogs: (params, options) => api.serviceLogs(params, options),
     openChannel: (params, options) => api.openChannel(params, options),

@@ -23,39 +23,30 @@ export function idsOf(
 }
 
 /** Lists the configs of `stack`, or all, without their data, which could exceed the response size limit. */
-export async function listConfigs(
-  api: ApiConnection,
-  stack: string | null,
-  signal: AbortSignal,
-): Promise<Config[]> {
+export async function listConfigs(api: ApiConnection, stack: string | null): Promise<Config[]> {
   try {
-    return await api.call('config.list', { stack, data: false }, { signal });
+    return await api.call('config.list', { stack, data: false });
   } catch (error) {
     // Older daemons reject the `data` parameter.
     if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') throw error;
-    return await api.call('config.list', { stack }, { signal });
+    return await api.call('config.list', { stack });
   }
 }
 
 /**
  * Ids of all networks, secrets and configs by name. Predefined node-local networks in `used` are created on first use.
  */
-export async function fetchIds(
-  cli: CliEnv,
-  api: ApiConnection,
-  used: readonly string[] = [],
-): Promise<IdsByName> {
-  const options = { signal: cli.interrupt };
+export async function fetchIds(api: ApiConnection, used: readonly string[] = []): Promise<IdsByName> {
   const [networks, secrets, configs] = await Promise.all([
-    api.call('network.list', { stack: null }, options),
-    api.call('secret.list', { stack: null }, options),
-    listConfigs(api, null, cli.interrupt),
+    api.call('network.list', { stack: null }),
+    api.call('secret.list', { stack: null }),
+    listConfigs(api, null),
   ]);
   const created: Network[] = [];
   for (const name of new Set(used)) {
     const spec = predefinedNetwork(name);
     if (spec === null || networks.some((network) => network.spec.name === name)) continue;
-    created.push(await api.call('network.create', { spec }, options));
+    created.push(await api.call('network.create', { spec }));
   }
   return idsOf([...networks, ...created], secrets, configs);
 }
@@ -82,16 +73,15 @@ export async function forEachRef(
 }
 
 /** Looks up a node by name or id; `self` is the node of the connected daemon. */
-export async function inspectNode(cli: CliEnv, api: ApiConnection, ref: string): Promise<NodeView> {
-  const options = { signal: cli.interrupt };
+export async function inspectNode(api: ApiConnection, ref: string): Promise<NodeView> {
   if (ref === 'self') {
-    const { nodeId } = await api.call('info', {}, options);
-    return api.call('node.inspect', { ref: nodeId }, options);
+    const { nodeId } = await api.call('info', {});
+    return api.call('node.inspect', { ref: nodeId });
   }
   try {
-    return await api.call('node.inspect', { ref }, options);
+    return await api.call('node.inspect', { ref });
   } catch (error) {
-    const nodes = await api.call('node.list', {}, options);
+    const nodes = await api.call('node.list', {});
     throw withNearestName(
       error,
       ref,

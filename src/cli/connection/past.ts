@@ -37,7 +37,7 @@ export function withApiAt<T>(
   const at = parseTime(command, '--at', text, clock.nowMs());
   return withApi(command, cli, async (api) => {
     // Asked first, so that a time that is not recorded gives one error instead of one per name.
-    await api.call('cluster.inspect', { at }, { signal: cli.interrupt }).catch((error: unknown) => {
+    await api.call('cluster.inspect', { at }).catch((error: unknown) => {
       throw historyError(error, '--at');
     });
     printError(cli, `As of ${localTimeText(at)}`);
@@ -57,10 +57,5 @@ function pastApi(api: ApiConnection, at: number): ApiConnection {
     if (method === 'info') return api.call(method, params, options);
     return Promise.reject(new SwarmdError('FAILED_PRECONDITION', `${method} is not recorded in the history`));
   };
-  return {
-    call,
-    serviceLogs: (params, options) => api.serviceLogs(params, options),
-    openChannel: (params, options) => api.openChannel(params, options),
-    close: () => api.close(),
-  };
+  return { ...api, call };
 }

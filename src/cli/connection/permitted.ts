@@ -6,13 +6,9 @@ import type { ApiConnection } from '../context.ts';
 
 const callers = new WeakMap<ApiConnection, Promise<Caller>>();
 
-export async function mayCall(
-  api: ApiConnection,
-  operation: Operation,
-  signal: AbortSignal,
-): Promise<boolean> {
+export async function mayCall(api: ApiConnection, operation: Operation): Promise<boolean> {
   const ask = (): Promise<Caller> =>
-    api.call('whoami', {}, { signal }).catch((error: unknown) => {
+    api.call('whoami', {}).catch((error: unknown) => {
       // A daemon without roles has only admins.
       if (unsupportedPart(error) === 'method') return LOCAL_ADMIN;
       throw error;

@@ -49,7 +49,7 @@ export async function findIdleDaemon(
 
 async function infoAt(cli: CliEnv, socket: string): Promise<InfoView | null> {
   try {
-    return await withLocalApi(cli, socket, (api) => api.call('info', {}, { signal: cli.interrupt }));
+    return await withLocalApi(cli, socket, (api) => api.call('info', {}));
   } catch (error) {
     if (error instanceof SwarmdError) return null;
     throw error;
@@ -64,7 +64,6 @@ export async function startMembership(
   mode: Extract<StartMode, { readonly kind: 'init' | 'join' }>,
   cli: CliEnv,
 ): Promise<InfoView> {
-  const signal = cli.interrupt;
   const isGiven = (name: string): boolean => {
     const option = command.options.find((one) => one.name() === name);
     return option !== undefined && command.getOptionValueSource(option.attributeName()) === 'cli';
@@ -89,24 +88,19 @@ export async function startMembership(
   if (mode.kind === 'init') {
     const { clusterSpec, labels } = options;
     const spec = clusterSpec === undefined ? null : { ...defaultClusterSpec, ...clusterSpec };
-    const info = await api.call('node.init', { ...params, force: false, spec }, { signal });
-    if (flags.has('label')) await setLabels(api, info.nodeId, labels, signal);
+    const info = await api.call('node.init', { ...params, force: false, spec });
+    if (flags.has('label')) await setLabels(api, info.nodeId, labels);
     return info;
   }
   const { token, remote } = mode;
   const remotes = [formatAddress(remote.host, remote.port)];
-  return await api.call('node.join', { ...params, token, remotes }, { signal });
+  return await api.call('node.join', { ...params, token, remotes });
 }
 
 /** `node.init` takes no labels: the daemon uses those that it was started with. */
-async function setLabels(
-  api: ApiConnection,
-  ref: string,
-  labels: NodeOptions['labels'],
-  signal: AbortSignal,
-): Promise<void> {
+async function setLabels(api: ApiConnection, ref: string, labels: NodeOptions['labels']): Promise<void> {
   await retryOnConflict(async () => {
-    const { meta, spec } = await api.call('node.inspect', { ref }, { signal });
-    await api.call('node.update', { ref, version: meta.version, spec: { ...spec, labels } }, { signal });
+    const { meta, spec } = await api.call('node.inspect', { ref });
+    await api.call('node.update', { ref, version: meta.version, spec: { ...spec, labels } });
   });
 }

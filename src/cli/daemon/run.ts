@@ -79,9 +79,7 @@ export async function runDaemon(
 
 /** Replaces the data directory's lock error with a clearer one if the daemon that holds it is a cluster member. */
 async function memberError({ cli, options }: Launch, error: SwarmdError): Promise<SwarmdError> {
-  const info = await withLocalApi(cli, options.socketPath, (api) =>
-    api.call('info', {}, { signal: cli.interrupt }).catch(() => null),
-  );
+  const info = await withLocalApi(cli, options.socketPath, (api) => api.call('info', {}).catch(() => null));
   if (info === null || info.role === 'none') return error;
   const advice = 'run "swarmd leave" first, or use another --data-dir for a second node on this machine';
   const message = `This node is already part of a swarm, as ${info.role}; ${advice}`;
@@ -153,7 +151,7 @@ function backgroundArgs(command: SwarmdCommand, cli: CliEnv, options: NodeOption
 async function runInBackground({ cli, command, options, mode, announce }: Launch): Promise<number> {
   const logFile = join(options.dataDir, 'swarmd.log');
   return await withLocalApi(cli, options.socketPath, async (api) => {
-    if (await isResponding(cli, api)) {
+    if (await isResponding(api)) {
       throw new SwarmdError(
         'LOCKED',
         `a daemon is already running with the data directory ${options.dataDir}`,
@@ -172,9 +170,9 @@ async function runInBackground({ cli, command, options, mode, announce }: Launch
   });
 }
 
-async function isResponding(cli: CliEnv, api: ApiConnection): Promise<boolean> {
+async function isResponding(api: ApiConnection): Promise<boolean> {
   try {
-    await api.call('info', {}, { signal: cli.interrupt });
+    await api.call('info', {});
     return true;
   } catch (error) {
     if (error instanceof SwarmdError && error.code === 'UNAVAILABLE') return false;
@@ -199,7 +197,7 @@ async function waitUntilResponding(
       );
     }
     try {
-      const info = await api.call('info', {}, { signal: cli.interrupt });
+      const info = await api.call('info', {});
       // A daemon started by init or join responds only once it is a member; any other response is from another daemon.
       if (mode.kind === 'resume' || info.nodeId !== '') return info;
     } catch (error) {

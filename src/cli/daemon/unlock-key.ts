@@ -5,7 +5,7 @@ import { printLine } from '../output/format.ts';
 
 /** Prints the unlock key with instructions; nothing if autolock is off. */
 export async function printUnlockKey(cli: CliEnv, api: ApiConnection): Promise<void> {
-  const { unlockKey } = await api.call('cluster.unlock-key', { rotate: false }, { signal: cli.interrupt });
+  const { unlockKey } = await api.call('cluster.unlock-key', { rotate: false });
   if (unlockKey === null) return;
   printLine(cli, 'To unlock a manager after a restart, run `swarmd swarm unlock` and enter this key:\n');
   printLine(cli, `    ${unlockKey}\n`);

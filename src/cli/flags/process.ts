@@ -11,7 +11,7 @@ export async function warnOfRootProcesses(
 ): Promise<void> {
   const processes = services.filter(({ task }) => task.runtime === 'process');
   if (processes.length === 0) return;
-  const { spec } = await api.call('cluster.inspect', {}, { signal: cli.interrupt });
+  const { spec } = await api.call('cluster.inspect', {});
   for (const { name, task } of processes) {
     const user = task.container.user || spec.defaultProcessUser;
     if (user === undefined) {

@@ -73,7 +73,7 @@ export async function reportRoutes(
 ): Promise<void> {
   let routes: readonly RouteView[];
   try {
-    routes = await api.call('route.list', { stack: null, service: null, ...of }, { signal: cli.interrupt });
+    routes = await api.call('route.list', { stack: null, service: null, ...of });
   } catch (error) {
     // The change itself has succeeded, so this must not fail the command.
     if (cli.interrupt.aborted) return;

@@ -31,12 +31,8 @@ const LABELS = {
 } as const;
 
 /** The revisions of `stack`, or of all stacks if it is null, oldest first. */
-export async function listConfigRevisions(
-  api: ApiConnection,
-  stack: string | null,
-  signal: AbortSignal,
-): Promise<Revision[]> {
-  return (await listConfigs(api, stack, signal))
+export async function listConfigRevisions(api: ApiConnection, stack: string | null): Promise<Revision[]> {
+  return (await listConfigs(api, stack))
     .map(({ id, meta, spec: { labels } }) => ({
       configId: id,
       stack: labels[STACK_LABEL] ?? '',
@@ -51,12 +47,8 @@ export async function listConfigRevisions(
 }
 
 /** Throws CORRUPT if the config has a revision's labels but no valid package. */
-export async function readConfigRevision(
-  api: ApiConnection,
-  id: string,
-  signal: AbortSignal,
-): Promise<Release> {
-  const { spec } = await api.call('config.inspect', { ref: id }, { signal });
+export async function readConfigRevision(api: ApiConnection, id: string): Promise<Release> {
+  const { spec } = await api.call('config.inspect', { ref: id });
   try {
     const document: unknown = JSON.parse(Buffer.from(spec.data, 'base64').toString());
     rejectNewerFormat(`config ${spec.name}`, document, REVISION_FORMAT);
@@ -78,7 +70,6 @@ async function writeRevision(
   stack: string,
   number: number,
   release: Release,
-  signal: AbortSignal,
   copyOf?: number,
 ): Promise<string> {
   const { file, text, name, version, values } = storedRelease(release);
@@ -94,7 +85,7 @@ async function writeRevision(
     data: Buffer.from(JSON.stringify({ format: REVISION_FORMAT, file, text, values })).toString('base64'),
   };
   try {
-    return (await api.call('config.create', { spec }, { signal })).id;
+    return (await api.call('config.create', { spec })).id;
   } catch (cause) {
     if (!(cause instanceof SwarmdError) || cause.code !== 'ALREADY_EXISTS') throw cause;
     throw new SwarmdError(
@@ -119,17 +110,16 @@ export async function asConfigRevision<T>(
   api: ApiConnection,
   { stack, revisions, current }: Installation,
   release: Release,
-  signal: AbortSignal,
   work: () => Promise<T>,
 ): Promise<T> {
   if (isCurrent(release, current)) return await work();
   const number = (revisions.at(-1)?.number ?? 0) + 1;
-  const id = await writeRevision(api, stack, number, release, signal);
+  const id = await writeRevision(api, stack, number, release);
   const done = await work().catch(async (error: unknown) => {
-    if (isRejection(error)) await api.call('config.remove', { ref: id }, { signal });
+    if (isRejection(error)) await api.call('config.remove', { ref: id });
     throw error;
   });
-  await removeOldestConfigs(api, revisions, number, signal);
+  await removeOldestConfigs(api, revisions, number);
   return done;
 }
 
@@ -139,12 +129,11 @@ export async function copyToConfig(
   { stack, revisions, current }: Installation,
   release: Release,
   stackRevision: number,
-  signal: AbortSignal,
 ): Promise<void> {
   if (isCurrent(release, current) || revisions.every(({ configId }) => configId === undefined)) return;
   const number = (revisions.at(-1)?.number ?? 0) + 1;
-  await writeRevision(api, stack, number, release, signal, stackRevision);
-  await removeOldestConfigs(api, revisions, number, signal);
+  await writeRevision(api, stack, number, release, stackRevision);
+  await removeOldestConfigs(api, revisions, number);
 }
 
 /** Removes the configs of those of `revisions` that the revision `latest` has pushed out of the history. */
@@ -152,9 +141,8 @@ async function removeOldestConfigs(
   api: ApiConnection,
   revisions: readonly Revision[],
   latest: number,
-  signal: AbortSignal,
 ): Promise<void> {
   for (const { configId, number } of revisions)
     if (configId !== undefined && number <= latest - REVISIONS_MAX)
-      await api.call('config.remove', { ref: configId }, { signal });
+      await api.call('config.remove', { ref: configId });
 }

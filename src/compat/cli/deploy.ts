@@ -71,10 +71,10 @@ export async function deployCallByCall(
   plan: StackPlan,
   options: DeployOptions,
 ): Promise<Deployed | null> {
-  const deployed = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
+  const deployed = await api.call('service.list', { stack: plan.name });
   const { services, warnings, problems } = omitNewerSettings(
     plan.services,
-    await clusterLevel(api, cli.interrupt),
+    await clusterLevel(api),
     deployed.map(({ spec }) => spec),
   );
   if (problems.length > 0) throw undeployable(plan.name, problems);
@@ -94,16 +94,15 @@ export async function deployCallByCall(
 
 /** Throws if the stack cannot be deployed. */
 async function compare({ cli, api, options }: Job, requested: StackDefinition): Promise<Comparison> {
-  const call = { signal: cli.interrupt };
   const [services, networks, secrets, configs] = await Promise.all([
-    api.call('service.list', { stack: null }, call),
-    api.call('network.list', { stack: null }, call),
-    api.call('secret.list', { stack: null }, call),
-    listConfigs(api, null, cli.interrupt),
+    api.call('service.list', { stack: null }),
+    api.call('network.list', { stack: null }),
+    api.call('secret.list', { stack: null }),
+    listConfigs(api, null),
   ]);
   const all = { services, networks, secrets, configs };
-  const kept = await withFormerValues(api, requested, all, cli.interrupt);
-  const { plan, superseded, problems } = await chooseVersions(api, kept.definition, all, cli.interrupt);
+  const kept = await withFormerValues(api, requested, all);
+  const { plan, superseded, problems } = await chooseVersions(api, kept.definition, all);
   const needed = planPrerequisites(plan, all);
   if (needed.problems.length + problems.length > 0)
     throw undeployable(plan.name, [...needed.problems, ...problems]);
@@ -139,7 +138,7 @@ function serviceChangeOf(change: ServiceChange): ObjectChange {
 
 async function preview({ cli, api }: Job, comparison: Comparison): Promise<null> {
   const { needed, pruned, superseded } = comparison;
-  const known = await fetchIds(cli, api);
+  const known = await fetchIds(api);
   const withNew = <Id>(ids: ReadonlyMap<string, Id>, specs: readonly { name: string }[]): Map<string, Id> =>
     new Map([...ids, ...specs.map(({ name }) => [name, 'new' as Id] as const)]);
   const ids = {
@@ -164,19 +163,18 @@ function report({ cli, options }: Job, changes: readonly ObjectChange[]): void {
 }
 
 async function apply(job: Job, comparison: Comparison): Promise<Deployed> {
-  const { cli, api } = job;
+  const { api } = job;
   const { definition, existing, needed, pruned, superseded } = comparison;
-  const call = { signal: cli.interrupt };
   const created: StackObject[] = [];
   const add = (kind: StackObject['kind'], { id, spec }: { id: string; spec: { name: string } }): void => {
     created.push({ kind, id, name: spec.name });
     report(job, [changeOf(kind, 'create', spec.name)]);
   };
   try {
-    for (const spec of needed.secrets) add('secret', await api.call('secret.create', { spec }, call));
-    for (const spec of needed.configs) add('config', await api.call('config.create', { spec }, call));
-    for (const spec of needed.networks) add('network', await api.call('network.create', { spec }, call));
-    const changes = serviceChanges(comparison, await fetchIds(cli, api));
+    for (const spec of needed.secrets) add('secret', await api.call('secret.create', { spec }));
+    for (const spec of needed.configs) add('config', await api.call('config.create', { spec }));
+    for (const spec of needed.networks) add('network', await api.call('network.create', { spec }));
+    const changes = serviceChanges(comparison, await fetchIds(api));
     for (const [i, batch] of inBatches(changes).entries())
       await deployBatch(job, batch, i === 0 ? pruned : []);
     await removeUnused(job, superseded);
@@ -226,8 +224,7 @@ async function deployBatch(
     ];
   });
   const remove = pruned.map(({ id }) => id);
-  if (services.length + remove.length > 0)
-    await api.call('service.deploy', { services, remove }, { signal: cli.interrupt });
+  if (services.length + remove.length > 0) await api.call('service.deploy', { services, remove });
   report(job, [
     ...pruned.map(({ spec }) => changeOf('service', 'remove', spec.name)),
     ...batch.map(serviceChangeOf),

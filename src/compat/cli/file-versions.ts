@@ -39,7 +39,6 @@ export async function chooseVersions(
   api: ApiConnection,
   requested: StackDefinition,
   existing: ExistingObjects,
-  signal: AbortSignal,
 ): Promise<VersionedPlan> {
   // The first pass only collects the comparisons, which are calls.
   const candidates = new Map<SecretSpec, { kind: FileKind; object: FileObject }[]>();
@@ -51,7 +50,7 @@ export async function chooseVersions(
   const same = new Map<SecretSpec, FileObject>();
   for (const [desired, list] of candidates)
     for (const { kind, object } of list)
-      if (!same.has(desired) && (await hasPayload(api, kind, object.id, desired.data, signal)))
+      if (!same.has(desired) && (await hasPayload(api, kind, object.id, desired.data)))
         same.set(desired, object);
   const chosen = choose(requested, existing, {
     hasPayload: (_kind, object, desired) => same.get(desired) === object,
@@ -59,7 +58,7 @@ export async function chooseVersions(
   });
   const others = [...chosen.others.values()].flat();
   const all = { service: null, node: null, stack: null };
-  const tasks = others.length === 0 ? [] : await api.call('task.list', all, { signal });
+  const tasks = others.length === 0 ? [] : await api.call('task.list', all);
   const superseded = unusedFiles(others, existing.services, tasks).map(({ kind, object }) => ({
     kind,
     id: object.id,
@@ -73,11 +72,10 @@ export async function withFormerValues(
   api: ApiConnection,
   requested: StackDefinition,
   existing: ExistingObjects,
-  signal: AbortSignal,
 ): Promise<KeptValues> {
   const payloads: FormerPayload[] = [];
   for (const former of formerPayloadsIn(requested, existing))
-    if (await hasPayload(api, former.kind, former.object.id, former.data, signal)) payloads.push(former);
+    if (await hasPayload(api, former.kind, former.object.id, former.data)) payloads.push(former);
   const values = keepFormerValues(requested, existing.services);
   const { definition, warnings } = keepFormerPayloads(values.definition, payloads);
   return { definition, warnings: [...values.warnings, ...warnings] };
@@ -87,17 +85,11 @@ export async function withFormerValues(
  * Secrets cannot be read back, so this sends a no-op update: the managers reject it if the content differs, and write
  * nothing otherwise.
  */
-async function hasPayload(
-  api: ApiConnection,
-  kind: FileKind,
-  ref: string,
-  data: string,
-  signal: AbortSignal,
-): Promise<boolean> {
+async function hasPayload(api: ApiConnection, kind: FileKind, ref: string, data: string): Promise<boolean> {
   try {
     await retryOnConflict(async () => {
-      const { meta, spec } = await api.call(`${kind}.inspect`, { ref }, { signal });
-      await api.call(`${kind}.update`, { ref, version: meta.version, labels: spec.labels, data }, { signal });
+      const { meta, spec } = await api.call(`${kind}.inspect`, { ref });
+      await api.call(`${kind}.update`, { ref, version: meta.version, labels: spec.labels, data });
     });
     return true;
   } catch (error) {

@@ -9,18 +9,17 @@ import { hasTasks, noStack } from '../../cli/commands/stack/lookup.ts';
 
 /** Removes the services, then the secrets, configs and networks. False if something remains. Throws NOT_FOUND. */
 export async function removeCallByCall(cli: CliEnv, api: ApiConnection, stack: string): Promise<boolean> {
-  const signal = cli.interrupt;
   const [services, secrets, configs, networks] = await Promise.all([
-    api.call('service.list', { stack }, { signal }),
-    api.call('secret.list', { stack }, { signal }),
-    listConfigs(api, stack, signal),
-    api.call('network.list', { stack }, { signal }),
+    api.call('service.list', { stack }),
+    api.call('secret.list', { stack }),
+    listConfigs(api, stack),
+    api.call('network.list', { stack }),
   ]);
   if (services.length + secrets.length + configs.length + networks.length === 0)
-    throw await noStack(cli, api, stack);
+    throw await noStack(api, stack);
   for (const service of services) {
     printLine(cli, `Removing service ${service.spec.name}`);
-    await api.call('service.remove', { ref: service.id }, { signal });
+    await api.call('service.remove', { ref: service.id });
   }
   const objects = [
     ...secrets.map(({ id, spec }) => ['secret', id, spec.name] as const),
@@ -30,7 +29,7 @@ export async function removeCallByCall(cli: CliEnv, api: ApiConnection, stack: s
   let isComplete = true;
   for (const [kind, ref, name] of objects) {
     try {
-      await retryWhileInUse(cli, api, stack, () => api.call(`${kind}.remove`, { ref }, { signal }));
+      await retryWhileInUse(cli, api, stack, () => api.call(`${kind}.remove`, { ref }));
       printLine(cli, `Removing ${kind} ${name}`);
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
@@ -64,7 +63,7 @@ async function retryWhileInUse(
       const now = cli.clock.monotonicMs();
       if (!isInUse || now > deadline) throw error;
       // With the stack's tasks gone, a lasting conflict means that something else uses the object.
-      if (!(await hasTasks(cli, api, stack))) deadline = Math.min(deadline, now + LAST_RELEASE_MS);
+      if (!(await hasTasks(api, stack))) deadline = Math.min(deadline, now + LAST_RELEASE_MS);
       await sleep(cli.clock, RETRY_MS, cli.interrupt);
     }
   }

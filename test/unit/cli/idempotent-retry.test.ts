@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { type ErrorCode, SwarmdError } from '../../../src/base/errors.ts';
-import type { ApiConnection } from '../../../src/cli/context.ts';
+import type { DaemonConnection } from '../../../src/cli/context.ts';
 import { RETRY_WAIT_MS, retryChanges } from '../../../src/cli/connection/idempotent-retry.ts';
 
 function setUp(...failures: readonly (ErrorCode | null)[]) {
@@ -18,7 +18,7 @@ function setUp(...failures: readonly (ErrorCode | null)[]) {
     },
     serviceLogs: () => assert.fail('no logs'),
     close: () => {},
-  } as unknown as ApiConnection;
+  } as unknown as DaemonConnection;
   let keys = 0;
   const retrying = retryChanges(api, { clock, newKey: () => `key${++keys}` });
   const { signal } = new AbortController();
@@ -77,7 +77,7 @@ it('reads and the keys of callers are unchanged; every write gets its own key', 
 
 it('keeps the watch of the connection, without which the dashboard would poll the lists', () => {
   const messages = (async function* () {})();
-  const api = { watch: () => messages } as unknown as ApiConnection;
+  const api = { watch: () => messages } as unknown as DaemonConnection;
   const retrying = retryChanges(api, { clock: new ManualClock(), newKey: () => '' });
   const { signal } = new AbortController();
   assert.equal(retrying.watch?.({ nodes: true, services: true, tasks: null }, { signal }), messages);

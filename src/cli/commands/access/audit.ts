@@ -58,7 +58,7 @@ function audit(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const print =
     flags.text('format') === 'json' ? jsonPrinter(cli) : tablePrinter(cli, flags.bool('trunc') === false);
   return withApi(command, cli, async (api) => {
-    const { records, end } = await lastRecords(api, filter, tail ?? Infinity, cli.interrupt);
+    const { records, end } = await lastRecords(api, filter, tail ?? Infinity);
     print(records);
     if (flags.bool('follow') === true) await follow(cli, api, { ...filter, after: end }, print);
     return 0;
@@ -70,7 +70,6 @@ async function lastRecords(
   api: ApiConnection,
   filter: AuditFilter,
   count: number,
-  signal: AbortSignal,
 ): Promise<{ readonly records: readonly AuditRecord[]; readonly end: string }> {
   const records: AuditRecord[] = [];
   const query = () => ({
@@ -78,12 +77,12 @@ async function lastRecords(
     newestFirst: true,
     limit: Math.max(1, Math.min(count - records.length, AUDIT_PAGE_MAX)),
   });
-  let page = await api.call('audit.list', query(), { signal });
+  let page = await api.call('audit.list', query());
   const { end } = page;
   for (;;) {
     records.push(...page.records);
     if (!page.more || records.length >= count) return { records: records.slice(0, count).reverse(), end };
-    page = await api.call('audit.list', { ...query(), after: page.cursor }, { signal });
+    page = await api.call('audit.list', { ...query(), after: page.cursor });
   }
 }
 
@@ -98,7 +97,7 @@ async function follow(
 ): Promise<void> {
   const { interrupt: signal } = cli;
   let next = query;
-  const poll = (waitMs: number) => api.call('audit.list', { ...next, waitMs }, { signal });
+  const poll = (waitMs: number) => api.call('audit.list', { ...next, waitMs });
   try {
     for (;;) {
       const page = await nextPage(cli, signal, poll);

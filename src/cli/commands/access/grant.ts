@@ -5,6 +5,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { type Column, type ListOptions, printLine, printList, printWarnings } from '../../output/format.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
+import { runWithApi } from '../../connection/run.ts';
 
 const columns: readonly Column[] = [
   ['STACKS', 'Pattern'],
@@ -30,25 +31,20 @@ export function registerGrant(program: SwarmdCommand, run: Run): void {
     .argument('<pattern>', 'the stacks; * matches any text')
     .argument('<grant...>', 'KIND or KIND=VALUE')
     .addHelpText('after', KINDS_HELP);
-  withConnectionFlags(add).run(run, ([stack = '', ...allows], self) =>
-    withApi(self, cli, async (api) =>
-      report(cli, stack, await api.call('grant.add', { stack, allows }, { signal: cli.interrupt })),
-    ),
+  runWithApi(add, run, async (api, cli, [stack = '', ...allows]) =>
+    report(cli, stack, await api.call('grant.add', { stack, allows })),
   );
   const list = grant
     .sub('ls', 'list grants')
     .alias('list')
     .value('--format <format>', 'table, json, or a template such as "{{.Grant}}"');
-  withConnectionFlags(list).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const grants = await api.call('grant.list', {}, { signal: cli.interrupt });
-      const rows = grants
-        .toSorted((a, b) => naturalCompare(a.id, b.id))
-        .flatMap(({ id, allows }) => allows.map((text) => ({ Pattern: id, Grant: text })));
-      printList(cli, rows, columns, self.opts<ListOptions>());
-      return 0;
-    }),
-  );
+  runWithApi(list, run, async (api, cli) => {
+    const grants = await api.call('grant.list', {});
+    const rows = grants
+      .toSorted((a, b) => naturalCompare(a.id, b.id))
+      .flatMap(({ id, allows }) => allows.map((text) => ({ Pattern: id, Grant: text })));
+    printList(cli, rows, columns, list.opts<ListOptions>());
+  });
   const remove = grant
     .sub('rm', 'remove grants; running tasks keep their access')
     .alias('remove')
@@ -59,7 +55,7 @@ export function registerGrant(program: SwarmdCommand, run: Run): void {
     if ((allows.length === 0) !== (self.opts<{ all?: boolean }>().all === true))
       throw new UsageError('name the grants to remove, or give --all');
     return withApi(self, cli, async (api) =>
-      report(cli, stack, await api.call('grant.remove', { stack, allows }, { signal: cli.interrupt })),
+      report(cli, stack, await api.call('grant.remove', { stack, allows })),
     );
   });
 }

@@ -22,10 +22,9 @@ export function createJoinToken(cli: CliEnv, command: SwarmdCommand, role: strin
     labels: keyValues('label', flags.list('label')),
   } as const;
   return withApi(command, cli, async (api) => {
-    const options = { signal: cli.interrupt };
     // Asked first: nothing may fail between creating the token and printing it.
-    const { advertiseAddress } = await api.call('info', {}, options);
-    const { id, token } = await api.call('join-token.issue', params, options);
+    const { advertiseAddress } = await api.call('info', {});
+    const { id, token } = await api.call('join-token.issue', params);
     if (flags.bool('quiet') === true) printLine(cli, token);
     else {
       printLine(cli, `Created join token ${id}, which is shown only once.`);
@@ -54,7 +53,7 @@ function expiryText(expiresAt: number | null, nowMs: number): string {
 
 export function listJoinTokens(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   return withApi(command, cli, async (api) => {
-    const tokens = await api.call('join-token.list', {}, { signal: cli.interrupt });
+    const tokens = await api.call('join-token.list', {});
     const rows = tokens
       .sort((a, b) => naturalCompare(a.id, b.id))
       .map(({ id, role, state, uses, usesMax, expiresAt, labels }) => ({
@@ -80,7 +79,7 @@ export function removeJoinTokens(
     let exitCode = 0;
     for (const name of names) {
       try {
-        await api.call('join-token.revoke', { name }, { signal: cli.interrupt });
+        await api.call('join-token.revoke', { name });
         printLine(cli, name);
       } catch (error) {
         if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;

@@ -12,7 +12,7 @@ import {
   readContexts,
   writeContexts,
 } from '../../connection/context-store.ts';
-import { selectionOf } from '../../connection/host.ts';
+import { selectionOf, withEndpoint } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { printError, printLine } from '../../output/format.ts';
@@ -29,13 +29,7 @@ async function withContext<T>(
   { name, description: _description, ...endpoint }: NamedContext,
   work: (api: ApiConnection) => Promise<T>,
 ): Promise<T> {
-  const api = cli.connect({ ...endpoint, certPathSource: `context "${name}"` });
-  try {
-    await api.logIn?.(cli.interrupt);
-    return await work(api);
-  } finally {
-    api.close();
-  }
+  return await withEndpoint(cli, { ...endpoint, certPathSource: `context "${name}"` }, work);
 }
 
 /** Reads the file again, which may have changed while the person signed in. */
@@ -88,9 +82,7 @@ export async function logIn(
 /** Throws if the context has a valid token of another kind, which could not be shown again once it is replaced. */
 async function hasSignIn(cli: CliEnv, context: NamedContext): Promise<boolean> {
   if (context.token === undefined) return false;
-  const caller = await withContext(cli, context, (api) =>
-    api.call('whoami', {}, { signal: cli.interrupt }),
-  ).catch((error: unknown) => {
+  const caller = await withContext(cli, context, (api) => api.call('whoami', {})).catch((error: unknown) => {
     if (isLapsed(error)) return null;
     throw error;
   });
@@ -112,14 +104,13 @@ function printUrl(cli: CliEnv, request: string, url: string): void {
 }
 
 async function inBrowser(cli: CliEnv, api: ApiConnection, port: number): Promise<SignedIn> {
-  const options = { signal: cli.interrupt };
   const listener = await RedirectListener.open(port);
   const late = new AbortController();
   const timer = cli.clock.setTimer(SIGN_IN_ATTEMPT_MS, () =>
     late.abort(new SwarmdError('TIMEOUT', 'the sign-in was not completed in time; run "swarmd login" again')),
   );
   try {
-    const { ticket, url } = await api.call('oidc.begin', { redirectUri: listener.uri }, options);
+    const { ticket, url } = await api.call('oidc.begin', { redirectUri: listener.uri });
     // A desktop opens any other kind of URL with some program.
     if (!isSafeUrl(url)) throw new SwarmdError('CORRUPT', 'the cluster returned a sign-in URL without https');
     const state = new URL(url).searchParams.get('state') ?? '';
@@ -131,7 +122,7 @@ async function inBrowser(cli: CliEnv, api: ApiConnection, port: number): Promise
         .on('error', () => {})
         .unref();
     const query = await listener.query(state, AbortSignal.any([cli.interrupt, late.signal]));
-    const result = await api.call('oidc.finish', { ticket, query }, options);
+    const result = await api.call('oidc.finish', { ticket, query });
     if (result.status === 'signed-in') return result;
     throw new SwarmdError('CORRUPT', 'the cluster did not complete the sign-in');
   } finally {
@@ -141,20 +132,19 @@ async function inBrowser(cli: CliEnv, api: ApiConnection, port: number): Promise
 }
 
 async function onAnotherDevice(cli: CliEnv, api: ApiConnection): Promise<SignedIn> {
-  const options = { signal: cli.interrupt };
-  const { ticket, url, device } = await api.call('oidc.begin', { redirectUri: null }, options);
+  const { ticket, url, device } = await api.call('oidc.begin', { redirectUri: null });
   printUrl(cli, `Open this page on any device, and confirm the code ${device?.userCode}`, url);
   // The cluster refuses the ticket when it expires.
   for (let waitMs = Math.max(POLL_MS_MIN, device?.intervalMs ?? 0); ; ) {
     await sleep(cli.clock, waitMs, cli.interrupt);
-    const result = await api.call('oidc.finish', { ticket, query: null }, options);
+    const result = await api.call('oidc.finish', { ticket, query: null });
     if (result.status === 'signed-in') return result;
     if (result.status === 'slow-down') waitMs += SLOW_DOWN_MS;
   }
 }
 
 function revoke(cli: CliEnv, context: NamedContext): Promise<null> {
-  return withContext(cli, context, (api) => api.call('oidc.logout', {}, { signal: cli.interrupt }));
+  return withContext(cli, context, (api) => api.call('oidc.logout', {}));
 }
 
 export async function logOut(cli: CliEnv, command: SwarmdCommand): Promise<number> {

@@ -49,9 +49,8 @@ export async function setProvider(cli: CliEnv, command: SwarmdCommand): Promise<
     ...(caFile === undefined ? {} : { caPem: readFlagFile(cli, 'ca-file', caFile) }),
   };
   return await withApi(command, cli, async (api) => {
-    const options = { signal: cli.interrupt };
-    const provider = await api.call('oidc.set', params, options);
-    printProvider(cli, provider, await api.call('info', {}, options));
+    const provider = await api.call('oidc.set', params);
+    printProvider(cli, provider, await api.call('info', {}));
     if (provider.endedSignIns > 0)
       printLine(cli, `\nSign-ins ended because these settings do not support them: ${provider.endedSignIns}`);
     return 0;
@@ -61,9 +60,8 @@ export async function setProvider(cli: CliEnv, command: SwarmdCommand): Promise<
 export function showProvider(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const { format } = command.opts<{ format?: string }>();
   return withApi(command, cli, async (api) => {
-    const options = { signal: cli.interrupt };
-    const provider = await api.call('oidc.inspect', {}, options);
-    if (format === undefined) printProvider(cli, provider, await api.call('info', {}, options));
+    const provider = await api.call('oidc.inspect', {});
+    if (format === undefined) printProvider(cli, provider, await api.call('info', {}));
     else printInspect(cli, [provider], format);
     return 0;
   });
@@ -88,7 +86,7 @@ function printProvider(cli: CliEnv, provider: OidcView, { apiAddress, advertiseA
 
 export function removeProvider(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   return withApi(command, cli, async (api) => {
-    const { endedSignIns } = await api.call('oidc.unset', {}, { signal: cli.interrupt });
+    const { endedSignIns } = await api.call('oidc.unset', {});
     printLine(cli, `Removed the identity provider. Sign-ins ended: ${endedSignIns}`);
     return 0;
   });

@@ -9,7 +9,6 @@ import {
 } from '../../../model/access/quota.ts';
 import { type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { forEachRef } from '../../connection/lookup.ts';
 import { FlagReader } from '../../flags/values.ts';
 import {
   type Column,
@@ -19,6 +18,7 @@ import {
   printList,
   type Row,
 } from '../../output/format.ts';
+import { runForEach, runWithApi } from '../../connection/run.ts';
 
 const columns: readonly Column[] = [
   ['STACKS', 'Pattern'],
@@ -52,7 +52,7 @@ function registerSet(parent: SwarmdCommand, run: Run): void {
     });
     if (Object.keys(limits).length === 0) throw new UsageError('give --tasks, --cpus or --memory');
     return withApi(self, cli, async (api) => {
-      const quota = await api.call('quota.set', { pattern, ...limits }, { signal: cli.interrupt });
+      const quota = await api.call('quota.set', { pattern, ...limits });
       printLine(cli, quota.id);
       const note = noteOf(quota);
       if (note !== '')
@@ -63,36 +63,27 @@ function registerSet(parent: SwarmdCommand, run: Run): void {
 }
 
 function registerList(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('ls', 'list quotas with their usage')
     .alias('list')
     .value('--format <format>', 'table, json, or a template such as "{{.Pattern}}"')
     .flag('-q, --quiet', 'patterns only');
-  withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const quotas = await api.call('quota.list', {}, { signal: cli.interrupt });
-      const rows = quotas.toSorted((a, b) => naturalCompare(a.id, b.id)).map(quotaRow);
-      printList(cli, rows, columns, self.opts<ListOptions>(), 'Pattern');
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const quotas = await api.call('quota.list', {});
+    const rows = quotas.toSorted((a, b) => naturalCompare(a.id, b.id)).map(quotaRow);
+    printList(cli, rows, columns, command.opts<ListOptions>(), 'Pattern');
+  });
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('rm', 'remove quotas')
     .alias('remove')
     .argument('<pattern...>', 'their patterns');
-  withConnectionFlags(command).run(run, (patterns, self) =>
-    withApi(self, cli, (api) =>
-      forEachRef(cli, patterns, async (pattern) => {
-        await api.call('quota.remove', { pattern }, { signal: cli.interrupt });
-        printLine(cli, pattern);
-      }),
-    ),
-  );
+  runForEach(command, run, async (api, cli, pattern) => {
+    await api.call('quota.remove', { pattern });
+    printLine(cli, pattern);
+  });
 }
 
 function quotaRow(quota: QuotaView): Row {

@@ -21,20 +21,18 @@ export function create(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   if (name === undefined || role === undefined)
     throw new UsageError('--name and --role are required', fullName(command), 1);
   return withApi(command, cli, async (api) => {
-    const { token, identity } = await createToken(api, { name, role, ...terms }, cli.interrupt).catch(
-      (error: unknown) => {
-        // After these the call may have been applied.
-        if (
-          error instanceof SwarmdError &&
-          ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED'].includes(error.code)
-        )
-          printError(
-            cli,
-            `warning: if "swarmd token ls" shows a new token ${name}, it cannot be recovered; remove it`,
-          );
-        throw error;
-      },
-    );
+    const { token, identity } = await createToken(api, { name, role, ...terms }).catch((error: unknown) => {
+      // After these the call may have been applied.
+      if (
+        error instanceof SwarmdError &&
+        ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED'].includes(error.code)
+      )
+        printError(
+          cli,
+          `warning: if "swarmd token ls" shows a new token ${name}, it cannot be recovered; remove it`,
+        );
+      throw error;
+    });
     if (quiet === true) printLine(cli, token);
     else {
       printLine(cli, `Token ${name} ${grantText(identity)}. It is shown only once.\n`);
@@ -48,15 +46,14 @@ export function create(cli: CliEnv, command: SwarmdCommand): Promise<number> {
 async function createToken(
   api: ApiConnection,
   params: ApiParams<'identity.create'>,
-  signal: AbortSignal,
 ): Promise<ApiResult<'identity.create'>> {
   try {
-    return await api.call('identity.create', params, { signal });
+    return await api.call('identity.create', params);
   } catch (error) {
     const ref = error instanceof SwarmdError ? error.details['lostIdentity'] : undefined;
     if (typeof ref !== 'string') throw error;
-    await api.call('identity.remove', { ref, force: true }, { signal });
-    return await api.call('identity.create', params, { signal });
+    await api.call('identity.remove', { ref, force: true });
+    return await api.call('identity.create', params);
   }
 }
 
@@ -79,7 +76,7 @@ function termFields(cli: CliEnv, { role, stacks }: Authority, expiresAt: number 
 
 export function list(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   return withApi(command, cli, async (api) => {
-    const identities = await api.call('identity.list', {}, { signal: cli.interrupt });
+    const identities = await api.call('identity.list', {});
     const rows = identities
       .sort((a, b) => naturalCompare(a.name, b.name) || a.meta.version - b.meta.version)
       .map((identity) => ({
@@ -104,7 +101,7 @@ export function list(cli: CliEnv, command: SwarmdCommand): Promise<number> {
 
 export function whoami(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   return withApi(command, cli, async (api) => {
-    const caller = await api.call('whoami', {}, { signal: cli.interrupt });
+    const caller = await api.call('whoami', {});
     const terms = termFields(cli, caller, caller.expiresAt ?? null);
     const row = { Name: caller.name, ...terms, Via: caller.via, From: caller.from };
     const columns: Column[] = [['NAME', 'Name'], ...termColumns, ['VIA', 'Via'], ['FROM', 'From']];
@@ -117,7 +114,7 @@ export function remove(cli: CliEnv, command: SwarmdCommand, refs: readonly strin
   const { force = false } = command.opts<{ force?: boolean }>();
   return withApi(command, cli, (api) =>
     forEachRef(cli, refs, async (ref) => {
-      await api.call('identity.remove', { ref, force }, { signal: cli.interrupt });
+      await api.call('identity.remove', { ref, force });
       printLine(cli, ref);
     }),
   );
@@ -131,10 +128,9 @@ export function revokeCertificates(
   const { force = false, allLegacy = false } = command.opts<{ force?: boolean; allLegacy?: boolean }>();
   if (allLegacy === refs.length > 0)
     throw new UsageError('name certificates, or use --all-legacy', fullName(command), 1);
-  const options = { signal: cli.interrupt };
   return withApi(command, cli, async (api) => {
     // Asked first, because the caller may be revoking its own certificate.
-    const unreachable = (await api.call('node.list', {}, options))
+    const unreachable = (await api.call('node.list', {}))
       .filter(({ managerStatus }) => managerStatus?.reachable === false)
       .map(({ description }) => description.hostname);
     if (unreachable.length > 0)
@@ -143,15 +139,15 @@ export function revokeCertificates(
         `warning: these managers cannot be reached, and accept legacy certificates until they are back: ${unreachable.join(', ')}`,
       );
     if (allLegacy) {
-      await api.call('identity.revoke-legacy', { serial: 'all', force }, options);
+      await api.call('identity.revoke-legacy', { serial: 'all', force });
       printLine(cli, 'All legacy certificates are revoked.');
       return 0;
     }
     const revoke = async (ref: string): Promise<void> => {
       const target = certificateOf(cli, ref);
       await ('serial' in target
-        ? api.call('identity.revoke-legacy', { ...target, force }, options)
-        : api.call('identity.remove', { ...target, force }, options));
+        ? api.call('identity.revoke-legacy', { ...target, force })
+        : api.call('identity.remove', { ...target, force }));
       printLine(cli, ref);
     };
     return await forEachRef(cli, refs, revoke);

@@ -55,7 +55,7 @@ export function registerToken(program: SwarmdCommand, run: Run): void {
     'revokeCertificates',
     group
       .sub('revoke-cert [certificate...]', 'revoke client certificates by file, directory or serial number')
-      .flag('--all-legacy', 'revoke every certificate that `token ls` does not list, such as those of 0.1.0')
+      .flag('--all-legacy', 'revoke every certificate that `token ls` does not list')
       .flag(...force),
   );
   const whoami = program

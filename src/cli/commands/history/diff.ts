@@ -37,7 +37,7 @@ async function diff(cli: CliEnv, command: SwarmdCommand): Promise<number> {
     stack,
   };
   const difference = await withApi(command, cli, (api) =>
-    api.call('history.diff', params, { signal: cli.interrupt }).catch((error: unknown) => {
+    api.call('history.diff', params).catch((error: unknown) => {
       throw historyError(error, 'swarmd diff');
     }),
   );

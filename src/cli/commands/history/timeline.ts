@@ -17,9 +17,7 @@ export function registerTimeline(program: SwarmdCommand, run: Run): void {
 
 async function timeline(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
   const range = rangeOf(command, cli);
-  const story = await withApi(command, cli, (api) =>
-    api.call('event.timeline', { ref, ...range }, { signal: cli.interrupt }),
-  );
+  const story = await withApi(command, cli, (api) => api.call('event.timeline', { ref, ...range }));
   for (const warning of coverageWarnings(story, range)) printError(cli, warning);
   if (story.truncated)
     printError(cli, `warning: these are the last ${TIMELINE_LINES_MAX} lines; use --until for earlier ones`);

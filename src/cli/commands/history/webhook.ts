@@ -2,8 +2,6 @@
 import { SwarmdError } from '../../../base/errors.ts';
 import { alertKinds, type WebhookView } from '../../../model/history/webhook.ts';
 import { type Run, type SwarmdCommand } from '../../command.ts';
-import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { forEachRef } from '../../connection/lookup.ts';
 import { FlagReader } from '../../flags/values.ts';
 import {
   type Column,
@@ -14,6 +12,7 @@ import {
   type Row,
 } from '../../output/format.ts';
 import { humanDuration, naturalCompare } from '../../../presentation/format.ts';
+import { runForEach, runWithApi } from '../../connection/run.ts';
 
 const columns: readonly Column[] = [
   ['NAME', 'Name'],
@@ -34,7 +33,6 @@ export function registerWebhook(program: SwarmdCommand, run: Run): void {
 }
 
 function registerCreate(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('create', 'create a webhook, and print its signing secret')
     .argument('<name>', 'name')
@@ -42,70 +40,54 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
     .list('--alert <kind>', `send only this kind: ${alertKinds.join(', ')}`)
     .list('--stack <pattern>', 'send the alerts of services only for these stacks; * matches any text')
     .flag('-q, --quiet', 'print only the secret');
-  withConnectionFlags(command).run(run, ([name = '', given = ''], self) =>
-    withApi(self, cli, async (api) => {
-      const flags = new FlagReader(self.opts());
-      const url = given === '-' ? new TextDecoder().decode(await cli.readStdin()).trim() : given;
-      const params = { name, url, alerts: flags.list('alert'), stacks: flags.list('stack') };
-      const { secret } = await api.call('webhook.create', params, { signal: cli.interrupt });
-      printLine(cli, secret);
-      if (flags.bool('quiet') !== true)
-        printError(
-          cli,
-          `This secret signs the messages, and is not shown again. To try it: swarmd webhook test ${name}`,
-        );
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli, [name = '', given = '']) => {
+    const flags = new FlagReader(command.opts());
+    const url = given === '-' ? new TextDecoder().decode(await cli.readStdin()).trim() : given;
+    const params = { name, url, alerts: flags.list('alert'), stacks: flags.list('stack') };
+    const { secret } = await api.call('webhook.create', params);
+    printLine(cli, secret);
+    if (flags.bool('quiet') !== true)
+      printError(
+        cli,
+        `This secret signs the messages, and is not shown again. To try it: swarmd webhook test ${name}`,
+      );
+  });
 }
 
 function registerList(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('ls', 'list webhooks with their last delivery or error')
     .alias('list')
     .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
     .flag('-q, --quiet', 'names only');
-  withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, cli, async (api) => {
-      const webhooks = await api.call('webhook.list', {}, { signal: cli.interrupt });
-      const rows = webhooks
-        .toSorted((a, b) => naturalCompare(a.id, b.id))
-        .map((webhook) => webhookRow(webhook, cli.clock.nowMs()));
-      printList(cli, rows, columns, self.opts<ListOptions>(), 'Name');
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli) => {
+    const webhooks = await api.call('webhook.list', {});
+    const rows = webhooks
+      .toSorted((a, b) => naturalCompare(a.id, b.id))
+      .map((webhook) => webhookRow(webhook, cli.clock.nowMs()));
+    printList(cli, rows, columns, command.opts<ListOptions>(), 'Name');
+  });
 }
 
 function registerTest(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent.sub('test', 'send a test message from the leader, once').argument('<name>', 'name');
-  withConnectionFlags(command).run(run, ([name = ''], self) =>
-    withApi(self, cli, async (api) => {
-      const { error } = await api.call('webhook.test', { name }, { signal: cli.interrupt });
-      if (error !== '')
-        throw new SwarmdError('FAILED_PRECONDITION', `the test of webhook ${name} failed: ${error}`);
-      printLine(cli, 'delivered');
-      return 0;
-    }),
-  );
+  runWithApi(command, run, async (api, cli, [name = '']) => {
+    const { error } = await api.call('webhook.test', { name });
+    if (error !== '')
+      throw new SwarmdError('FAILED_PRECONDITION', `the test of webhook ${name} failed: ${error}`);
+    printLine(cli, 'delivered');
+  });
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run): void {
-  const { cli } = run;
   const command = parent
     .sub('rm', 'remove webhooks and their undelivered messages')
     .alias('remove')
     .argument('<name...>', 'names');
-  withConnectionFlags(command).run(run, (names, self) =>
-    withApi(self, cli, (api) =>
-      forEachRef(cli, names, async (name) => {
-        await api.call('webhook.remove', { name }, { signal: cli.interrupt });
-        printLine(cli, name);
-      }),
-    ),
-  );
+  runForEach(command, run, async (api, cli, name) => {
+    await api.call('webhook.remove', { name });
+    printLine(cli, name);
+  });
 }
 
 function webhookRow(

@@ -22,13 +22,12 @@ const COPY_WAIT_MS = 30_000;
 
 export function pushImages(cli: CliEnv, command: SwarmdCommand, images: readonly string[]): Promise<number> {
   const flags = command.opts<{ detach?: boolean; upload?: boolean }>();
-  const signal = cli.interrupt;
   return withApi(command, cli, async (api) => {
-    await requireClusterImages(api, signal);
+    await requireClusterImages(api);
     if (flags.upload === true) await upload(cli, command, images);
     const pushed: ImageView[] = [];
     for (const image of images) {
-      const view = await api.call('image.push', { image }, { signal }).catch((error: unknown) => {
+      const view = await api.call('image.push', { image }).catch((error: unknown) => {
         if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
         const hint = isRemote(endpointOf(command, cli)) ? ", or send this machine's with --upload" : '';
         throw new SwarmdError(error.code, error.message + hint, { cause: error });
@@ -36,9 +35,7 @@ export function pushImages(cli: CliEnv, command: SwarmdCommand, images: readonly
       printLine(cli, view.reference);
       pushed.push(view);
     }
-    const platforms = (await api.call('node.list', {}, { signal })).map(
-      ({ description }) => description.platform,
-    );
+    const platforms = (await api.call('node.list', {})).map(({ description }) => description.platform);
     for (const { pushedAs, platform } of pushed) {
       const problem = platformProblem([platform], platforms);
       if (problem !== null) printError(cli, `warning: ${pushedAs} ${problem}`);
@@ -58,7 +55,7 @@ async function waitForCopies(cli: CliEnv, api: ApiConnection, pushed: ImageView)
       return printError(cli, `warning: ${where}; the cluster keeps trying, and the leader's log says why`);
     }
     await sleep(clock, POLL_MS, signal);
-    image = await api.call('image.inspect', { ref: image.id }, { signal });
+    image = await api.call('image.inspect', { ref: image.id });
   }
 }
 
@@ -95,7 +92,7 @@ const columns: readonly Column[] = [
 
 export function listImages(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   return withApi(command, cli, async (api) => {
-    const images = await api.call('image.list', {}, { signal: cli.interrupt });
+    const images = await api.call('image.list', {});
     const rows = images
       .sort((a, b) => naturalCompare(a.pushedAs, b.pushedAs) || b.meta.createdAt - a.meta.createdAt)
       .map((image) => ({
@@ -118,7 +115,7 @@ export function removeImages(cli: CliEnv, command: SwarmdCommand, refs: readonly
     let exitCode = 0;
     for (const ref of refs) {
       try {
-        const kept = await api.call('image.untag', { ref }, { signal: cli.interrupt });
+        const kept = await api.call('image.untag', { ref });
         printLine(cli, ref);
         if (kept !== null && kept.names.length === 0)
           printError(

@@ -31,8 +31,8 @@ function buildError({ file, line, key }: ServiceBuild, reason: string, cause?: u
 }
 
 /** Throws FAILED_PRECONDITION if the cluster cannot store images yet. */
-export async function requireClusterImages(api: ApiConnection, signal: AbortSignal): Promise<void> {
-  const { featureLevel = 1 } = await api.call('cluster.inspect', {}, { signal });
+export async function requireClusterImages(api: ApiConnection): Promise<void> {
+  const { featureLevel = 1 } = await api.call('cluster.inspect', {});
   if (featureLevel >= CLUSTER_IMAGES_LEVEL) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
@@ -74,11 +74,10 @@ export async function buildImages(
   options: BuildOptions,
 ): Promise<StackPlan> {
   if (plan.builds.length === 0) return plan;
-  const signal = cli.interrupt;
   const builds = inBuildOrder(plan.builds);
-  await requireClusterImages(api, signal);
+  await requireClusterImages(api);
   if (options.dryRun === true) return await previewBuilds(cli, api, plan);
-  if (!(await mayCall(api, 'image.push', signal))) {
+  if (!(await mayCall(api, 'image.push'))) {
     const advice = 'push the image to a registry, and name it with "image" alone';
     throw new SwarmdError(
       'PERMISSION_DENIED',
@@ -91,7 +90,7 @@ export async function buildImages(
     const { image } = build;
     if (pushed.has(imageName(image))) continue;
     if (!options.quiet) printError(cli, `Pushing ${image} to the cluster`);
-    pushed.set(imageName(image), await api.call('image.push', { image }, { signal }));
+    pushed.set(imageName(image), await api.call('image.push', { image }));
   }
   const services = plan.services.map((spec) => withExactImages(spec, [...pushed.values()]));
   return { ...plan, services };
@@ -105,7 +104,7 @@ async function previewBuilds(cli: CliEnv, api: ApiConnection, plan: StackPlan): 
     `would build ${names.join(', ')}; an image that comes out different also updates its services`,
   );
   const unbuilt = { id: `sha256:${'0'.repeat(64)}`, names, platform: { os: '', architecture: '' } };
-  const images = [...(await listPushed(api, cli.interrupt)), unbuilt];
+  const images = [...(await listPushed(api)), unbuilt];
   return { ...plan, services: plan.services.map((spec) => withExactImages(spec, images)) };
 }
 
@@ -156,12 +155,11 @@ export function withSkippedBuilds(plan: StackPlan): StackPlan {
  * For a deployment that builds nothing: a service that has only a `build` keeps its deployed image, or else gets the
  * one that was last pushed under its name. Throws COMPOSE if there is neither.
  */
-export async function keepBuiltImages(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
+export async function keepBuiltImages(api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
   const builds = plan.builds.filter(({ hasImage }) => !hasImage);
   if (builds.length === 0) return plan;
-  const signal = cli.interrupt;
-  const images = await listPushed(api, signal);
-  const deployed = await api.call('service.list', { stack: plan.name }, { signal });
+  const images = await listPushed(api);
+  const deployed = await api.call('service.list', { stack: plan.name });
   const kept = builds.map((build) => {
     const name = imageName(build.image);
     const running = deployed.find(({ spec }) => spec.name === build.service)?.spec.task.container.image;

@@ -4,9 +4,9 @@ import { unsupportedPart } from '../../../model/unsupported.ts';
 import type { ApiConnection } from '../../context.ts';
 
 /** The cluster's images; none on a daemon that predates them. */
-export async function listPushed(api: ApiConnection, signal: AbortSignal): Promise<readonly ImageView[]> {
+export async function listPushed(api: ApiConnection): Promise<readonly ImageView[]> {
   try {
-    return await api.call('image.list', {}, { signal });
+    return await api.call('image.list', {});
   } catch (error) {
     if (unsupportedPart(error) === 'method') return [];
     throw error;

@@ -46,10 +46,9 @@ export async function addNode(cli: CliEnv, command: SwarmdCommand, url: string):
   const request = requestOf(command, flags, url);
   return await withRollout(cli, command, async (rollout) => {
     const { api } = rollout;
-    const options = { signal: cli.interrupt };
     // A daemon that cannot add nodes fails here, before the host is touched.
-    const nodes = await api.call('node.list', {}, options);
-    const manager = await api.call('info', {}, options);
+    const nodes = await api.call('node.list', {});
+    const manager = await api.call('info', {});
     report(cli, request.address.host, 'connecting');
     const shell = await RootShell.open(request.address, cli.sshSettings(), cli.interrupt);
     try {
@@ -174,7 +173,7 @@ function join(
     const { nodeId } = await hostApi.call('info', {}, options);
     if (nodeId !== '') return nodeId;
     report(cli, address.host, `joining as a ${role}`);
-    const tokens = await api.call('cluster.tokens', { rotate: null }, options);
+    const tokens = await api.call('cluster.tokens', { rotate: null });
     const remotes = [...new Set([manager.advertiseAddress, ...manager.managers.map((one) => one.address)])];
     return (await hostApi.call('node.join', { ...place, token: tokens[role], remotes }, options)).nodeId;
   });

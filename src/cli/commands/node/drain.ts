@@ -10,16 +10,16 @@ import { printError } from '../../output/format.ts';
 const POLL_MS = 500;
 
 /** The tasks that have yet to leave a drained node. None if it is not drained, or down. */
-async function tasksLeft(cli: CliEnv, api: ApiConnection, node: NodeView): Promise<readonly TaskView[]> {
+async function tasksLeft(api: ApiConnection, node: NodeView): Promise<readonly TaskView[]> {
   if (node.spec.availability !== 'drain' || node.status.state === 'down') return [];
   const params = { service: null, node: node.id, stack: null };
-  const tasks = await api.call('task.list', params, { signal: cli.interrupt });
+  const tasks = await api.call('task.list', params);
   return tasks.filter(({ status }) => !isTerminalState(status.state));
 }
 
 /** One message for each budget that holds the node's drain. */
-export async function drainHolds(cli: CliEnv, api: ApiConnection, node: NodeView): Promise<string[]> {
-  return drainHoldsOf(await tasksLeft(cli, api, node));
+export async function drainHolds(api: ApiConnection, node: NodeView): Promise<string[]> {
+  return drainHoldsOf(await tasksLeft(api, node));
 }
 
 /** Prints what holds the drain. With `waits`, it goes on until no task is left or the drain is called off. */
@@ -31,7 +31,7 @@ export async function followDrain(
 ): Promise<void> {
   const printed = new Set<string>();
   for (let node = drained; ; ) {
-    const tasks = await tasksLeft(cli, api, node);
+    const tasks = await tasksLeft(api, node);
     const hint = `To ignore budgets: swarmd node update --availability drain --force ${node.description.hostname}`;
     const holds = drainHoldsOf(tasks);
     for (const line of holds.length === 0 ? [] : [...holds, hint]) {
@@ -40,6 +40,6 @@ export async function followDrain(
     }
     if (!waits || tasks.length === 0) return;
     await sleep(cli.clock, POLL_MS, cli.interrupt);
-    node = await api.call('node.inspect', { ref: node.id }, { signal: cli.interrupt });
+    node = await api.call('node.inspect', { ref: node.id });
   }
 }

@@ -189,17 +189,12 @@ export async function waitUntilReady(rollout: Rollout, nodeId: string, version?:
 }
 
 /** Stores a node's ssh address in its labels, so that `node upgrade` finds it from any machine. */
-export async function saveSshAddress(
-  { cli, api }: Rollout,
-  nodeId: string,
-  { url }: SshAddress,
-): Promise<void> {
-  const options = { signal: cli.interrupt };
+export async function saveSshAddress({ api }: Rollout, nodeId: string, { url }: SshAddress): Promise<void> {
   await retryOnConflict(async () => {
-    const { meta, spec } = await api.call('node.inspect', { ref: nodeId }, options);
+    const { meta, spec } = await api.call('node.inspect', { ref: nodeId });
     if (spec.labels[SSH_LABEL] === url) return;
     const labels = { ...spec.labels, [SSH_LABEL]: url };
-    await api.call('node.update', { ref: nodeId, version: meta.version, spec: { ...spec, labels } }, options);
+    await api.call('node.update', { ref: nodeId, version: meta.version, spec: { ...spec, labels } });
   });
 }
 

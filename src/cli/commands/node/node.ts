@@ -7,7 +7,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { withApiAt, withAtFlag } from '../../connection/past.ts';
+import { withAtFlag } from '../../connection/past.ts';
 import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import { forEachRef, inspectNode } from '../../connection/lookup.ts';
 import { printError, printInspect, printLine, printList, printWarnings } from '../../output/format.ts';
@@ -18,6 +18,7 @@ import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { drainHolds, followDrain } from './drain.ts';
 import { changeTaints } from '../../flags/placement-rules.ts';
 import { abandonAdvice } from '../../../model/placement/local-volumes.ts';
+import { runForEach, runWithApi } from '../../connection/run.ts';
 
 export function registerNode(program: SwarmdCommand, run: Run): void {
   const node = program.sub('node', 'manage nodes');
@@ -76,14 +77,9 @@ function registerUpgrade(parent: SwarmdCommand, run: Run): void {
 function registerRole(parent: SwarmdCommand, run: Run, name: string, role: NodeSpec['role']): void {
   const help = role === 'manager' ? 'promote workers to managers' : 'demote managers to workers';
   const command = parent.sub(name, help).argument('<node...>', 'names, ids or "self"');
-  withConnectionFlags(command).run(run, (refs, self) => {
-    const { cli } = run;
-    return withApi(self, cli, (api) =>
-      forEachRef(cli, refs, async (ref) =>
-        printLine(cli, await retryOnConflict(() => setRole(cli, api, ref, role))),
-      ),
-    );
-  });
+  runForEach(command, run, async (api, cli, ref) =>
+    printLine(cli, await retryOnConflict(() => setRole(cli, api, ref, role))),
+  );
 }
 
 async function setRole(
@@ -92,11 +88,11 @@ async function setRole(
   ref: string,
   role: NodeSpec['role'],
 ): Promise<string> {
-  const node = await inspectNode(cli, api, ref);
+  const node = await inspectNode(api, ref);
   const { hostname } = node.description;
   if (node.spec.role === role) return `Node ${hostname} is already a ${role}.`;
   const params = { ref: node.id, version: node.meta.version, spec: { ...node.spec, role } };
-  const updated = await api.call('node.update', params, { signal: cli.interrupt });
+  const updated = await api.call('node.update', params);
   printWarnings(cli, updated.warnings);
   return role === 'manager'
     ? `Node ${hostname} promoted to a manager in the swarm.`
@@ -108,45 +104,31 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     .sub('ls', 'list nodes')
     .alias('list')
     .flag('--versions', "add a column with each node's swarmd version");
-  withListFlags(withAtFlag(list)).run(run, (_args, command) =>
-    withApiAt(command, run.cli, async (api, cli) => {
-      const options = command.opts<{
-        filter: string[];
-        format?: string;
-        quiet?: boolean;
-        versions?: boolean;
-      }>();
-      const signal = cli.interrupt;
-      const [nodes, info] = await Promise.all([
-        api.call('node.list', {}, { signal }),
-        api.call('info', {}, { signal }),
-      ]);
-      const filters = parseFilters(options.filter, [
-        'id',
-        'label',
-        'node.label',
-        'membership',
-        'name',
-        'role',
-      ]);
-      const listed = nodes
-        .filter(
-          (node) =>
-            matchesFilter(filters, 'id', (value) => node.id.startsWith(value)) &&
-            matchesFilter(filters, 'name', (value) => node.description.hostname.startsWith(value)) &&
-            matchesFilter(filters, 'role', (value) => node.spec.role === value) &&
-            matchesFilter(filters, 'membership', (value) => value === 'accepted') &&
-            matchesLabels(filters, 'label', node.description.engineLabels) &&
-            matchesLabels(filters, 'node.label', node.spec.labels),
-        )
-        .sort((a, b) => naturalCompare(a.description.hostname, b.description.hostname));
-      const rows = listed.map((node) => nodeRow(node, info.nodeId));
-      const extra = options.versions === true ? [['VERSION', 'Version'] as const] : [];
-      printList(cli, rows, [...nodeColumns, ...extra], options);
-      if (options.format === undefined && options.quiet !== true) printNodeWarnings(cli, listed);
-      return 0;
-    }),
-  );
+  runWithApi(withListFlags(withAtFlag(list)), run, async (api, cli) => {
+    const options = list.opts<{
+      filter: string[];
+      format?: string;
+      quiet?: boolean;
+      versions?: boolean;
+    }>();
+    const [nodes, info] = await Promise.all([api.call('node.list', {}), api.call('info', {})]);
+    const filters = parseFilters(options.filter, ['id', 'label', 'node.label', 'membership', 'name', 'role']);
+    const listed = nodes
+      .filter(
+        (node) =>
+          matchesFilter(filters, 'id', (value) => node.id.startsWith(value)) &&
+          matchesFilter(filters, 'name', (value) => node.description.hostname.startsWith(value)) &&
+          matchesFilter(filters, 'role', (value) => node.spec.role === value) &&
+          matchesFilter(filters, 'membership', (value) => value === 'accepted') &&
+          matchesLabels(filters, 'label', node.description.engineLabels) &&
+          matchesLabels(filters, 'node.label', node.spec.labels),
+      )
+      .sort((a, b) => naturalCompare(a.description.hostname, b.description.hostname));
+    const rows = listed.map((node) => nodeRow(node, info.nodeId));
+    const extra = options.versions === true ? [['VERSION', 'Version'] as const] : [];
+    printList(cli, rows, [...nodeColumns, ...extra], options);
+    if (options.format === undefined && options.quiet !== true) printNodeWarnings(cli, listed);
+  });
 }
 
 /** Warnings printed below `node ls`; further ones are only counted. */
@@ -170,20 +152,17 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     .argument('<node...>', 'names, ids or "self"')
     .value('-f, --format <format>', 'json or a template such as "{{.Status.State}}"')
     .flag('--pretty', 'print in a human-readable format');
-  withConnectionFlags(withAtFlag(command)).run(run, (refs, self) =>
-    withApiAt(self, run.cli, async (api, cli) => {
-      const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
-      const found: NodeView[] = [];
-      const exitCode = await forEachRef(cli, refs, async (ref) => {
-        found.push(await inspectNode(cli, api, ref));
-      });
-      if (pretty === true)
-        for (const node of found)
-          cli.terminal.stdout.write(prettyNode(node, await drainHolds(cli, api, node)));
-      else printInspect(cli, found, format);
-      return exitCode;
-    }),
-  );
+  runWithApi(withAtFlag(command), run, async (api, cli, refs) => {
+    const { format, pretty } = command.opts<{ format?: string; pretty?: boolean }>();
+    const found: NodeView[] = [];
+    const exitCode = await forEachRef(cli, refs, async (ref) => {
+      found.push(await inspectNode(api, ref));
+    });
+    if (pretty === true)
+      for (const node of found) cli.terminal.stdout.write(prettyNode(node, await drainHolds(api, node)));
+    else printInspect(cli, found, format);
+    return exitCode;
+  });
 }
 
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
@@ -227,16 +206,16 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     }
     return withApi(self, cli, async (api) => {
       if (dryRun) {
-        const node = await inspectNode(cli, api, args[0] ?? '');
+        const node = await inspectNode(api, args[0] ?? '');
         const params = { lose: [], drain: [node.id] };
-        const forecast = await api.call('node.forecast', params, { signal: cli.interrupt });
+        const forecast = await api.call('node.forecast', params);
         printForecast(cli, forecast, undefined);
         return 0;
       }
       const removed = new Set(flags.list('label-rm'));
       const added = keyValues('label-add', flags.list('label-add'));
       const updated = await retryOnConflict(async () => {
-        const { id, meta, spec: before } = await inspectNode(cli, api, args[0] ?? '');
+        const { id, meta, spec: before } = await inspectNode(api, args[0] ?? '');
         const kept = Object.entries(before.labels).filter(([name]) => !removed.has(name));
         const spec: NodeSpec = {
           ...before,
@@ -246,11 +225,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
           labels: { ...Object.fromEntries(kept), ...added },
           ...(changesTaints && { taints: changeTaints(flags, before.taints ?? []) }),
         };
-        return await api.call(
-          'node.update',
-          { ref: id, version: meta.version, spec },
-          { signal: cli.interrupt },
-        );
+        return await api.call('node.update', { ref: id, version: meta.version, spec });
       });
       printLine(cli, args[0] ?? '');
       printWarnings(cli, updated.warnings);
@@ -264,19 +239,15 @@ function registerPs(parent: SwarmdCommand, run: Run): void {
   const command = parent
     .sub('ps', 'list the tasks of nodes')
     .argument('[node...]', 'names or ids (default: self)');
-  withTaskFlags(withAtFlag(command)).run(run, (refs, self) =>
-    withApiAt(self, run.cli, async (api, cli) => {
-      const signal = cli.interrupt;
-      const nodes = await api.call('node.list', {}, { signal });
-      const lists = [];
-      for (const ref of refs.length === 0 ? ['self'] : refs) {
-        const node = await inspectNode(cli, api, ref);
-        lists.push(await api.call('task.list', { service: null, node: node.id, stack: null }, { signal }));
-      }
-      printTasks(cli, lists.flat(), nodes, self.opts());
-      return 0;
-    }),
-  );
+  runWithApi(withTaskFlags(withAtFlag(command)), run, async (api, cli, refs) => {
+    const nodes = await api.call('node.list', {});
+    const lists = [];
+    for (const ref of refs.length === 0 ? ['self'] : refs) {
+      const node = await inspectNode(api, ref);
+      lists.push(await api.call('task.list', { service: null, node: node.id, stack: null }));
+    }
+    printTasks(cli, lists.flat(), nodes, command.opts());
+  });
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run): void {
@@ -290,8 +261,8 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     const force = self.opts<{ force?: boolean }>().force === true;
     return withApi(self, cli, (api) =>
       forEachRef(cli, refs, async (ref) => {
-        const node = await inspectNode(cli, api, ref);
-        const removed = await api.call('node.remove', { ref: node.id, force }, { signal: cli.interrupt });
+        const node = await inspectNode(api, ref);
+        const removed = await api.call('node.remove', { ref: node.id, force });
         printLine(cli, ref);
         printWarnings(cli, removed?.warnings);
         for (const { name, services, required } of removed?.volumes ?? []) {

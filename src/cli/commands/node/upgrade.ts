@@ -77,8 +77,8 @@ export async function upgradeNodes(
     const { version } = rollout.binaries;
     const { order, skipped } = await selectNodes(rollout, refs);
     const given = new Map<string, SshAddress>();
-    for (const [ref, address] of pairs) given.set((await inspectNode(cli, api, ref)).id, address);
-    const manager = await api.call('info', {}, { signal: cli.interrupt });
+    for (const [ref, address] of pairs) given.set((await inspectNode(api, ref)).id, address);
+    const manager = await api.call('info', {});
     const targets = targetsOf(order, { given, endpoint: endpointOf(command, cli), manager });
     if (targets.length > 0) await upgradeTargets(rollout, targets, flags.bool('dry-run') === true);
     else if (skipped.length === 0) printLine(cli, `Nothing to upgrade: the nodes run swarmd ${version}.`);
@@ -97,12 +97,12 @@ function parsePair(command: SwarmdCommand, text: string): readonly [string, SshA
 
 /** The nodes to upgrade, in order. A daemon that is down may have been stopped on purpose, so only a named one is started. */
 async function selectNodes(
-  { cli, api, binaries: { version } }: Rollout,
+  { api, binaries: { version } }: Rollout,
   refs: readonly string[],
 ): Promise<{ readonly order: NodeView[]; readonly skipped: NodeView[] }> {
-  const cluster = await api.call('node.list', {}, { signal: cli.interrupt });
+  const cluster = await api.call('node.list', {});
   const named = new Set<string>();
-  for (const ref of refs) named.add((await inspectNode(cli, api, ref)).id);
+  for (const ref of refs) named.add((await inspectNode(api, ref)).id);
   const selected = cluster.filter(({ id }) => named.size === 0 || named.has(id));
   const newer = selected.filter(({ description }) => compareVersions(description.swarmdVersion, version) > 0);
   if (newer.length > 0)
@@ -178,7 +178,7 @@ function printPlan(cli: CliEnv, targets: readonly Target[], version: string): vo
 }
 
 async function finishDryRun({ cli, api }: Rollout, targets: readonly Target[]): Promise<void> {
-  const cluster = await api.call('node.list', {}, { signal: cli.interrupt });
+  const cluster = await api.call('node.list', {});
   const firstManager = targets.find(({ node }) => node.managerStatus !== undefined);
   const obstacle = firstManager === undefined ? null : quorumObstacle(cluster, firstManager.node);
   if (obstacle !== null) throw refusal(obstacle);
@@ -234,7 +234,7 @@ async function runStep(rollout: Rollout, { node, address, shell, change }: Step)
   const { hostname } = node.description;
   if (address !== null) await saveSshAddress(rollout, node.id, address);
   // Read beforehand: the only manager cannot supply its key while it is locked.
-  const { unlockKey } = await api.call('cluster.unlock-key', { rotate: false }, options);
+  const { unlockKey } = await api.call('cluster.unlock-key', { rotate: false });
   await applyChange(cli, shell, hostname, change);
   if (unlockKey !== null && node.managerStatus !== undefined) {
     await withHostApi(shell, change.dataDir, async (hostApi) => {

@@ -125,16 +125,16 @@ export const install: Action = async (cli, command, [source = '', name]) => {
     );
   return await withApi(command, cli, async (api) => {
     const signal = cli.interrupt;
-    if ((await listInstallations(api, signal)).has(stack))
+    if ((await listInstallations(api)).has(stack))
       throw new SwarmdError(
         'ALREADY_EXISTS',
         `${stack} is already installed; choose another name, or upgrade it: swarmd package upgrade ${stack}`,
       );
-    const stacks = (await storesStacks(api, signal)) ? await api.call('stack.list', {}, { signal }) : [];
+    const stacks = (await storesStacks(api)) ? await api.call('stack.list', {}, { signal }) : [];
     const objects = await Promise.all([
       api.call('service.list', { stack }, { signal }),
       api.call('secret.list', { stack }, { signal }),
-      listConfigs(api, stack, signal),
+      listConfigs(api, stack),
     ]);
     if (
       objects.some(({ length }) => length > 0) ||
@@ -152,7 +152,7 @@ export const upgrade: Action = (cli, command, [stack = '', source]) =>
   withApi(command, cli, async (api) => {
     const flags = command.opts<PackageFlags>();
     checkRepositoryFlags(flags);
-    const found = await installed(cli, api, stack);
+    const found = await installed(api, stack);
     const { current } = found;
     const isKept = source === undefined && flags.repository === undefined;
     const from = isKept ? current.from : await fetchPackage(cli, source ?? current.from.name, flags);
@@ -169,7 +169,7 @@ export const upgrade: Action = (cli, command, [stack = '', source]) =>
 
 export const rollback: Action = (cli, command, [stack = '', number]) =>
   withApi(command, cli, async (api) => {
-    const found = await installed(cli, api, stack);
+    const found = await installed(api, stack);
     const { revisions } = found;
     const target =
       number === undefined ? revisions.at(-2) : revisions.find((one) => String(one.number) === number);
@@ -180,7 +180,7 @@ export const rollback: Action = (cli, command, [stack = '', number]) =>
         `${stack} has no revision ${number ?? 'to go back to'}; it has ${known}`,
       );
     }
-    const release = await readRevision(api, target, cli.interrupt);
+    const release = await readRevision(api, target);
     checkSecrecy(found.current.from, release.from, new Map());
     return await deploy(cli, command, api, found, release);
   });
@@ -204,7 +204,7 @@ function rowOf({ clock }: CliEnv, { stack, number, name, version, at }: Revision
 
 export const list: Action = (cli, command) =>
   withApi(command, cli, async (api) => {
-    const rows = [...(await listInstallations(api, cli.interrupt)).values()]
+    const rows = [...(await listInstallations(api)).values()]
       .flatMap(({ revisions }) => revisions.slice(-1))
       .sort((a, b) => naturalCompare(a.stack, b.stack))
       .map((one) => rowOf(cli, one));
@@ -214,8 +214,8 @@ export const list: Action = (cli, command) =>
 
 export const history: Action = (cli, command, [stack = '']) =>
   withApi(command, cli, async (api) => {
-    const rows = (await installed(cli, api, stack)).revisions.map(async (revision) => {
-      const release = await readRevision(api, revision, cli.interrupt);
+    const rows = (await installed(api, stack)).revisions.map(async (revision) => {
+      const release = await readRevision(api, revision);
       return {
         ...rowOf(cli, revision),
         Options: labelsText(storedRelease(release).values),
@@ -228,20 +228,15 @@ export const history: Action = (cli, command, [stack = '']) =>
 
 export const uninstall: Action = (cli, command, [stack = '']) =>
   withApi(command, cli, async (api) => {
-    await installed(cli, api, stack);
+    await installed(api, stack);
     return (await removeStack(cli, api, stack, true)) ? 0 : 1;
   });
 
-async function installed(
-  { interrupt }: CliEnv,
-  api: ApiConnection,
-  stack: string,
-): Promise<Required<Installation>> {
-  const all = await listInstallations(api, interrupt);
+async function installed(api: ApiConnection, stack: string): Promise<Required<Installation>> {
+  const all = await listInstallations(api);
   const found = all.get(stack);
   const last = found?.revisions.at(-1);
-  if (found !== undefined && last !== undefined)
-    return { ...found, current: await readRevision(api, last, interrupt) };
+  if (found !== undefined && last !== undefined) return { ...found, current: await readRevision(api, last) };
   const hint = didYouMean(stack, all.keys());
   throw new SwarmdError(
     'NOT_FOUND',
@@ -296,10 +291,9 @@ async function deploy(
 ): Promise<number> {
   const { stack } = installation;
   const { from, values } = release;
-  const call = { signal: cli.interrupt };
   const existing = {
-    services: await api.call('service.list', { stack }, call),
-    secrets: await api.call('secret.list', { stack }, call),
+    services: await api.call('service.list', { stack }),
+    secrets: await api.call('secret.list', { stack }),
   };
   const plan = planPackage(from, stack, values, existing, systemRandom(), former);
   const options = deployOptionsOf(cli, command);
@@ -307,12 +301,10 @@ async function deploy(
   const check = requireRevision(installation.stackRevision, 'package history');
   const apply = (): Promise<Deployed | null> =>
     applyStack(cli, api, plan, { ...options, check, package: storedRelease(release) });
-  const isInStack = options.dryRun || (await storesStacks(api, call.signal));
-  const deployed = await (isInStack
-    ? apply()
-    : asConfigRevision(api, installation, release, call.signal, apply));
+  const isInStack = options.dryRun || (await storesStacks(api));
+  const deployed = await (isInStack ? apply() : asConfigRevision(api, installation, release, apply));
   if (deployed !== null && deployed.revision !== null)
-    await copyToConfig(api, installation, release, deployed.revision, call.signal);
+    await copyToConfig(api, installation, release, deployed.revision);
   const code = await waitForStack(cli, api, deployed, options);
   if (code === 0 && !options.quiet && !options.dryRun)
     printLine(

@@ -8,14 +8,11 @@ import { listConfigRevisions, readConfigRevision } from '../../../compat/cli/con
 import { type Installation, type Release, type Revision } from '../../../stacks/compose/package/release.ts';
 
 /** The installed packages by the name of their stack. */
-export async function listInstallations(
-  api: ApiConnection,
-  signal: AbortSignal,
-): Promise<Map<string, Installation>> {
-  const inConfigs = await listConfigRevisions(api, null, signal);
-  const stacks = (await storesStacks(api, signal)) ? await api.call('stack.list', {}, { signal }) : [];
+export async function listInstallations(api: ApiConnection): Promise<Map<string, Installation>> {
+  const inConfigs = await listConfigRevisions(api, null);
+  const stacks = (await storesStacks(api)) ? await api.call('stack.list', {}) : [];
   const histories = await Promise.all(
-    stacks.flatMap(({ id, revision }) => (revision === 0 ? [] : packageRevisions(api, id, signal))),
+    stacks.flatMap(({ id, revision }) => (revision === 0 ? [] : packageRevisions(api, id))),
   );
   const stackRevisions = new Map(stacks.map(({ id, revision }) => [id, revision]));
   const installations = new Map<string, Installation>();
@@ -46,9 +43,9 @@ function inOrder(all: readonly Revision[]): Revision[] {
   }
 }
 
-async function packageRevisions(api: ApiConnection, stack: string, signal: AbortSignal): Promise<Revision[]> {
+async function packageRevisions(api: ApiConnection, stack: string): Promise<Revision[]> {
   try {
-    const history = await api.call('stack.history', { stack }, { signal });
+    const history = await api.call('stack.history', { stack });
     // An adopted revision only repeats the package of the one before it.
     return history.flatMap(({ number, at, cause, package: from }) =>
       from === undefined || cause === 'adopted' ? [] : { ...from, stack, number, at, stackRevision: number },
@@ -63,10 +60,9 @@ async function packageRevisions(api: ApiConnection, stack: string, signal: Abort
 export async function readRevision(
   api: ApiConnection,
   { stack, number, configId, stackRevision = number }: Revision,
-  signal: AbortSignal,
 ): Promise<Release> {
-  if (configId !== undefined) return await readConfigRevision(api, configId, signal);
-  const { definition } = await api.call('stack.revision', { stack, revision: stackRevision }, { signal });
+  if (configId !== undefined) return await readConfigRevision(api, configId);
+  const { definition } = await api.call('stack.revision', { stack, revision: stackRevision });
   if (definition.package === undefined)
     throw new SwarmdError('NOT_FOUND', `revision ${number} of ${stack} is not a package`);
   const { file, text, values } = definition.package;

@@ -19,15 +19,15 @@ export async function keepWithData(
       `${first.origin}: ${first.source} is on this machine, but the cluster is reached at ${endpoint.host}. Use a config, a named volume or an absolute path on the nodes, or run "swarmd up" on a manager`,
     );
   }
-  const { nodeId } = await api.call('info', {}, { signal: cli.interrupt });
+  const { nodeId } = await api.call('info', {});
   const { bindConflicts, leavingTheirData, stayWithData } = await import(
     '../../../stacks/compose/stay-with-data.ts'
   );
   if (first !== undefined) {
-    const node = await api.call('node.inspect', { ref: nodeId }, { signal: cli.interrupt });
+    const node = await api.call('node.inspect', { ref: nodeId });
     const conflicts = bindConflicts(plan, node);
     if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
-    const deployed = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
+    const deployed = await api.call('service.list', { stack: plan.name });
     for (const name of leavingTheirData(plan, deployed, nodeId))
       printError(
         cli,

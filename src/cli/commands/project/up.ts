@@ -54,12 +54,12 @@ async function up(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const endpoint = endpointOf(command, cli);
   return await withApi(command, cli, async (api) => {
     if (!prune) await warnOfOrphans(cli, api, loaded);
-    if (!options.dryRun && (await mayCall(api, 'engine.read', cli.interrupt)))
+    if (!options.dryRun && (await mayCall(api, 'engine.read')))
       await rejectRunningCompose(cli, endpoint, loaded.name);
     const placed = await keepWithData(cli, api, endpoint, loaded);
     const plan = flags.build
       ? await buildImages(cli, command, api, placed, options)
-      : await keepBuiltImages(cli, api, placed);
+      : await keepBuiltImages(api, placed);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
     return await deployStack(cli, api, plan, options);
   });
@@ -67,7 +67,7 @@ async function up(cli: CliEnv, command: SwarmdCommand): Promise<number> {
 
 async function warnOfOrphans(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<void> {
   const known = new Set([...plan.services.map(({ name }) => name), ...plan.disabledServices]);
-  const existing = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
+  const existing = await api.call('service.list', { stack: plan.name });
   const orphans = existing
     .filter(({ spec, launch }) => !known.has(spec.name) && launch === undefined)
     .map(({ spec }) => spec.name);

@@ -55,11 +55,11 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
       name: flags.text('name') || `service-${randomBase36(systemRandom(), 8)}`,
       envFileLines: flags.list('env-file').flatMap((file) => readEnvLines(cli, file)),
       environment,
-      ids: await fetchIds(cli, api, isForecast ? [] : flags.list('network')),
+      ids: await fetchIds(api, isForecast ? [] : flags.list('network')),
     });
     await warnOfRootProcesses(cli, api, [spec]);
     if (isForecast) {
-      const forecast = await api.call('service.forecast', { service: null, spec }, { signal: cli.interrupt });
+      const forecast = await api.call('service.forecast', { service: null, spec });
       printForecast(cli, forecast, undefined);
       return 0;
     }
@@ -75,13 +75,13 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
             await resolveImage(cli, command, api, spec.task.container.image, credentials.registryAuth),
           );
     const params = { spec: named, ...credentials };
-    const service = await api.call('service.create', params, { signal: cli.interrupt });
+    const service = await api.call('service.create', params);
     warnOfLocalVolumes(cli, 'flag', [service.spec]);
     printWarnings(cli, service.warnings);
     warnOfSelection(cli, service);
     printLine(cli, service.id);
     const isRun = flags.bool('run-now') === true;
-    if (isRun) await api.call('service.run', { ref: service.id, replace: false }, { signal: cli.interrupt });
+    if (isRun) await api.call('service.run', { ref: service.id, replace: false });
     const strict = flags.bool('strict') === true;
     const quiet = flags.bool('quiet') === true;
     const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, isRun };

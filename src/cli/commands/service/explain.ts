@@ -12,6 +12,7 @@ import { shortId } from '../../../presentation/format.ts';
 import { scheduleFacts, scheduleHelp } from '../../../presentation/schedule.ts';
 import { verdictText } from '../../../presentation/verdict.ts';
 import { viewService } from './list.ts';
+import { runWithApi } from '../../connection/run.ts';
 
 function withFormat(command: SwarmdCommand): SwarmdCommand {
   return withConnectionFlags(command.oneOf('--format <format>', 'table or json', ['table', 'json']));
@@ -22,31 +23,27 @@ export function registerServiceExplain(parent: SwarmdCommand, run: Run): void {
   const command = parent
     .sub('explain', 'why the tasks of a service run where they do, and which nodes could take another')
     .argument('<service>', 'name or id');
-  withFormat(command).run(run, ([ref = ''], self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
-      const service = await viewService(cli, api, ref);
-      const found = await api.call('service.explain', { ref: service.id }, { signal: cli.interrupt });
-      if (isJson(self)) printLine(cli, JSON.stringify(found));
-      else if (service.spec.selector !== undefined)
-        printLine(
-          cli,
-          `A selector service runs no task. See what it selects: swarmd service ps ${found.service}`,
-        );
-      else {
-        const nowMs = cli.clock.nowMs();
-        for (const fact of [
-          ...scheduleFacts(service, nowMs),
-          ...autoscaleFacts(service, nowMs),
-          ...autoUpdateFacts(service, nowMs),
-        ])
-          printLine(cli, fact.join(' '));
-        const help = scheduleHelp(service);
-        if (help !== null) printLine(cli, `  ${help}`);
-        printExplanation(cli, found.tasks, found.nodes, 'The next task');
-      }
-      return 0;
-    });
+  runWithApi(withFormat(command), run, async (api, cli, [ref = '']) => {
+    const service = await viewService(cli, api, ref);
+    const found = await api.call('service.explain', { ref: service.id });
+    if (isJson(command)) printLine(cli, JSON.stringify(found));
+    else if (service.spec.selector !== undefined)
+      printLine(
+        cli,
+        `A selector service runs no task. See what it selects: swarmd service ps ${found.service}`,
+      );
+    else {
+      const nowMs = cli.clock.nowMs();
+      for (const fact of [
+        ...scheduleFacts(service, nowMs),
+        ...autoscaleFacts(service, nowMs),
+        ...autoUpdateFacts(service, nowMs),
+      ])
+        printLine(cli, fact.join(' '));
+      const help = scheduleHelp(service);
+      if (help !== null) printLine(cli, `  ${help}`);
+      printExplanation(cli, found.tasks, found.nodes, 'The next task');
+    }
   });
 }
 
@@ -56,14 +53,10 @@ export function registerTask(program: SwarmdCommand, run: Run): void {
   const command = task
     .sub('explain', 'why a task runs where it does, or does not run')
     .argument('<task>', 'id, or name such as web.1');
-  withFormat(command).run(run, ([ref = ''], self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
-      const found = await api.call('task.explain', { ref }, { signal: cli.interrupt });
-      if (isJson(self)) printLine(cli, JSON.stringify(found));
-      else printExplanation(cli, [found.task], found.nodes, `Task ${found.task.name}, placed now,`);
-      return 0;
-    });
+  runWithApi(withFormat(command), run, async (api, cli, [ref = '']) => {
+    const found = await api.call('task.explain', { ref });
+    if (isJson(command)) printLine(cli, JSON.stringify(found));
+    else printExplanation(cli, [found.task], found.nodes, `Task ${found.task.name}, placed now,`);
   });
 }
 
@@ -89,7 +82,7 @@ export function registerWhatIf(program: SwarmdCommand, run: Run): void {
       throw new UsageError('name nodes with --lose or --drain', fullName(self), 1);
     }
     return withApi(self, cli, async (api) => {
-      const found = await api.call('node.forecast', { lose, drain }, { signal: cli.interrupt });
+      const found = await api.call('node.forecast', { lose, drain });
       printForecast(cli, found, format);
       return 0;
     });

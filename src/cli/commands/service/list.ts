@@ -7,8 +7,8 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { autoUpdateFacts } from '../../../presentation/auto-update.ts';
 import { autoscaleFacts, withAutoscaling } from '../../../presentation/autoscale.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
-import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { withApiAt, withAtFlag } from '../../connection/past.ts';
+import { withConnectionFlags } from '../../connection/host.ts';
+import { withAtFlag } from '../../connection/past.ts';
 import { forEachRef, withNearestName } from '../../connection/lookup.ts';
 import { printError, printInspect, printLine, printList } from '../../output/format.ts';
 import {
@@ -25,6 +25,7 @@ import { naturalCompare } from '../../../presentation/format.ts';
 import { prettyService } from '../../../presentation/pretty.ts';
 import { lastRunText, nextRunText } from '../../../presentation/schedule.ts';
 import { selectsTask } from '../../../model/network/selection.ts';
+import { runForEach, runWithApi } from '../../connection/run.ts';
 
 interface ListFlags {
   readonly filter: readonly string[];
@@ -50,13 +51,10 @@ export function withTaskFlags(command: SwarmdCommand): SwarmdCommand {
 
 export function registerServiceList(parent: SwarmdCommand, run: Run): void {
   const list = parent.sub('ls', 'list services').alias('list');
-  withListFlags(withAtFlag(list)).run(run, (_args, command) =>
-    withApiAt(command, run.cli, async (api, cli) => {
-      const services = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
-      printServices(cli, await withAutoscaling(api, services, cli.interrupt), command.opts<ListFlags>(), []);
-      return 0;
-    }),
-  );
+  runWithApi(withListFlags(withAtFlag(list)), run, async (api, cli) => {
+    const services = await api.call('service.list', { stack: null });
+    printServices(cli, await withAutoscaling(api, services, cli.interrupt), list.opts<ListFlags>(), []);
+  });
 }
 
 /** Prints services as `service ls` and `stack services` do. */
@@ -121,28 +119,25 @@ export function printTasks(
 
 export function registerServicePs(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('ps', 'list the tasks of services').argument('<service...>', 'names or ids');
-  withTaskFlags(withAtFlag(command)).run(run, async (refs, self) =>
-    withApiAt(self, run.cli, async (api, cli) => {
-      const signal = cli.interrupt;
-      const nodes = await api.call('node.list', {}, { signal });
-      const tasks: Task[] = [];
-      const notes: string[] = [];
-      const exitCode = await forEachRef(cli, refs, async (ref) => {
-        const service = await viewService(cli, api, ref);
-        notes.push(...notesOf(service, cli.clock.nowMs()));
-        for (const owner of service.selection?.services ?? [service.id]) {
-          const own = await api.call('task.list', { service: owner, node: null, stack: null }, { signal });
-          tasks.push(...own.filter((task) => owner === service.id || selectsTask(service.spec, task)));
-        }
-      });
-      const options = self.opts<TaskFlags>();
-      if (exitCode === 0 || tasks.length > 0) printTasks(cli, tasks, nodes, options);
-      // Omit the notes from output meant for scripts.
-      if (options.quiet !== true && options.format === undefined)
-        for (const note of notes) printError(cli, note);
-      return exitCode;
-    }),
-  );
+  runWithApi(withTaskFlags(withAtFlag(command)), run, async (api, cli, refs) => {
+    const nodes = await api.call('node.list', {});
+    const tasks: Task[] = [];
+    const notes: string[] = [];
+    const exitCode = await forEachRef(cli, refs, async (ref) => {
+      const service = await viewService(cli, api, ref);
+      notes.push(...notesOf(service, cli.clock.nowMs()));
+      for (const owner of service.selection?.services ?? [service.id]) {
+        const own = await api.call('task.list', { service: owner, node: null, stack: null });
+        tasks.push(...own.filter((task) => owner === service.id || selectsTask(service.spec, task)));
+      }
+    });
+    const options = command.opts<TaskFlags>();
+    if (exitCode === 0 || tasks.length > 0) printTasks(cli, tasks, nodes, options);
+    // Omit the notes from output meant for scripts.
+    if (options.quiet !== true && options.format === undefined)
+      for (const note of notes) printError(cli, note);
+    return exitCode;
+  });
 }
 
 /** Notes on a service's autoscaling, automatic updates, and its last and next scheduled run. */
@@ -157,30 +152,25 @@ function notesOf(service: ScaledView, nowMs: number): string[] {
 }
 
 /** Fetches a service. A NOT_FOUND error suggests the nearest name. */
-export async function inspectService(cli: CliEnv, api: ApiConnection, ref: string): Promise<ServiceView> {
+export async function inspectService(api: ApiConnection, ref: string): Promise<ServiceView> {
   try {
-    return await api.call('service.inspect', { ref }, { signal: cli.interrupt });
+    return await api.call('service.inspect', { ref });
   } catch (error) {
-    throw await withNearestService(cli, api, error, ref);
+    throw await withNearestService(api, error, ref);
   }
 }
 
 /** Like {@link inspectService}, with the leader's autoscaling measurement. */
 export async function viewService(cli: CliEnv, api: ApiConnection, ref: string): Promise<ScaledView> {
-  const service = await inspectService(cli, api, ref);
+  const service = await inspectService(api, ref);
   const [view = service] = await withAutoscaling(api, [service], cli.interrupt);
   return view;
 }
 
 /** Adds the nearest service name to a NOT_FOUND error; returns other errors unchanged. */
-export async function withNearestService(
-  cli: CliEnv,
-  api: ApiConnection,
-  error: unknown,
-  ref: string,
-): Promise<unknown> {
+export async function withNearestService(api: ApiConnection, error: unknown, ref: string): Promise<unknown> {
   if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') return error;
-  const services = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
+  const services = await api.call('service.list', { stack: null });
   return withNearestName(
     error,
     ref,
@@ -194,21 +184,19 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
     .argument('<service...>', 'names or ids')
     .value('-f, --format <format>', 'json or a template such as "{{.Spec.Name}}"')
     .flag('--pretty', 'print in a human-readable format');
-  withConnectionFlags(withAtFlag(command)).run(run, (refs, self) =>
-    withApiAt(self, run.cli, async (api, cli) => {
-      const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
-      const found: ScaledView[] = [];
-      const exitCode = await forEachRef(cli, refs, async (ref) => {
-        found.push(await viewService(cli, api, ref));
-      });
-      if (pretty === true) {
-        const networks = await api.call('network.list', { stack: null }, { signal: cli.interrupt });
-        for (const service of found)
-          cli.terminal.stdout.write(prettyService(service, networks, cli.clock.nowMs()));
-      } else printInspect(cli, found, format);
-      return exitCode;
-    }),
-  );
+  runWithApi(withAtFlag(command), run, async (api, cli, refs) => {
+    const { format, pretty } = command.opts<{ format?: string; pretty?: boolean }>();
+    const found: ScaledView[] = [];
+    const exitCode = await forEachRef(cli, refs, async (ref) => {
+      found.push(await viewService(cli, api, ref));
+    });
+    if (pretty === true) {
+      const networks = await api.call('network.list', { stack: null });
+      for (const service of found)
+        cli.terminal.stdout.write(prettyService(service, networks, cli.clock.nowMs()));
+    } else printInspect(cli, found, format);
+    return exitCode;
+  });
 }
 
 export function registerServiceRemove(parent: SwarmdCommand, run: Run): void {
@@ -216,14 +204,9 @@ export function registerServiceRemove(parent: SwarmdCommand, run: Run): void {
     .sub('rm', 'remove services')
     .alias('remove')
     .argument('<service...>', 'names or ids');
-  withConnectionFlags(command).run(run, (refs, self) => {
-    const { cli } = run;
-    return withApi(self, cli, (api) =>
-      forEachRef(cli, refs, async (ref) => {
-        const service = await inspectService(cli, api, ref);
-        await api.call('service.remove', { ref: service.id }, { signal: cli.interrupt });
-        printLine(cli, ref);
-      }),
-    );
+  runForEach(command, run, async (api, cli, ref) => {
+    const service = await inspectService(api, ref);
+    await api.call('service.remove', { ref: service.id });
+    printLine(cli, ref);
   });
 }

@@ -58,7 +58,7 @@ async function logs(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<n
       }
     } catch (error) {
       // Ctrl-C is the normal way to stop following.
-      if (!cli.interrupt.aborted) throw await withNearestService(cli, api, error, ref);
+      if (!cli.interrupt.aborted) throw await withNearestService(api, error, ref);
     }
     return exitCode;
   });

@@ -19,9 +19,9 @@ export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
     const flags = new FlagReader(self.opts());
     const timeoutMs = flags.durationMs('timeout') ?? null;
     return withApi(self, cli, async (api) => {
-      const { id } = await inspectService(cli, api, ref);
+      const { id } = await inspectService(api, ref);
       const replace = flags.bool('replace') === true;
-      await api.call('service.run', { ref: id, replace }, { signal: cli.interrupt });
+      await api.call('service.run', { ref: id, replace });
       printLine(cli, ref);
       if (flags.bool('detach') === true) return 0;
       const quiet = flags.bool('quiet') === true;

@@ -45,17 +45,16 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
   }
   if (flags.bool('rollback') === true) return rollback(cli, command, ref);
   return withApi(command, cli, async (api) => {
-    const signal = cli.interrupt;
     const isForecast = flags.bool('dry-run') === true;
-    const ids = await fetchIds(cli, api, isForecast ? [] : flags.list('network-add'));
+    const ids = await fetchIds(api, isForecast ? [] : flags.list('network-add'));
     const changed = async (): Promise<{ service: Service; spec: ServiceSpec }> => {
-      const service = await inspectService(cli, api, ref);
+      const service = await inspectService(api, ref);
       const environment = (name: string): string | undefined => cli.env[name];
       return { service, spec: changeSpec({ flags, spec: service.spec, environment, ids }) };
     };
     if (isForecast) {
       const { service, spec } = await changed();
-      const forecast = await api.call('service.forecast', { service: service.id, spec }, { signal });
+      const forecast = await api.call('service.forecast', { service: service.id, spec });
       printForecast(cli, forecast, undefined);
       return 0;
     }
@@ -68,7 +67,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
         resolved ??= await resolveImage(cli, command, api, image, credentials.registryAuth);
       const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
-      const updated = await api.call('service.update', params, { signal });
+      const updated = await api.call('service.update', params);
       printWarnings(cli, updated.warnings);
       warnOfSelection(cli, updated);
       if (flags.has('user')) await warnOfRootProcesses(cli, api, [spec]);
@@ -113,13 +112,12 @@ async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promi
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
-    const signal = cli.interrupt;
-    const service = await inspectService(cli, api, ref);
+    const service = await inspectService(api, ref);
     await retryOnConflict(async () => {
-      const { specVersion, meta } = await inspectService(cli, api, service.id);
+      const { specVersion, meta } = await inspectService(api, service.id);
       requireSameSpec(ref, service, { specVersion }, 'inspect it, then roll it back');
       const params = { ref: service.id, version: meta.version };
-      printWarnings(cli, (await api.call('service.rollback', params, { signal })).warnings);
+      printWarnings(cli, (await api.call('service.rollback', params)).warnings);
     });
     printLine(cli, ref);
     if (flags.bool('detach') === true) return 0;
@@ -146,15 +144,11 @@ async function promote(cli: CliEnv, command: SwarmdCommand, ref: string): Promis
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
-    const service = await inspectService(cli, api, ref);
+    const service = await inspectService(api, ref);
     await retryOnConflict(async () => {
-      const { specVersion, meta } = await inspectService(cli, api, service.id);
+      const { specVersion, meta } = await inspectService(api, service.id);
       requireSameSpec(ref, service, { specVersion }, 'inspect it, then promote it');
-      await api.call(
-        'service.promote',
-        { ref: service.id, version: meta.version },
-        { signal: cli.interrupt },
-      );
+      await api.call('service.promote', { ref: service.id, version: meta.version });
     });
     printLine(cli, ref);
     return waitUnlessDetached(cli, api, service, { ref, flags, timeoutMs });
@@ -239,8 +233,7 @@ async function scaleOne(
   replicas: number,
   dryRun: boolean,
 ): Promise<Service> {
-  const signal = cli.interrupt;
-  const service = await inspectService(cli, api, ref);
+  const service = await inspectService(api, ref);
   const { mode } = service.spec;
   if (mode.kind !== 'replicated' && mode.kind !== 'replicated-job') {
     throw new SwarmdError(
@@ -252,14 +245,10 @@ async function scaleOne(
   const spec = { ...service.spec, mode: changed };
   if (dryRun) {
     printLine(cli, `${ref} scaled to ${replicas} would mean:`);
-    printForecast(
-      cli,
-      await api.call('service.forecast', { service: service.id, spec }, { signal }),
-      undefined,
-    );
+    printForecast(cli, await api.call('service.forecast', { service: service.id, spec }), undefined);
     return service;
   }
-  await api.call('service.update', { ref: service.id, version: service.meta.version, spec }, { signal });
+  await api.call('service.update', { ref: service.id, version: service.meta.version, spec });
   printLine(cli, `${ref} scaled to ${replicas}`);
   return service;
 }

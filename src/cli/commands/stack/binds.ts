@@ -33,7 +33,7 @@ export async function prepareBinds(
       warn(bind, `${bind.source} is a path of this machine, and must exist on the node that runs the task`);
     return;
   }
-  const nodes = (await api.call('node.list', {}, { signal: cli.interrupt })).length;
+  const nodes = (await api.call('node.list', {})).length;
   const onOneNode = new Set(
     services
       .filter(({ task }) => task.placement.constraints.some((one) => ONE_NODE.test(one)))

@@ -47,9 +47,7 @@ async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null):
   const builds = command.opts<{ build?: boolean }>().build === true;
   reportWarnings(cli, builds ? plan : withSkippedBuilds(plan), options.strict);
   return await withApi(command, cli, async (api) => {
-    const built = await (builds
-      ? buildImages(cli, command, api, plan, options)
-      : keepBuiltImages(cli, api, plan));
+    const built = await (builds ? buildImages(cli, command, api, plan, options) : keepBuiltImages(api, plan));
     await prepareBinds(cli, api, plan, {
       isRemote: isRemote(endpointOf(command, cli)),
       isDryRun: options.dryRun,

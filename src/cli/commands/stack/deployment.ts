@@ -51,13 +51,12 @@ export async function applyStack(
   plan: StackPlan,
   options: DeployOptions,
 ): Promise<Deployed | null> {
-  const signal = cli.interrupt;
   await warnOfDisabled(cli, api, plan);
   if (options.atomic || options.digest !== undefined)
-    await requireStacks(api, options.atomic ? '--atomic' : '--plan', signal);
-  else if (!(await storesStacks(api, signal)))
+    await requireStacks(api, options.atomic ? '--atomic' : '--plan');
+  else if (!(await storesStacks(api)))
     return await (await import('../../../compat/cli/deploy.ts')).deployCallByCall(cli, api, plan, options);
-  const existing = await api.call('service.list', { stack: plan.name }, { signal });
+  const existing = await api.call('service.list', { stack: plan.name });
   const target = await targetOf(cli, api, plan, existing, options);
   return await applyTarget(cli, api, target, { services: plan.services, existing }, options);
 }
@@ -68,7 +67,7 @@ async function warnOfDisabled(cli: CliEnv, api: ApiConnection, plan: StackPlan):
   if (plan.services.length === 0)
     printError(cli, 'warning: no service is deployed, because all have profiles; choose some with --profile');
   const disabled = new Set(plan.disabledServices);
-  for (const { spec } of await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt }))
+  for (const { spec } of await api.call('service.list', { stack: plan.name }))
     if (disabled.has(spec.name))
       printError(
         cli,
@@ -110,10 +109,10 @@ export async function applyTarget(
   };
   const showsDiff = options.showDiff === true && !options.quiet;
   if (options.dryRun) {
-    const plan = await planTarget(cli, api, target, options);
+    const plan = await planTarget(api, target, options);
     warnOfPlan(cli, plan);
     if (options.showDiff === true) printDiff(cli, plan);
-    print(await preemptionLines(cli, api, target, services));
+    print(await preemptionLines(api, target, services));
     print(options.showDiff === true ? ['nothing was changed'] : dryRunLines(plan.changes));
     return null;
   }
@@ -132,17 +131,15 @@ export async function applyTarget(
 
 /** The tasks that would yield. */
 async function preemptionLines(
-  cli: CliEnv,
   api: ApiConnection,
   target: StackTarget,
   services: readonly ServiceSpec[],
 ): Promise<string[]> {
-  const options = { signal: cli.interrupt };
   if (!services.some(hasPriority)) {
-    const others = await api.call('service.list', { stack: null }, options);
+    const others = await api.call('service.list', { stack: null });
     if (!others.some(({ spec }) => hasPriority(spec))) return [];
   }
-  return victimLines(await api.call('stack.forecast', target, options));
+  return victimLines(await api.call('stack.forecast', target));
 }
 
 export function warnOfPlan(cli: CliEnv, { warnings }: StackChanges): void {
@@ -150,12 +147,11 @@ export function warnOfPlan(cli: CliEnv, { warnings }: StackChanges): void {
 }
 
 async function planTarget(
-  cli: CliEnv,
   api: ApiConnection,
   target: StackTarget,
   { digest, check }: DeployOptions,
 ): Promise<StackChanges> {
-  const plan = await api.call('stack.plan', target, { signal: cli.interrupt });
+  const plan = await api.call('stack.plan', target);
   if (digest !== undefined && digest !== plan.digest) throw planChanged(target.stack);
   check?.(plan);
   return plan;
@@ -185,12 +181,12 @@ async function planAndApply(
     ...(options.withRegistryAuth ? { registryAuth: registryAuthOf(cli, services) } : {}),
   };
   for (let retries = 0; ; retries++) {
-    const plan = await planTarget(cli, api, target, options);
+    const plan = await planTarget(api, target, options);
     if (retries === 0) warnOfPlan(cli, plan);
     if (showsDiff) printDiff(cli, plan);
     try {
       const params = { ...request, digest: plan.digest };
-      return { ...(await api.call('stack.apply', params, { signal: cli.interrupt })), plan };
+      return { ...(await api.call('stack.apply', params)), plan };
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
       if (error.code !== 'CONFLICT') throw withOutcomeHint(error, target.stack);

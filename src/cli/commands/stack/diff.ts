@@ -35,11 +35,10 @@ export function registerStackDiff(parent: SwarmdCommand, run: Run): void {
 
 async function diff(cli: CliEnv, command: SwarmdCommand, name: string | null): Promise<number> {
   const flags = command.opts<DiffFlags>();
-  const signal = cli.interrupt;
   const readTarget = await (flags.to === undefined ? fromFiles : fromRevision)(cli, command, name);
   return await withApi(command, cli, async (api) => {
-    await requireStacks(api, 'stack diff', signal);
-    const plan = await api.call('stack.plan', await readTarget(api), { signal });
+    await requireStacks(api, 'stack diff');
+    const plan = await api.call('stack.plan', await readTarget(api));
     warnOfPlan(cli, plan);
     if (flags.format === 'json') printLine(cli, JSON.stringify(withComposeKeys(plan)));
     else {
@@ -63,7 +62,7 @@ const fromFiles: TargetSource = async (cli, command, name) => {
   reportWarnings(cli, plan, false);
   return async (api) => {
     const existing = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
-    return await targetOf(cli, api, await keepBuiltImages(cli, api, plan), existing, options);
+    return await targetOf(cli, api, await keepBuiltImages(api, plan), existing, options);
   };
 };
 

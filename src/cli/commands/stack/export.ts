@@ -5,7 +5,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
 import { mayCall } from '../../connection/permitted.ts';
-import type { ApiConnection, CliEnv } from '../../context.ts';
+import type { ApiConnection } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { printRaw, printWarnings } from '../../output/format.ts';
 import { noStack } from './lookup.ts';
@@ -19,9 +19,8 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, ([stack = ''], self) => {
     const revision = new FlagReader(self.opts()).count('revision');
     return withApi(self, cli, async (api) => {
-      const signal = cli.interrupt;
       // Whoever may not read revisions gets masks and empty configs, which would look like the stack's values.
-      if (!(await mayCall(api, 'stack.revision', signal)))
+      if (!(await mayCall(api, 'stack.revision')))
         throw new SwarmdError(
           'PERMISSION_DENIED',
           `a viewer cannot export stack ${stack}, because the values of its variables and configs are hidden; it needs the role deployer`,
@@ -29,8 +28,8 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
       const { exportStack } = await import('../../../stacks/compose/export/export-stack.ts');
       const { text, warnings } = exportStack(
         revision === undefined
-          ? await fetchRunningStack(cli, api, stack)
-          : (await api.call('stack.revision', { stack, revision }, { signal })).definition,
+          ? await fetchRunningStack(api, stack)
+          : (await api.call('stack.revision', { stack, revision })).definition,
       );
       printWarnings(cli, warnings);
       printRaw(cli, text);
@@ -40,16 +39,15 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
 }
 
 /** Uses only methods that every version has, and finds the stack's objects by their label. */
-async function fetchRunningStack(cli: CliEnv, api: ApiConnection, stack: string): Promise<ExportedStack> {
-  const signal = cli.interrupt;
+async function fetchRunningStack(api: ApiConnection, stack: string): Promise<ExportedStack> {
   const [services, networks, allConfigs, ownConfigs] = await Promise.all([
-    api.call('service.list', { stack }, { signal }),
-    api.call('network.list', { stack: null }, { signal }),
-    listConfigs(api, null, signal),
-    api.call('config.list', { stack }, { signal }),
+    api.call('service.list', { stack }),
+    api.call('network.list', { stack: null }),
+    listConfigs(api, null),
+    api.call('config.list', { stack }),
   ]);
   const configs = new Map([...allConfigs, ...ownConfigs].map((config) => [config.id, config]));
   const found = runningStack(stack, { services, networks, configs: [...configs.values()] });
   if (found.services.length > 0) return found;
-  throw await noStack(cli, api, stack);
+  throw await noStack(api, stack);
 }

@@ -18,6 +18,7 @@ import type { StackFiles } from './compose-files.ts';
 import { type DeployOptions, deployOptionsOf } from './deploy-options.ts';
 import { requireStacks } from './managers.ts';
 import { waitForStack } from './wait.ts';
+import { runWithApi } from '../../connection/run.ts';
 
 interface FollowFlags extends StackFiles {
   readonly follow?: string;
@@ -63,16 +64,11 @@ export function follow(cli: CliEnv, command: SwarmdCommand, stack: string | null
   if (options.digest !== undefined)
     throw new UsageError('--plan cannot be combined with --follow', fullName(command));
   const spec = specOf(command.opts<FollowFlags>(), options);
-  const signal = cli.interrupt;
   return withApi(command, cli, async (api) => {
-    await requireStacks(api, '--follow', signal);
-    const existing = await api.call('service.list', { stack }, { signal });
+    await requireStacks(api, '--follow');
+    const existing = await api.call('service.list', { stack });
     const registryAuth = options.withRegistryAuth ? await registryAuthOf(cli, api, stack, spec) : {};
-    const result = await api.call(
-      'source.follow',
-      { stack, spec, registryAuth, dryRun: options.dryRun },
-      { signal },
-    );
+    const result = await api.call('source.follow', { stack, spec, registryAuth, dryRun: options.dryRun });
     report(cli, stack, result, options);
     if (!options.quiet && !options.dryRun) printLine(cli, `Stack ${stack} follows ${escapeValue(spec.url)}`);
     return options.dryRun ? 0 : await wait(cli, api, result, existing, options);
@@ -105,7 +101,7 @@ async function registryAuthOf(
   spec: SourceSpec,
 ): Promise<Record<string, string>> {
   const params = { stack, spec: { ...spec, resolveImage: 'never' }, dryRun: true } as const;
-  const { images } = await api.call('source.follow', params, { signal: cli.interrupt });
+  const { images } = await api.call('source.follow', params);
   return Object.fromEntries(
     images.flatMap((image) => {
       const { registryAuth } = registryAuthFor(cli, image);
@@ -165,27 +161,22 @@ export function registerStackFollow(parent: SwarmdCommand, run: Run): void {
   const unfollow = parent
     .sub('unfollow', "stop following a stack's git repository; the stack keeps running")
     .argument('<stack>', 'name');
-  withConnectionFlags(unfollow).run(run, ([stack = ''], self) =>
-    withApi(self, run.cli, async (api) => {
-      const signal = run.cli.interrupt;
-      await requireStacks(api, 'stack unfollow', signal);
-      await api.call('source.remove', { stack }, { signal });
-      printLine(run.cli, stack);
-      return 0;
-    }),
-  );
+  runWithApi(unfollow, run, async (api, cli, [stack = '']) => {
+    await requireStacks(api, 'stack unfollow');
+    await api.call('source.remove', { stack });
+    printLine(cli, stack);
+  });
 }
 
 function syncNow(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
   const options = deployOptionsOf(cli, command);
   const force = command.opts<{ force?: boolean }>().force === true;
-  const signal = cli.interrupt;
   return withApi(command, cli, async (api) => {
-    await requireStacks(api, 'stack sync', signal);
-    const existing = await api.call('service.list', { stack }, { signal });
-    const result = await api.call('source.sync', { stack, force }, { signal });
+    await requireStacks(api, 'stack sync');
+    const existing = await api.call('service.list', { stack });
+    const result = await api.call('source.sync', { stack, force });
     report(cli, stack, result, options);
-    const view = await api.call('stack.inspect', { stack }, { signal });
+    const view = await api.call('stack.inspect', { stack });
     for (const note of sourceNotes(view)) printError(cli, note);
     return await wait(cli, api, result, existing, {
       ...options,

@@ -35,10 +35,9 @@ export function registerStackHistory(parent: SwarmdCommand, run: Run): void {
 }
 
 function listHistory(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
-  const signal = cli.interrupt;
   return withApi(command, cli, async (api) => {
-    await requireStacks(api, 'stack history', signal);
-    const revisions = await api.call('stack.history', { stack }, { signal });
+    await requireStacks(api, 'stack history');
+    const revisions = await api.call('stack.history', { stack });
     const rows = revisions.map(({ number, at, cause, services, note, package: from }) => ({
       Revision: String(number),
       Deployed: `${humanDuration(cli.clock.nowMs() - at)} ago`,
@@ -82,13 +81,8 @@ export function requireRevision(revision: number, history: string): (plan: Stack
 }
 
 /** After the rollback of an atomic deployment, the previous revision is the one that failed. */
-async function rejectFailedRevision(
-  api: ApiConnection,
-  stack: string,
-  revision: number,
-  signal: AbortSignal,
-): Promise<void> {
-  const { atomic } = await api.call('stack.inspect', { stack }, { signal });
+async function rejectFailedRevision(api: ApiConnection, stack: string, revision: number): Promise<void> {
+  const { atomic } = await api.call('stack.inspect', { stack });
   if (atomic?.state !== 'rolled-back' || atomic.revision !== revision) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
@@ -100,10 +94,9 @@ function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<n
   const { to } = command.opts<{ to?: string }>();
   const requested = to === undefined ? undefined : parseRevision(command, to);
   const options = deployOptionsOf(cli, command);
-  const signal = cli.interrupt;
   return withApi(command, cli, async (api) => {
-    await requireStacks(api, 'stack rollback', signal);
-    const numbers = (await api.call('stack.history', { stack }, { signal })).map(({ number }) => number);
+    await requireStacks(api, 'stack rollback');
+    const numbers = (await api.call('stack.history', { stack })).map(({ number }) => number);
     const current = numbers.at(-1);
     if (current === undefined) throw new SwarmdError('NOT_FOUND', noRevisions(stack));
     const revision = requested ?? numbers.at(-2);
@@ -112,10 +105,10 @@ function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<n
         'NOT_FOUND',
         `stack ${stack} has no revision ${revision ?? 'to go back to'}; it has ${numbers.join(', ')}`,
       );
-    if (requested === undefined) await rejectFailedRevision(api, stack, revision, signal);
+    if (requested === undefined) await rejectFailedRevision(api, stack, revision);
     const [{ definition }, existing] = await Promise.all([
-      api.call('stack.revision', { stack, revision }, { signal }),
-      api.call('service.list', { stack }, { signal }),
+      api.call('stack.revision', { stack, revision }),
+      api.call('service.list', { stack }),
     ]);
     // After another deployment, "the previous one" would mean another revision.
     const check = requested === undefined ? { check: requireRevision(current, 'stack history') } : {};

@@ -4,19 +4,19 @@ import { BASE_FEATURE_LEVEL, STACKS_LEVEL } from '../../../base/feature-level.ts
 import type { ApiConnection } from '../../context.ts';
 
 /** Reads the cluster object: the level in `info` may lag on a manager that has just started. */
-export async function clusterLevel(api: ApiConnection, signal: AbortSignal): Promise<number> {
-  const { featureLevel = BASE_FEATURE_LEVEL } = await api.call('cluster.inspect', {}, { signal });
+export async function clusterLevel(api: ApiConnection): Promise<number> {
+  const { featureLevel = BASE_FEATURE_LEVEL } = await api.call('cluster.inspect', {});
   return featureLevel;
 }
 
-export async function storesStacks(api: ApiConnection, signal: AbortSignal): Promise<boolean> {
-  return (await clusterLevel(api, signal)) >= STACKS_LEVEL;
+export async function storesStacks(api: ApiConnection): Promise<boolean> {
+  return (await clusterLevel(api)) >= STACKS_LEVEL;
 }
 
 /** Throws FAILED_PRECONDITION, naming the managers to upgrade, unless the cluster stores stacks. */
-export async function requireStacks(api: ApiConnection, what: string, signal: AbortSignal): Promise<void> {
-  if (await storesStacks(api, signal)) return;
-  const behind = (await api.call('node.list', {}, { signal }))
+export async function requireStacks(api: ApiConnection, what: string): Promise<void> {
+  if (await storesStacks(api)) return;
+  const behind = (await api.call('node.list', {}))
     .filter(({ managerStatus }) => managerStatus !== undefined)
     .filter(({ description }) => (description.featureLevel ?? BASE_FEATURE_LEVEL) < STACKS_LEVEL)
     .map(({ description }) => description.hostname);

@@ -32,7 +32,7 @@ export async function loadAnyFormat(
   if (manifests === null) return await loadSources(cli, input, files);
   const { loadManifests, requireStackName } = await import('../../../stacks/formats/load.ts');
   const name = requireStackName(input.stack ?? input.fallbackName);
-  return loadManifests(manifests, name, await withApi(command, cli, (api) => factsOf(cli, api, name)));
+  return loadManifests(manifests, name, await withApi(command, cli, (api) => factsOf(api, name)));
 }
 
 /** Null for compose files. */
@@ -47,17 +47,12 @@ export async function manifestsOf(
   return manifests;
 }
 
-async function factsOf(cli: CliEnv, api: ApiConnection, stack: string): Promise<ClusterFacts> {
-  const signal = cli.interrupt;
+async function factsOf(api: ApiConnection, stack: string): Promise<ClusterFacts> {
   const [all, cluster, configs, secrets] = await Promise.all([
-    api.call('service.list', { stack: null }, { signal }),
-    mayCall(api, 'cluster.inspect', signal).then((may) =>
-      may ? api.call('cluster.inspect', {}, { signal }) : undefined,
-    ),
-    listConfigs(api, null, signal),
-    mayCall(api, 'secret.list', signal).then((may) =>
-      may ? api.call('secret.list', { stack: null }, { signal }) : [],
-    ),
+    api.call('service.list', { stack: null }),
+    mayCall(api, 'cluster.inspect').then((may) => (may ? api.call('cluster.inspect', {}) : undefined)),
+    listConfigs(api, null),
+    mayCall(api, 'secret.list').then((may) => (may ? api.call('secret.list', { stack: null }) : [])),
   ]);
   return clusterFacts(stack, { all, cluster, configs, secrets });
 }

@@ -43,7 +43,7 @@ export async function removeStack(
     return await removeExisting(cli, api, stack, detach);
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
-    printFailure(cli, await noStack(cli, api, stack));
+    printFailure(cli, await noStack(api, stack));
     return false;
   }
 }
@@ -55,14 +55,14 @@ export async function removeExisting(
   stack: string,
   detach: boolean,
 ): Promise<boolean> {
-  const remove = (await storesStacks(api, cli.interrupt)) ? removeAtOnce : removeCallByCall;
+  const remove = (await storesStacks(api)) ? removeAtOnce : removeCallByCall;
   const isComplete = await remove(cli, api, stack);
   if (!detach) await waitUntilStopped(cli, api, stack);
   return isComplete;
 }
 
 async function removeAtOnce(cli: CliEnv, api: ApiConnection, stack: string): Promise<boolean> {
-  const { changes, warnings } = await api.call('stack.remove', { stack }, { signal: cli.interrupt });
+  const { changes, warnings } = await api.call('stack.remove', { stack });
   for (const line of appliedLines(changes)) printLine(cli, escapeValue(line));
   // Each warning names an object that stays because something else uses it.
   for (const warning of warnings) printFailure(cli, new SwarmdError('FAILED_PRECONDITION', warning));
@@ -73,10 +73,10 @@ async function removeAtOnce(cli: CliEnv, api: ApiConnection, stack: string): Pro
 async function waitUntilStopped(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {
   const signal = cli.interrupt;
   for (;;) {
-    const tasks = await api.call('task.list', { service: null, node: null, stack }, { signal });
+    const tasks = await api.call('task.list', { service: null, node: null, stack });
     if (tasks.length === 0) return;
     const used = new Set<string>(tasks.map(({ nodeId }) => nodeId));
-    const down = (await api.call('node.list', {}, { signal })).filter(
+    const down = (await api.call('node.list', {})).filter(
       ({ id, status }) => status.state === 'down' && used.has(id),
     );
     if (down.length === used.size) {

@@ -6,8 +6,7 @@ import { sourceNotes } from '../../../presentation/source.ts';
 import { withAutoscaling } from '../../../presentation/autoscale.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection } from '../../context.ts';
-import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { withApiAt, withAtFlag } from '../../connection/past.ts';
+import { withAtFlag } from '../../connection/past.ts';
 import { printError, printList } from '../../output/format.ts';
 import { printServices, printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { registerStackConfig } from './config.ts';
@@ -21,6 +20,7 @@ import { registerLoadCommit } from './load-commit.ts';
 import { stackServices } from './lookup.ts';
 import { storesStacks } from './managers.ts';
 import { registerStackRemove } from './remove.ts';
+import { runWithApi } from '../../connection/run.ts';
 
 export function registerStack(program: SwarmdCommand, run: Run): void {
   const stack = program.sub('stack', 'manage stacks');
@@ -43,33 +43,22 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     .sub('ls', 'list stacks')
     .alias('list')
     .value('--format <format>', 'table, json or a template');
-  withConnectionFlags(command).run(run, (_args, self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
-      const { format = 'table' } = self.opts<{ format?: string }>();
-      const stacks = (await storesStacks(api, cli.interrupt))
-        ? await api.call('stack.list', {}, { signal: cli.interrupt })
-        : null;
-      const counts = (await serviceCounts(api, stacks, cli.interrupt)).sort(([a], [b]) =>
-        naturalCompare(a, b),
-      );
-      const rows = counts.flatMap(([name, count]) =>
-        count === 0 ? [] : { Name: name, Services: String(count) },
-      );
-      const columns = [
-        ['NAME', 'Name'],
-        ['SERVICES', 'Services'],
-      ] as const;
-      printList(cli, rows, columns, { format }, 'Name');
-      for (const [name, count] of counts)
-        if (count === 0 && format === 'table')
-          printError(
-            cli,
-            `Stack ${name} has a history but no services. To remove it: swarmd stack rm ${name}`,
-          );
-      if (format === 'table') for (const note of (stacks ?? []).flatMap(sourceNotes)) printError(cli, note);
-      return 0;
-    });
+  runWithApi(command, run, async (api, cli) => {
+    const { format = 'table' } = command.opts<{ format?: string }>();
+    const stacks = (await storesStacks(api)) ? await api.call('stack.list', {}) : null;
+    const counts = (await serviceCounts(api, stacks)).sort(([a], [b]) => naturalCompare(a, b));
+    const rows = counts.flatMap(([name, count]) =>
+      count === 0 ? [] : { Name: name, Services: String(count) },
+    );
+    const columns = [
+      ['NAME', 'Name'],
+      ['SERVICES', 'Services'],
+    ] as const;
+    printList(cli, rows, columns, { format }, 'Name');
+    for (const [name, count] of counts)
+      if (count === 0 && format === 'table')
+        printError(cli, `Stack ${name} has a history but no services. To remove it: swarmd stack rm ${name}`);
+    if (format === 'table') for (const note of (stacks ?? []).flatMap(sourceNotes)) printError(cli, note);
   });
 }
 
@@ -77,41 +66,33 @@ function registerList(parent: SwarmdCommand, run: Run): void {
 async function serviceCounts(
   api: ApiConnection,
   stacks: readonly StackView[] | null,
-  signal: AbortSignal,
 ): Promise<(readonly [string, number])[]> {
   if (stacks !== null)
     return stacks
       .filter(({ revision, objects }) => revision > 0 || objects.services.length > 0)
       .map(({ id, objects }) => [id, objects.services.length]);
-  const services = await api.call('service.list', { stack: null }, { signal });
+  const services = await api.call('service.list', { stack: null });
   const names = services.flatMap(({ spec }) => spec.labels[STACK_LABEL] ?? []);
   return Array.from(Map.groupBy(names, String), ([name, all]) => [name, all.length]);
 }
 
 function registerPs(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('ps', 'list the tasks of a stack').argument('<stack>', 'name');
-  withTaskFlags(withAtFlag(command)).run(run, (args, self) =>
-    withApiAt(self, run.cli, async (api, cli) => {
-      const stack = args[0] ?? '';
-      await stackServices(cli, api, stack);
-      const signal = cli.interrupt;
-      const [tasks, nodes] = await Promise.all([
-        api.call('task.list', { service: null, node: null, stack }, { signal }),
-        api.call('node.list', {}, { signal }),
-      ]);
-      printTasks(cli, tasks, nodes, self.opts());
-      return 0;
-    }),
-  );
+  runWithApi(withTaskFlags(withAtFlag(command)), run, async (api, cli, args) => {
+    const stack = args[0] ?? '';
+    await stackServices(api, stack);
+    const [tasks, nodes] = await Promise.all([
+      api.call('task.list', { service: null, node: null, stack }),
+      api.call('node.list', {}),
+    ]);
+    printTasks(cli, tasks, nodes, command.opts());
+  });
 }
 
 function registerServices(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('services', 'list the services of a stack').argument('<stack>', 'name');
-  withListFlags(withAtFlag(command)).run(run, (args, self) =>
-    withApiAt(self, run.cli, async (api, cli) => {
-      const services = await stackServices(cli, api, args[0] ?? '');
-      printServices(cli, await withAutoscaling(api, services, cli.interrupt), self.opts(), ['service']);
-      return 0;
-    }),
-  );
+  runWithApi(withListFlags(withAtFlag(command)), run, async (api, cli, args) => {
+    const services = await stackServices(api, args[0] ?? '');
+    printServices(cli, await withAutoscaling(api, services, cli.interrupt), command.opts(), ['service']);
+  });
 }

@@ -14,6 +14,7 @@ import {
   waitForServices,
 } from '../../wait.ts';
 import type { DeployOptions } from './deploy-options.ts';
+import { withSignal } from '../../connection/host.ts';
 
 /** How long an unchanged service is monitored, so that a crash loop is noticed. */
 const STEADY_MS = 5_000;
@@ -51,15 +52,15 @@ async function waitForOutcome(
   deployed: Deployed,
   options: DeployOptions,
 ): Promise<number> {
-  const revision = options.atomic ? await watchedRevision(cli, api, deployed) : null;
+  const revision = options.atomic ? await watchedRevision(api, deployed) : null;
   if (revision !== null) return await waitForAtomic(cli, api, { ...deployed, revision }, options);
   return report(cli, deployed.stack, await watch(cli, api, deployed, options), options.strict);
 }
 
 /** The revision that the managers watch. A command that changed nothing joins the watch of an interrupted one. */
-async function watchedRevision(cli: CliEnv, api: ApiConnection, deployed: Deployed): Promise<number | null> {
+async function watchedRevision(api: ApiConnection, deployed: Deployed): Promise<number | null> {
   if (deployed.changed.size > 0) return deployed.revision;
-  const { atomic } = await api.call('stack.inspect', { stack: deployed.stack }, { signal: cli.interrupt });
+  const { atomic } = await api.call('stack.inspect', { stack: deployed.stack });
   return atomic?.state === 'watching' ? atomic.revision : null;
 }
 
@@ -69,7 +70,7 @@ function watch(
   { stack, services, changed, before }: Deployed,
   { quiet, strict, timeoutMs }: DeployOptions,
 ): Promise<readonly ServiceOutcome[]> {
-  const read = stackReader(api, stack, cli.interrupt);
+  const read = stackReader(api, stack);
   return waitForServices(cli, api, services, (name) => {
     const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
     return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name), read };
@@ -77,16 +78,12 @@ function watch(
 }
 
 /** Reads the whole stack once for all services that poll at the same time, so that large stacks cost no more calls. */
-function stackReader(
-  api: ApiConnection,
-  stack: string,
-  signal: AbortSignal,
-): (name: string) => Promise<ServiceState> {
+function stackReader(api: ApiConnection, stack: string): (name: string) => Promise<ServiceState> {
   const readAll = async (): Promise<Map<string, ServiceState>> => {
-    const services = await api.call('service.list', { stack }, { signal });
+    const services = await api.call('service.list', { stack });
     const [tasks, nodes] = await Promise.all([
-      api.call('task.list', { service: null, node: null, stack }, { signal }),
-      api.call('node.list', {}, { signal }),
+      api.call('task.list', { service: null, node: null, stack }),
+      api.call('node.list', {}),
     ]);
     const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
     const present = services.filter(({ pendingDelete }) => !pendingDelete);
@@ -133,7 +130,7 @@ async function waitForAtomic(
   const { stack } = deployed;
   const decided = new AbortController();
   const interrupt = AbortSignal.any([cli.interrupt, decided.signal]);
-  const progress = watch({ ...cli, interrupt }, api, deployed, options);
+  const progress = watch({ ...cli, interrupt }, withSignal(api, interrupt), deployed, options);
   const progressEnded = Promise.allSettled([progress]);
   let verdict: AtomicDeployment | null;
   try {
@@ -169,7 +166,7 @@ async function verdictOf(
   { stack, revision }: Deployed,
 ): Promise<AtomicDeployment | null> {
   for (;;) {
-    const { atomic } = await api.call('stack.inspect', { stack }, { signal });
+    const { atomic } = await api.call('stack.inspect', { stack });
     if (atomic?.revision !== revision) return null;
     if (atomic.state !== 'watching') return atomic;
     await sleep(clock, POLL_MS, signal);
@@ -185,7 +182,7 @@ async function waitForRollback(
 ): Promise<void> {
   const { stack } = deployed;
   if (!options.quiet) printLine(cli, `Rolling back stack ${stack}`);
-  const services = await api.call('service.list', { stack }, { signal: cli.interrupt });
+  const services = await api.call('service.list', { stack });
   const restored = services.filter(({ pendingDelete }) => !pendingDelete);
   const before = new Map(restored.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
   const results = await watch(cli, api, { ...deployed, services: [...before.keys()], before }, options);

@@ -4,7 +4,7 @@ import { Readable, Writable } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import type { ApiConnection, CliEnv } from '../../../../src/cli/context.ts';
+import type { DaemonConnection, CliEnv } from '../../../../src/cli/context.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { waitFor } from '../../../support/wait.ts';
@@ -35,7 +35,7 @@ class EventCli extends TestCli {
     };
     return {
       ...super.cliEnv(write),
-      connect: () => ({ call, close: () => {} }) as unknown as ApiConnection,
+      connect: () => ({ call, close: () => {} }) as unknown as DaemonConnection,
       openStdio: () => ({ input: Readable.from([]), output: this.output }),
     };
   }
