@@ -49,6 +49,21 @@ export class SwarmdError extends Error {
   }
 }
 
+/** The error for a value of the caller that is malformed or out of range. */
+export function invalidArgument(message: string): SwarmdError {
+  return new SwarmdError('INVALID_ARGUMENT', message);
+}
+
+/** The error for an operation that the current state forbids. */
+export function failedPrecondition(message: string): SwarmdError {
+  return new SwarmdError('FAILED_PRECONDITION', message);
+}
+
+/** Whether a thrown value is a SwarmdError with one of the codes. */
+export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
+  return error instanceof SwarmdError && codes.includes(error.code);
+}
+
 /** Docker's message for a service that references a missing object. Scripts match on it. */
 export function notFound(kind: string, name: string): string {
   return kind === 'network' ? `network ${name} not found` : `${kind} not found: ${name}`;

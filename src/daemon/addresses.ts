@@ -1,7 +1,7 @@
 /** The node's advertised address and listening ports. */
 import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { invalidArgument, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { defaultClusterSpec } from '../model/defaults.ts';
 import { nonOverlappingPool } from './address-pool.ts';
 
@@ -20,8 +20,7 @@ export function resolveAdvertiseHost(given: string, listenHost: string): string 
     const usable = named.filter((one) => one.family === 'IPv4' || !one.address.startsWith('fe80:'));
     const best = usable.find((one) => one.family === 'IPv4') ?? usable[0];
     if (best !== undefined) return best.address;
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `the interface ${given} has no address that other nodes can use; give another one with --advertise-addr`,
     );
   }
@@ -36,8 +35,7 @@ export function resolveAdvertiseHost(given: string, listenHost: string): string 
   if (found.length === 0) return '127.0.0.1';
   if (found.length === 1) return (found[0] as { address: string }).address;
   const list = found.map(({ name, address }) => `${address} on ${name}`).join(', ');
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     `this machine has several addresses (${list}); choose the one that other nodes can reach with --advertise-addr`,
   );
 }

@@ -9,7 +9,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '../base/clock.ts';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { errorMessage, failedPrecondition, invalidArgument, SwarmdError } from '../base/errors.ts';
 import { createLogger, type Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
 import { EventFeed } from '../http/docker/event-feed.ts';
@@ -332,14 +332,12 @@ class Daemon implements RunningNode {
       const before = this.#member;
       if (this.#isLocked) this.#requireMember();
       if (before !== null && !isForced) {
-        throw new SwarmdError(
-          'FAILED_PRECONDITION',
+        throw failedPrecondition(
           `This node is already part of a swarm (node ${before.nodeId} of cluster ${before.clusterId}); leave that first`,
         );
       }
       if (isForced && before?.role === 'worker') {
-        throw new SwarmdError(
-          'FAILED_PRECONDITION',
+        throw failedPrecondition(
           'this node is a worker and has no copy of the state of its swarm; force a new one on a manager',
         );
       }
@@ -353,7 +351,7 @@ class Daemon implements RunningNode {
 
   #unlock(key: string): Promise<InfoView> {
     return this.#enqueue(async () => {
-      if (!this.#isLocked) throw new SwarmdError('FAILED_PRECONDITION', 'swarm is not locked');
+      if (!this.#isLocked) throw failedPrecondition('swarm is not locked');
       await this.#startMember({ options: this.#options, mode: { kind: 'resume' } }, key);
       this.#isLocked = false;
       setImmediate(() => this.#restartTcp());
@@ -362,10 +360,7 @@ class Daemon implements RunningNode {
   }
 
   async #tryRequests(requests: readonly MembershipRequest[], unlockKey: string | null): Promise<void> {
-    let failure: unknown = new SwarmdError(
-      'INVALID_ARGUMENT',
-      'no manager specified; give the address of one',
-    );
+    let failure: unknown = invalidArgument('no manager specified; give the address of one');
     for (const request of requests) {
       try {
         await this.#startMember(request, unlockKey);
@@ -382,8 +377,7 @@ class Daemon implements RunningNode {
   /** A locked manager cannot remove itself from the cluster; the other managers must do that. */
   async #leaveLocked({ force, stay }: ApiParams<'node.leave'>): Promise<null> {
     if (!force) {
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.',
       );
     }

@@ -1,5 +1,5 @@
 /** Turns the API's init and join parameters into start options, using the daemon's own options as defaults. */
-import { SwarmdError } from '../base/errors.ts';
+import { invalidArgument } from '../base/errors.ts';
 import type { Result } from '../base/result.ts';
 import type { ApiParams, EnterParams } from '../model/api.ts';
 import { parseClusterSpec } from '../model/validation/objects.ts';
@@ -15,7 +15,7 @@ export interface MembershipRequest {
 
 function required<T>(result: Result<T>): T {
   if (result.ok) return result.value;
-  throw new SwarmdError('INVALID_ARGUMENT', result.reason);
+  throw invalidArgument(result.reason);
 }
 
 const availabilities = ['active', 'pause', 'drain'] as const;
@@ -26,8 +26,7 @@ function withAddresses(
 ): NodeOptions {
   const known = availabilities.find((one) => one === (availability ?? options.availability));
   if (known === undefined) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `invalid availability "${availability}": must be one of ${availabilities.join(', ')}`,
     );
   }
@@ -60,8 +59,7 @@ export function initRequest(
 /** The node keeps its identity, except for any addresses given. */
 function forcedRequest(options: NodeOptions, params: ApiParams<'node.init'>): MembershipRequest {
   if (params.spec !== null) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       'a forced new cluster keeps its settings; change them afterwards with cluster.update',
     );
   }

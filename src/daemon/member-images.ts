@@ -1,7 +1,7 @@
 /** Connects a member's cluster images to its engine, the managers and the other nodes. */
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.ts';
-import { SwarmdError } from '../base/errors.ts';
+import { invalidArgument } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { SYNC_METHOD } from '../model/images/messages.ts';
 import { parseAddress } from '../rpc/address.ts';
@@ -38,7 +38,7 @@ export function memberImages(options: NodeOptions, member: MemberImagesDependenc
       callManagers(member.managers(), member.connectToManager, method, { params }, signal),
     async connect(source, signal) {
       const target = parseAddress(source.address);
-      if (!target.ok) throw new SwarmdError('INVALID_ARGUMENT', target.reason);
+      if (!target.ok) throw invalidArgument(target.reason);
       const credentials = { kind: 'node', ...member.credentials(), expectNodeId: source.nodeId } as const;
       const limits = { pingTimeoutMs: TRANSFER_PING_TIMEOUT_MS };
       return await connect({

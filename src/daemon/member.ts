@@ -7,7 +7,7 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../base/clock.ts';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { errorMessage, invalidArgument, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
 import { ok } from '../base/result.ts';
@@ -387,7 +387,7 @@ export class Member {
     queueing?: Queueing,
   ): Promise<RpcConnection> {
     const target = parseAddress(address);
-    if (!target.ok) throw new SwarmdError('INVALID_ARGUMENT', target.reason);
+    if (!target.ok) throw invalidArgument(target.reason);
     const credentials = toManager(this.#stored.credentials);
     return await connect({ ...target.value, credentials, handlers, clock, log: this.#log, signal, queueing });
   }

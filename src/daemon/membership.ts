@@ -5,7 +5,7 @@
  */
 import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.ts';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { errorMessage, failedPrecondition, invalidArgument, SwarmdError } from '../base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
@@ -75,8 +75,7 @@ export async function becomeMember(
   if (mode.kind === 'force-new-cluster') return await survivor(options, known, dependencies.log);
   if (mode.kind === 'resume') {
     if (known !== null) return resumed(options, known, { kind: known.identity.raftStart ?? 'resume' });
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `the data directory ${options.dataDir} no longer belongs to a cluster: create one with "swarmd init", or join one with "swarmd join"`,
     );
   }
@@ -86,8 +85,7 @@ export async function becomeMember(
     });
     await abandonMembership(options, now.log);
   } else if (known !== null) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `This node is already part of a swarm: ${options.dataDir} belongs to node ${known.identity.nodeId} of cluster ${known.identity.clusterId}. Run it with "swarmd daemon", leave with "swarmd leave --force", or choose another --data-dir`,
     );
   }
@@ -109,8 +107,7 @@ async function survivor(
   log: Logger,
 ): Promise<Membership> {
   if (known === null) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `the data directory ${options.dataDir} belongs to no cluster, so there is none to force: run "swarmd init" without --force-new-cluster to create one, or give the directory of a manager with --data-dir`,
     );
   }
@@ -119,8 +116,7 @@ async function survivor(
     await readState(options.dataDir, known, log);
     return resumed(options, known, { kind: 'force-new-cluster' });
   }
-  throw new SwarmdError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `node ${known.identity.nodeId} in ${options.dataDir} is a worker and has no copy of the cluster's state; run "swarmd init --force-new-cluster" on a manager`,
   );
 }
@@ -188,7 +184,7 @@ async function joinCluster(
   log: Logger,
 ): Promise<Membership> {
   const token = parseJoinToken(mode.token);
-  if (!token.ok) throw new SwarmdError('INVALID_ARGUMENT', describeJoinTokenRefusal(token.reason));
+  if (!token.ok) throw invalidArgument(describeJoinTokenRefusal(token.reason));
   const listenPort = await reservePort(options.listen.host, options.listen.port);
   const keyPem = await generatePrivateKey();
   const request: JoinRequest = {

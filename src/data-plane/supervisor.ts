@@ -9,7 +9,7 @@ import { readlinkSync } from 'node:fs';
 import { abortable } from '../base/abort.ts';
 import { backoffMs } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { deepEqual } from '../base/deep-equal.ts';
 import type { DnsSettings } from '../dns/settings.ts';
@@ -254,7 +254,7 @@ export class DataPlane {
       if (link === null) throw new SwarmdError('UNAVAILABLE', 'the data-plane process exited');
       if (!link.isCompatible) {
         const message = 'the installed swarmd is not the version that runs; restart the daemon';
-        throw new SwarmdError('FAILED_PRECONDITION', message);
+        throw failedPrecondition(message);
       }
       link.send({ kind: 'configure', settings, labels });
       const attached = this.#describe(link, false, false);

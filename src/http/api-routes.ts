@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { invalidArgument, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { InfoView, ServiceLogBatch, ServiceLogsParams, SnapshotInPieces } from '../model/api.ts';
@@ -194,5 +194,5 @@ function fromFastify(error: unknown): SwarmdError {
 export function parseLogsParams(body: unknown): ServiceLogsParams {
   const params = readServiceLogsParams(body);
   if (params.ok) return params.value;
-  throw new SwarmdError('INVALID_ARGUMENT', `service.logs: ${params.reason}`);
+  throw invalidArgument(`service.logs: ${params.reason}`);
 }

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { joinChannels } from '../base/channel.ts';
-import { SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { invalidArgument, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { TaskChannelParams } from '../model/api.ts';
 import { readChannelParams } from '../model/validation/task-io-schema.ts';
@@ -57,7 +57,7 @@ export class ChannelServer {
     });
     try {
       const params = readChannelParams(await client.readRequest());
-      if (!params.ok) throw new SwarmdError('INVALID_ARGUMENT', params.reason);
+      if (!params.ok) throw invalidArgument(params.reason);
       await joinChannels(client, await this.#open(params.value, gone.signal, caller));
       client.finish();
     } catch (error) {

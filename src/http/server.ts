@@ -16,7 +16,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import Fastify, { type FastifyInstance, type FastifyReply } from 'fastify';
-import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { errorMessage, invalidArgument, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { type Caller, LOCAL_ADMIN } from '../model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
@@ -127,8 +127,7 @@ export class HttpServer {
       callerOf = authenticated,
     } = options;
     if (engineHost === `unix://${socketPath}`) {
-      throw new SwarmdError(
-        'INVALID_ARGUMENT',
+      throw invalidArgument(
         `${socketPath} is the socket of swarmd itself, not a container engine; name the engine's own socket`,
       );
     }

@@ -7,7 +7,7 @@
  */
 import type { Duplex } from 'node:stream';
 import { escapeValue } from '../base/control-characters.ts';
-import { errorMessage, isErrorCode, SwarmdError } from '../base/errors.ts';
+import { errorMessage, invalidArgument, isErrorCode, SwarmdError } from '../base/errors.ts';
 import { type ChannelFrame, isChannelFrame, type TaskChannel } from '../model/task-io.ts';
 
 /** The method name for opening a channel. */
@@ -113,7 +113,7 @@ export class SocketChannel implements TaskChannel {
   async readRequest(): Promise<unknown> {
     const { value } = await this.#messages.next();
     if (value?.kind === 'open') return parseJson(value.body);
-    throw new SwarmdError('INVALID_ARGUMENT', 'the first message of a channel must be its request');
+    throw invalidArgument('the first message of a channel must be its request');
   }
 
   async write(frame: ChannelFrame): Promise<void> {
@@ -168,7 +168,7 @@ export class SocketChannel implements TaskChannel {
           break;
         case 'control': {
           const frame = parseJson(message.body);
-          if (!isChannelFrame(frame)) throw new SwarmdError('INVALID_ARGUMENT', 'invalid channel frame');
+          if (!isChannelFrame(frame)) throw invalidArgument('invalid channel frame');
           yield frame;
           break;
         }

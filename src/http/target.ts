@@ -1,5 +1,5 @@
 /** Parses a daemon's address into the options of Node's HTTP client. */
-import { SwarmdError } from '../base/errors.ts';
+import { invalidArgument } from '../base/errors.ts';
 
 export type Target = { readonly socketPath: string } | { readonly host: string; readonly port: number };
 
@@ -9,8 +9,7 @@ export function parseTarget(host: string): Target {
   if (host.startsWith('/') || host.startsWith('.')) return { socketPath: host };
   const tcp = /^tcp:\/\/(\[[^\]]+\]|[^:/]+):(\d{1,5})\/?$/.exec(host);
   if (tcp === null) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `invalid host ${host}: use unix:///path/to/swarmd.sock, ssh://user@host or tcp://host:port`,
     );
   }

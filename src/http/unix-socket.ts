@@ -1,7 +1,13 @@
 /** Checks the daemon's socket file. A stale socket is replaced; a live one never is. */
 import { lstat, unlink } from 'node:fs/promises';
 import { createConnection } from 'node:net';
-import { errorMessage, ignoreMissing, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import {
+  errorMessage,
+  ignoreMissing,
+  invalidArgument,
+  SwarmdError,
+  systemErrorCode,
+} from '../base/errors.ts';
 
 /** Longest path a unix socket may have on Linux, bytes. */
 const SOCKET_PATH_BYTES_MAX = 107;
@@ -9,8 +15,7 @@ const SOCKET_PATH_BYTES_MAX = 107;
 /** Throws INVALID_ARGUMENT if the path is too long for a socket. */
 export function requireSocketPath(socketPath: string): void {
   if (Buffer.byteLength(socketPath) <= SOCKET_PATH_BYTES_MAX) return;
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     `the socket path ${socketPath} is longer than ${SOCKET_PATH_BYTES_MAX} bytes; choose a shorter one with --socket`,
   );
 }
@@ -29,10 +34,7 @@ export async function removeStaleSocket(path: string): Promise<void> {
   });
   if (file === null) return;
   if (!file.isSocket()) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `${path} exists and is not a socket; choose another path with --socket`,
-    );
+    throw invalidArgument(`${path} exists and is not a socket; choose another path with --socket`);
   }
   const failure = await new Promise<string | null>((resolve) => {
     const socket = createConnection(path);

@@ -6,7 +6,7 @@
  * - Every wait has a timeout.
  */
 import type { Clock, Timer } from '../base/clock.ts';
-import { SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { invalidArgument, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { changedKeys, NO_ENTRIES } from '../base/map-changes.ts';
 import type { Logger } from '../base/log.ts';
 import { publishedPortName } from '../model/validation/names.ts';
@@ -205,8 +205,7 @@ export class IngressProxy {
     const listener = this.#listener(open);
     if (listener === null) {
       const where = publishedPortName(open.protocol, open.port, open.serviceName);
-      open.error = new SwarmdError(
-        'INVALID_ARGUMENT',
+      open.error = invalidArgument(
         `${where} needs the kernel's rules on this node: the ingress proxy carries tcp and udp only; use host mode`,
       );
       return;

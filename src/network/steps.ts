@@ -1,5 +1,5 @@
 /** Applies the steps of a network plan through the engine and the kernel executor. */
-import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { CommandRunner } from './kernel/commands.ts';
 import { type KernelExecutor, throwIfFailed } from './kernel/executor.ts';
@@ -48,7 +48,7 @@ async function applyStep(step: NetworkStep, deps: StepDependencies, signal: Abor
     case 'kernel':
       return throwIfFailed(await deps.executor.execute(step.operations, signal));
     case 'blocked':
-      throw new SwarmdError('FAILED_PRECONDITION', step.message);
+      throw failedPrecondition(step.message);
   }
 }
 
@@ -70,7 +70,7 @@ async function createNetwork(
     });
   } catch (error) {
     // After a timeout the engine may still be creating the network.
-    const isRejected = error instanceof SwarmdError && error.code === 'RUNTIME';
+    const isRejected = hasCode(error, 'RUNTIME');
     if (isRejected && isBridgeNew)
       await executor.execute([{ kind: 'delete-link', device: spec.bridge }], signal);
     throw error;

@@ -6,7 +6,7 @@
  */
 import { createPublicKey, randomBytes, X509Certificate } from 'node:crypto';
 import { assert } from '../base/assert.ts';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { errorMessage, invalidArgument, SwarmdError } from '../base/errors.ts';
 import { ok, type Result } from '../base/result.ts';
 import { generatePrivateKey, importKeyPair, signatureAlgorithm } from './key-pair.ts';
 import { certificateNamePattern, type NodeRole, organizationalUnitOf } from './node-certificate.ts';
@@ -182,7 +182,7 @@ async function readNextRoot(
   clusterId: string,
 ): Promise<Certificate> {
   const refuseRoot = (why: string): SwarmdError =>
-    new SwarmdError('INVALID_ARGUMENT', `the new root certificate cannot be used: ${why}`);
+    invalidArgument(`the new root certificate cannot be used: ${why}`);
   let root: Certificate;
   let isAuthority: boolean;
   try {

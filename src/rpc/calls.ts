@@ -7,7 +7,7 @@
  * - At most `callsInFlightMax` calls are in flight in each direction.
  */
 import type { Clock } from '../base/clock.ts';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { errorMessage, invalidArgument, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { ok, type Result, refuse } from '../base/result.ts';
 import {
@@ -78,8 +78,7 @@ export class OutgoingCalls {
     const link = this.#link;
     const what = `call "${method}" to ${link.peerName}`;
     if (signal.aborted) throw cancelled(signal, what);
-    if (!isMethodName(method))
-      throw new SwarmdError('INVALID_ARGUMENT', `${what} has an invalid method name`);
+    if (!isMethodName(method)) throw invalidArgument(`${what} has an invalid method name`);
     if (this.#pending.size >= link.callsInFlightMax) {
       throw limitReached(
         `${what} was not sent, too many calls are in flight`,
@@ -176,10 +175,7 @@ export class IncomingCalls {
     if (handler === undefined) {
       this.#respondWithError(
         id,
-        new SwarmdError(
-          'INVALID_ARGUMENT',
-          `this node serves no call "${method}"; it may run another version`,
-        ),
+        invalidArgument(`this node serves no call "${method}"; it may run another version`),
       );
       return true;
     }

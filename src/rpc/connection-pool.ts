@@ -8,7 +8,7 @@
  */
 import { Backoff, CONNECT_BACKOFF_MAX_MS } from '../base/backoff.ts';
 import type { Clock } from '../base/clock.ts';
-import { SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { invalidArgument, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { parseAddress } from './address.ts';
@@ -159,7 +159,7 @@ export class ConnectionPool {
       this.#drop(known, `node ${expectNodeId} is expected there now`);
     }
     const parsed = parseAddress(address);
-    if (!parsed.ok) return new SwarmdError('INVALID_ARGUMENT', parsed.reason);
+    if (!parsed.ok) return invalidArgument(parsed.reason);
     if (this.#peers.size >= pooledPeersMax) {
       return limitReached(`no connection to ${address} was opened`, 'pooledPeersMax', pooledPeersMax);
     }

@@ -15,7 +15,7 @@
  */
 import { connect, type Socket } from 'node:net';
 import type { Clock } from '../base/clock.ts';
-import { SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { invalidArgument, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { parseAddress } from './address.ts';
 import { connectTimeoutMs } from './limits.ts';
 import { SO_RCVLOWAT, SOL_SOCKET, type Libc, loadLibc } from '../system/libc.ts';
@@ -101,7 +101,7 @@ export function openKeepalive(
 ): Promise<KeepaliveConnection> {
   return new Promise((resolve, reject) => {
     const target = parseAddress(address);
-    if (!target.ok) return reject(new SwarmdError('INVALID_ARGUMENT', target.reason));
+    if (!target.ok) return reject(invalidArgument(target.reason));
     if (signal.aborted) return reject(cancelled(signal, `opening a keepalive connection to ${address}`));
     const socket = connect({ ...target.value, noDelay: true });
     const settle = (): void => {

@@ -17,7 +17,7 @@ import {
 import { TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Clock, Timer } from '../base/clock.ts';
-import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { errorMessage, invalidArgument, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Result } from '../base/result.ts';
 import { describeCertificateRefusal, verifyNodeCertificate } from '../pki/node-certificate.ts';
@@ -330,7 +330,7 @@ function tlsOptions(credentials: ServerCredentials, clock: Clock) {
   const own = verifyNodeCertificate(certificatePem, rootPem, clock.nowMs());
   if (!own.ok) {
     const why = describeCertificateRefusal(own.reason);
-    throw new SwarmdError('INVALID_ARGUMENT', `this node cannot listen with its own certificate: ${why}`);
+    throw invalidArgument(`this node cannot listen with its own certificate: ${why}`);
   }
   return {
     cert: `${certificatePem.trimEnd()}\n${rootPem}`,

@@ -7,7 +7,7 @@
  * - Messages arrive in order and exactly once, or the stream fails.
  * - Messages received before the peer ended, failed or disconnected are still delivered.
  */
-import { SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { failedPrecondition, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import { type Result, refuse } from '../base/result.ts';
 import { encodeWithin } from './calls.ts';
 import { type EncodedRecord, encodeRecord, type WireError } from './frame.ts';
@@ -128,7 +128,7 @@ export class PeerStream implements RpcStream {
   #notWritable(): SwarmdError {
     if (this.#failure !== null) return this.#failure;
     const who = this.#closeRecord === 'none' ? 'the peer finished it' : 'this side ended it';
-    return new SwarmdError('FAILED_PRECONDITION', `${this.#link.name} takes no more messages: ${who}`);
+    return failedPrecondition(`${this.#link.name} takes no more messages: ${who}`);
   }
 
   /** Sends waiting writes as far as credit and the send queue allow. Also called when the queue drains. */
@@ -240,7 +240,7 @@ export class PeerStream implements RpcStream {
   #next(): Promise<IteratorResult<unknown, undefined>> {
     if (this.#reader !== null) {
       const message = `${this.#link.name} is already being read; read a stream from one place`;
-      return Promise.reject(new SwarmdError('FAILED_PRECONDITION', message));
+      return Promise.reject(failedPrecondition(message));
     }
     return new Promise((resolve, reject) => {
       this.#reader = { resolve, reject };

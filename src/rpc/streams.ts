@@ -4,7 +4,7 @@
  * Each side uses ids of its own parity, so they never collide, and may have `streamsOpenMax` streams open. Records for
  * a closed stream are ignored; records for one that was never opened are a protocol violation.
  */
-import { SwarmdError } from '../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { encodeWithin } from './calls.ts';
 import { type EncodedRecord, encodeRecord, isMethodName, type RpcRecord } from './frame.ts';
@@ -72,7 +72,7 @@ export class StreamTable {
     if (lost !== null) return refused(lost);
     if (signal.aborted) return refused(cancelled(signal, name));
     if (!isMethodName(method)) {
-      return refused(new SwarmdError('INVALID_ARGUMENT', `${name} has an invalid method name`));
+      return refused(invalidArgument(`${name} has an invalid method name`));
     }
     if (this.#openedHere >= limits.streamsOpenMax) {
       return refused(limitReached(`${name} was not opened`, 'streamsOpenMax', limits.streamsOpenMax));
@@ -162,7 +162,7 @@ export class StreamTable {
       this.#refuse(id, limitReached(`stream "${method}" was not accepted`, 'streamsOpenMax', acceptMax));
     } else if (handler === undefined) {
       const message = `this node serves no stream "${method}"; it may run another version`;
-      this.#refuse(id, new SwarmdError('INVALID_ARGUMENT', message));
+      this.#refuse(id, invalidArgument(message));
     } else {
       this.#serve(id, method, params, handler);
     }

@@ -2,7 +2,7 @@
  * `service.deploy`: creates, updates and removes many services atomically.
  * Each step is validated against the state that the previous steps produce.
  */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
 import type { ApiParams, DeployedService } from '../../model/api.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -48,8 +48,7 @@ function change(context: NodeApiContext, { spec, specVersion, registryAuth }: De
   const { view } = context;
   const current = specVersion === null ? undefined : view.byName('service', spec.name);
   if (specVersion !== (current?.specVersion ?? null)) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `update out of sequence: another client changed service ${spec.name} at the same moment; inspect it and deploy again`,
     );
   }
@@ -84,7 +83,7 @@ function withUnknownSettings(requested: ServiceSpec, { canary, autoscale }: Serv
 
 function parseDeployedService(value: unknown, index: number): DeployedService {
   const problem = deployedServiceSchema.safeParse(value).error?.issues[0]?.message;
-  if (problem !== undefined) throw new SwarmdError('INVALID_ARGUMENT', `services[${index}] ${problem}`);
+  if (problem !== undefined) throw invalidArgument(`services[${index}] ${problem}`);
   return value as DeployedService;
 }
 

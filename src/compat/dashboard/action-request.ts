@@ -1,5 +1,5 @@
 /** Serves the requests to `/api/action/`. */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { tryParseJson } from '../../base/json.ts';
 import { actionKinds } from './views.ts';
 import { ACTION_PREFIX } from '../../dashboard/server/guard.ts';
@@ -16,10 +16,10 @@ export function readAction(text: string): ActionRequest {
     typeof action?.id === 'string' &&
     ['number', 'undefined'].includes(typeof action.specVersion) &&
     ['boolean', 'undefined'].includes(typeof action.endsRun);
-  if (!isValid) throw new SwarmdError('INVALID_ARGUMENT', 'invalid action');
+  if (!isValid) throw invalidArgument('invalid action');
   const { count = 0 } = action;
   if (!Number.isSafeInteger(count) || count < 0)
-    throw new SwarmdError('INVALID_ARGUMENT', 'invalid number of tasks: must be a non-negative integer');
+    throw invalidArgument('invalid number of tasks: must be a non-negative integer');
   return action as ActionRequest;
 }
 

@@ -1,7 +1,7 @@
 /** Provides what every page needs and an older daemon lacks: `whoami`, and `cluster.summary` and `cluster.watch` from its lists. */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
-import { SwarmdError } from '../../base/errors.ts';
+import { hasCode } from '../../base/errors.ts';
 import { withAutoscaling } from '../../presentation/autoscale.ts';
 import { LOCAL_ADMIN } from '../../model/access/caller.ts';
 import type { ApiClient, ApiMethod, ApiParams, ApiResult, WatchingClient } from '../../model/api.ts';
@@ -95,7 +95,7 @@ class Fallback {
       const { raft } = await this.#api.call('info', {}, { signal });
       return raft?.leaderNodeId === null ? null : await this.#read(selection, known, signal);
     } catch (error) {
-      if (error instanceof SwarmdError && error.code === 'NO_LEADER') return null;
+      if (hasCode(error, 'NO_LEADER')) return null;
       throw error;
     }
   }

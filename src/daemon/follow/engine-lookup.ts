@@ -1,5 +1,5 @@
 /** Serves the leader's image lookups through this node's engine, which has the mirrors and certificates of its pulls. */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { askEngine } from '../../http/client.ts';
 import { type ImageQuery, RESOLVE_IMAGE_METHOD } from '../../manager/controllers/follow/image-lookup.ts';
 import type { DistributionInfo } from '../../model/image-origin.ts';
@@ -26,7 +26,7 @@ async function resolve(
 ): Promise<ResolvedImage> {
   if (engineHost === null) throw new SwarmdError('UNAVAILABLE', 'the node has no container engine');
   const problem = imageReferenceProblem(image);
-  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', problem);
+  if (problem !== null) throw invalidArgument(problem);
   let failure = 'the registry returned no digest';
   const query: QueryEngine = async (path) => {
     const isRemote = path.startsWith('/distribution/');

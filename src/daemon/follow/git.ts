@@ -7,7 +7,7 @@
  */
 import { readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { type GitCredentials, type GitUrl, parseGitUrl } from '../../model/follow/git-names.ts';
 import { type Commit, refOf, refText, type SourceSpec } from '../../model/follow/source.ts';
 import { NOT_INSTALLED, type ProcessResult, runLimited } from './limited-process.ts';
@@ -100,7 +100,7 @@ export class Git {
     advice: GitAdvice = LEADER_ADVICE,
   ) {
     const url = parseGitUrl(remote.spec.url);
-    if (!url.ok) throw new SwarmdError('INVALID_ARGUMENT', `the URL ${url.reason}`);
+    if (!url.ok) throw invalidArgument(`the URL ${url.reason}`);
     this.#remote = remote;
     this.#url = url.value;
     this.#directory = directory;

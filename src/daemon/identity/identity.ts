@@ -6,7 +6,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory, writeFileAtomically } from '../../base/durable-files.ts';
-import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
 import { dataDirError } from '../data-dir/errors.ts';
 import { decodeKeys, encodeKeys, type KeyLock, rejectNewerKeys, UNLOCKED } from './key-file.ts';
@@ -84,8 +84,7 @@ export async function readIdentity(
     rejectNewerKeys(join(dataDir, files.key), keyText);
     const keys = decodeKeys(keyText, unlockKey);
     if (keys === 'locked') throw lockedError(dataDir, identity);
-    if (keys === 'wrong')
-      throw new SwarmdError('INVALID_ARGUMENT', 'swarm could not be unlocked: invalid key provided');
+    if (keys === 'wrong') throw invalidArgument('swarm could not be unlocked: invalid key provided');
     return { identity, credentials: { rootPem, certificatePem, keyPem: keys.keyPem }, lock: keys.lock };
   } catch (error) {
     if (error instanceof SwarmdError) throw error;

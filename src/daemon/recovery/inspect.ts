@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import type { Action } from '../../manager/state/actions.ts';
 import { decodeBatch, decodeCheckpoint } from '../../manager/state/codec.ts';
 import { type TableName, tableNames, type Tables } from '../../model/objects.ts';
@@ -69,10 +69,7 @@ export async function inspectDataDir(
   range: { readonly from: number; readonly to: number } | null,
 ): Promise<LogReport> {
   if (range !== null && range.to - range.from >= LOG_LINES_MAX) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `at most ${LOG_LINES_MAX} entries are listed at once; give a shorter range`,
-    );
+    throw invalidArgument(`at most ${LOG_LINES_MAX} entries are listed at once; give a shorter range`);
   }
   const directory = join(dataDir, 'raft');
   const exists = await stat(directory).then(

@@ -8,7 +8,7 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL, ACCESS_LEVEL } from '../../base/feature-level.ts';
 import type { Random } from '../../base/random.ts';
 import { storedRecord } from '../../manager/records/audit/records.ts';
@@ -67,8 +67,7 @@ export async function restoreSnapshot(
     await rejectNewerData(options.dataDir);
     const known = await readIdentity(options.dataDir);
     if (known !== null) {
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `the data directory ${options.dataDir} belongs to node ${known.identity.nodeId} already; run "swarmd leave --force" to give that node up, or restore into another directory with --data-dir`,
       );
     }

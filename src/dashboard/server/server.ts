@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Clock, systemClock } from '../../base/clock.ts';
-import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { authorizationOf, streamMethodOf } from '../../http/streams/handshake.ts';
 import { StreamServer, type Upgrade } from '../../http/streams/server.ts';
 import { compressResult, GZIP_HEADERS } from '../../http/web/compression.ts';
@@ -173,7 +173,7 @@ async function readBody(request: IncomingMessage, limit: number, tooLong: Swarmd
 }
 
 function readActionBody(request: IncomingMessage): Promise<string> {
-  return readBody(request, ACTION_BYTES_MAX, new SwarmdError('INVALID_ARGUMENT', 'request body too long'));
+  return readBody(request, ACTION_BYTES_MAX, invalidArgument('request body too long'));
 }
 
 async function readParams(request: IncomingMessage, method: string): Promise<unknown> {

@@ -4,7 +4,7 @@
  */
 import { counted } from '../../base/counted.ts';
 import { assertNever } from '../../base/assert.ts';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition } from '../../base/errors.ts';
 import type { ApiClient, Keyed, ServiceView } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { awaitsPromotion, canariesText, canaryCount } from '../../model/canary/status.ts';
@@ -108,8 +108,7 @@ function removalEffects({ spec, taskCounts: { running } }: ServiceView): string[
 
 function promotionEffects(service: ServiceView): string[] {
   const { spec, taskCounts } = service;
-  if (!awaitsPromotion(service))
-    throw new SwarmdError('FAILED_PRECONDITION', `service ${spec.name} has no canaries to promote`);
+  if (!awaitsPromotion(service)) throw failedPrecondition(`service ${spec.name} has no canaries to promote`);
   const others =
     (spec.mode.kind === 'replicated' ? spec.mode.replicas : taskCounts.desired) - canaryCount(spec);
   return [
@@ -133,7 +132,7 @@ function resultingSpec({ spec, previousSpec }: ServiceView, { kind, count = 0 }:
   if (kind === 'rollback') return keepScaledReplicas(previousSpec ?? spec, spec);
   if (kind === 'scale') {
     if (spec.mode.kind === 'replicated') return { ...spec, mode: { ...spec.mode, replicas: count } };
-    throw new SwarmdError('FAILED_PRECONDITION', `service ${spec.name} has no number of tasks to change`);
+    throw failedPrecondition(`service ${spec.name} has no number of tasks to change`);
   }
   return { ...spec, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } };
 }

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { release } from 'node:os';
-import { SwarmdError } from '../../base/errors.ts';
+import { hasCode } from '../../base/errors.ts';
 import type { CommandResult, CommandRunner } from '../../network/kernel/commands.ts';
 import type { KernelFacts, KernelFeature } from './core/host-facts.ts';
 import { readIptables } from './core/iptables-rules.ts';
@@ -22,7 +22,7 @@ const NOT_INSTALLED = 127;
 /** Null if the command is not installed. */
 function ifInstalled(result: Promise<CommandResult>): Promise<CommandResult | null> {
   return result.catch((error: unknown) => {
-    if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
+    if (hasCode(error, 'NOT_FOUND')) return null;
     throw error;
   });
 }

@@ -8,7 +8,7 @@
  */
 import { isIPv4 } from 'node:net';
 import { type Clock, sleep, type Timer } from '../../base/clock.ts';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { DOCTOR_NODES_MAX, type VxlanMeasurement, type VxlanRun } from '../../model/doctor.ts';
 import type { CommandRunner } from '../../network/kernel/commands.ts';
@@ -70,7 +70,7 @@ export class VxlanProbe {
   async open({ run, nodes }: VxlanRun, signal: AbortSignal): Promise<null> {
     const ownIndex = nodes.findIndex(({ nodeId }) => nodeId === this.#options.nodeId);
     if (ownIndex < 0 || nodes.length > DOCTOR_NODES_MAX || !nodes.every(({ address }) => isIPv4(address)))
-      throw new SwarmdError('INVALID_ARGUMENT', 'invalid list of nodes to probe');
+      throw invalidArgument('invalid list of nodes to probe');
     return await this.#inOrder(async () => {
       await this.#remove();
       try {
@@ -125,7 +125,7 @@ export class VxlanProbe {
 
   #require(run: unknown): OpenRun {
     if (this.#current !== null && this.#current.run === run) return this.#current;
-    throw new SwarmdError('FAILED_PRECONDITION', 'the probe expired or was replaced by another run');
+    throw failedPrecondition('the probe expired or was replaced by another run');
   }
 
   async #createDevice(nodes: VxlanRun['nodes'], ownIndex: number, signal: AbortSignal): Promise<void> {

@@ -7,7 +7,7 @@
  */
 import { lstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { completionFiles, configTemplate, unitFile } from './contents.ts';
 import { type FileChange, FileTransaction } from './file-transaction.ts';
 import {
@@ -71,13 +71,13 @@ export async function install(options: InstallOptions, context: InstallContext):
 /** Returns the version that is installed now, if any. */
 async function checkHost(options: InstallOptions, context: InstallContext): Promise<string | null> {
   if (await isPackaged()) {
-    throw refusal(
+    throw failedPrecondition(
       'swarmd is installed as a Debian package; upgrade it with: apt install ./swarmd_VERSION_ARCH.deb',
     );
   }
   const previous = await installedVersion();
   if (previous !== null && compareVersions(previous, options.version) > 0 && !options.allowDowngrade) {
-    throw refusal(
+    throw failedPrecondition(
       `swarmd ${previous} is installed, which is newer than ${options.version}. An older version may be unable to read its data; to install it anyway, add --allow-downgrade`,
     );
   }
@@ -85,7 +85,7 @@ async function checkHost(options: InstallOptions, context: InstallContext): Prom
   if (missing.length > 0) {
     const list = missing.map(([command, from]) => `"${command}" from the package ${from}`).join(' and ');
     // A node that already works without them, in a fallback network mode, must remain upgradable.
-    if (previous === null) throw refusal(`swarmd needs the command ${list}; install that first`);
+    if (previous === null) throw failedPrecondition(`swarmd needs the command ${list}; install that first`);
     context.warn(`networking is limited without the command ${list}`);
   }
   return previous;
@@ -93,26 +93,22 @@ async function checkHost(options: InstallOptions, context: InstallContext): Prom
 
 async function checkService(context: InstallContext): Promise<systemd.UnitState> {
   const filesOnly = 'To install the files without a service, add --no-service';
-  if (!systemd.hasSystemd()) throw refusal(`this host does not run systemd. ${filesOnly}`);
+  if (!systemd.hasSystemd()) throw failedPrecondition(`this host does not run systemd. ${filesOnly}`);
   const version = await systemd.systemdVersion();
   if (version < systemd.OLDEST_SYSTEMD) {
-    throw refusal(
+    throw failedPrecondition(
       `the service needs systemd ${systemd.OLDEST_SYSTEMD} or newer, not ${version}. ${filesOnly}`,
     );
   }
   const state = await systemd.unitState();
-  if (state.isMasked) throw refusal(`${UNIT_NAME} is masked; run "systemctl unmask swarmd" first`);
+  if (state.isMasked) throw failedPrecondition(`${UNIT_NAME} is masked; run "systemctl unmask swarmd" first`);
   const pid = await context.daemonPid();
   if (pid !== null && pid !== state.mainPid) {
-    throw refusal(
+    throw failedPrecondition(
       `a daemon outside ${UNIT_NAME} (process ${pid}) uses ${context.dataDir}. Stop it with "kill -USR2 ${pid}" and install again within 30 seconds, so that its tasks are not moved. ${filesOnly}`,
     );
   }
   return state;
-}
-
-function refusal(message: string): SwarmdError {
-  return new SwarmdError('FAILED_PRECONDITION', message);
 }
 
 async function fileChanges(options: InstallOptions, context: InstallContext): Promise<FileChange[]> {
@@ -152,7 +148,9 @@ async function startService(before: systemd.UnitState, signal: AbortSignal): Pro
     });
   }
   if (!(await runsInstalledBinary())) {
-    throw refusal(`${UNIT_NAME} does not run ${INSTALLED_BINARY}; check ExecStart in "systemctl cat swarmd"`);
+    throw failedPrecondition(
+      `${UNIT_NAME} does not run ${INSTALLED_BINARY}; check ExecStart in "systemctl cat swarmd"`,
+    );
   }
 }
 

@@ -7,7 +7,7 @@
 import { existsSync, lstatSync, realpathSync } from 'node:fs';
 import { access, constants, readdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import { stopDataPlane } from '../../data-plane/stop.ts';
 import { onPath, removeLeftovers } from './file-transaction.ts';
 import { type InstallContext, isClusterMember, isPackaged, overridingUnit } from './host.ts';
@@ -24,7 +24,7 @@ export interface UninstallOptions {
 export async function uninstall(options: UninstallOptions, context: InstallContext): Promise<void> {
   if (await isPackaged()) {
     const message = 'swarmd is installed as a Debian package; remove it with: apt remove swarmd';
-    throw new SwarmdError('FAILED_PRECONDITION', message);
+    throw failedPrecondition(message);
   }
   const state = systemd.hasSystemd() ? await systemd.unitState() : null;
   const pid = await context.daemonPid();
@@ -62,8 +62,7 @@ function checkPurge({ force }: UninstallOptions, dataDir: string, otherDaemon: n
     );
   }
   if (isClusterMember(dataDir) && !force) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       'this node is a member of a cluster. Run "swarmd leave" first, which also removes its tasks and networks. If the daemon cannot run, add --force to delete the data anyway',
     );
   }

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, failedPrecondition, invalidArgument, SwarmdError } from '../../base/errors.ts';
 
 export type Architecture = 'x64' | 'arm64';
 
@@ -40,7 +40,7 @@ export async function inspectBinary(path: string): Promise<Binary> {
   const version = architecture === undefined ? undefined : MANIFEST.exec(bytes.toString('latin1'))?.[1];
   if (architecture === undefined || version === undefined) {
     const expected = 'expected a complete swarmd-linux-x64 or swarmd-linux-arm64';
-    throw new SwarmdError('INVALID_ARGUMENT', `${path} is not an executable of swarmd; ${expected}`);
+    throw invalidArgument(`${path} is not an executable of swarmd; ${expected}`);
   }
   const sha256 = createHash('sha256').update(bytes).digest('hex');
   return { path, architecture, version, sha256, sizeBytes: bytes.length };
@@ -65,8 +65,7 @@ export class BinarySet {
     if (first === null) {
       const advice =
         'pass --binary PATH ("npm run dist" writes dist/swarmd-linux-x64 and dist/swarmd-linux-arm64)';
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `this swarmd is not the single executable, so it cannot copy itself; ${advice}`,
       );
     }
@@ -85,17 +84,13 @@ export class BinarySet {
     if (found !== undefined) return found;
     const known = this.#known.map((binary) => `${binary.path} is for ${binary.architecture}`).join(', ');
     const advice = `pass --binary ${name}${sibling === null ? '' : `, or put that file at ${sibling}`}`;
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      `${hostName} is an ${architecture} host, but ${known}; ${advice}`,
-    );
+    throw failedPrecondition(`${hostName} is an ${architecture} host, but ${known}; ${advice}`);
   }
 
   async #add(path: string): Promise<void> {
     const binary = await inspectBinary(path);
     if (binary.version !== this.version)
-      throw new SwarmdError(
-        'INVALID_ARGUMENT',
+      throw invalidArgument(
         `${path} is swarmd ${binary.version}, not ${this.version}; use files of one version`,
       );
     this.#known.push(binary);

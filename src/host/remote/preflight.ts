@@ -1,5 +1,5 @@
 /** Plans from a host's facts what `node add` and `node upgrade` change there, or why they must not proceed. */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import { INSTALLED_BINARY, UNIT_NAME } from '../install/paths.ts';
 import { compareVersions } from '../install/version.ts';
 import { type Architecture, architectureOf, type Binary } from './binary.ts';
@@ -30,9 +30,11 @@ const MIB = 1024 * 1024;
 export function supportedArchitecture(name: string, { system, machine, isMusl }: MachineFacts): Architecture {
   const architecture = architectureOf(machine);
   if (system !== 'Linux' || architecture === null)
-    throw refusal(`${name} runs ${system} on ${machine}; swarmd needs Linux on x86_64 or aarch64`);
+    throw failedPrecondition(`${name} runs ${system} on ${machine}; swarmd needs Linux on x86_64 or aarch64`);
   if (isMusl)
-    throw refusal(`${name} uses the musl C library, as Alpine does; swarmd needs a distribution with glibc`);
+    throw failedPrecondition(
+      `${name} uses the musl C library, as Alpine does; swarmd needs a distribution with glibc`,
+    );
   return architecture;
 }
 
@@ -51,7 +53,7 @@ export function planAdd(host: InspectedHost, goal: AddGoal): HostChange | null {
   if (daemon.member !== null) {
     requireOwnMember(name, daemon, goal);
     if (config !== null)
-      throw refusal(
+      throw failedPrecondition(
         `${name} is already a node of this cluster, with other settings; change them in its configuration file`,
       );
     return daemon.runs === 'no' ? start : null;
@@ -61,7 +63,9 @@ export function planAdd(host: InspectedHost, goal: AddGoal): HostChange | null {
   if (machine.isPackaged && !isInstalled) throw packagedRefusal(host, goal.binary);
   if (isInstalled && config === null && daemon.runs === supervisor) return null;
   if (daemon.runs !== 'no' && daemon.runs !== supervisor)
-    throw refusal(`a swarmd daemon that was started by hand runs on ${name}, in no cluster; stop it first`);
+    throw failedPrecondition(
+      `a swarmd daemon that was started by hand runs on ${name}, in no cluster; stop it first`,
+    );
   if (machine.isPackaged) return start;
   requireRoomAndTools(host, goal.binary);
   return { ...start, binary: goal.binary };
@@ -73,13 +77,13 @@ export function planUpgrade(host: InspectedHost, nodeId: string, binary: Binary)
   const { dataDir, runs, member } = daemon;
   if (member?.nodeId !== nodeId) {
     const found = member === null ? 'holds no node' : `holds node ${member.nodeId}`;
-    throw refusal(
+    throw failedPrecondition(
       `${dataDir} on ${name} ${found}, not node ${nodeId}; pass the right address with --ssh NODE=ssh://user@host[/path/to/socket]`,
     );
   }
   if (machine.isPackaged) throw packagedRefusal(host, binary);
   if (runs === 'other' || (daemon.isRootless && runs !== 'service')) {
-    throw refusal(
+    throw failedPrecondition(
       `the daemon on ${name} is neither ${UNIT_NAME} nor started by root with --detach; install the new version there and restart the daemon yourself (SIGUSR2 keeps its tasks in place)`,
     );
   }
@@ -91,39 +95,37 @@ export function planUpgrade(host: InspectedHost, nodeId: string, binary: Binary)
 
 function requireOwnMember(name: string, { member, dataDir }: DaemonFacts, goal: AddGoal): void {
   if (member?.clusterId !== goal.clusterId)
-    throw refusal(
+    throw failedPrecondition(
       `${name} belongs to another cluster (its data is in ${dataDir}); run "swarmd leave" there first`,
     );
   if (!goal.nodeIds.includes(member.nodeId))
-    throw refusal(`${name} was removed from this cluster; run "swarmd leave --force" there first`);
+    throw failedPrecondition(`${name} was removed from this cluster; run "swarmd leave --force" there first`);
 }
 
 function rejectNewer({ name, machine: { installedVersion } }: InspectedHost, { version }: Binary): void {
   if (installedVersion !== null && compareVersions(installedVersion, version) > 0)
-    throw refusal(
+    throw failedPrecondition(
       `${name} has swarmd ${installedVersion}, which is newer than ${version}; use that version, or pass it with --binary`,
     );
 }
 
 function requireRoomAndTools({ name, machine }: InspectedHost, binary: Binary): void {
   if (machine.missingCommands.length > 0)
-    throw refusal(`${name} lacks ${machine.missingCommands.join(' and ')}, which the installation needs`);
+    throw failedPrecondition(
+      `${name} lacks ${machine.missingCommands.join(' and ')}, which the installation needs`,
+    );
   // The upload and the installed copy exist side by side for a moment.
   const neededBytes = 2 * binary.sizeBytes;
   if (machine.freeBytes !== null && machine.freeBytes < neededBytes) {
     const [free, needed] = [Math.floor(machine.freeBytes / MIB), Math.ceil(neededBytes / MIB)];
-    throw refusal(
+    throw failedPrecondition(
       `${name} has ${free} MiB free for ${INSTALLED_BINARY}; the installation needs ${needed} MiB`,
     );
   }
 }
 
 function packagedRefusal({ name }: InspectedHost, { version }: Binary): SwarmdError {
-  return refusal(
+  return failedPrecondition(
     `swarmd on ${name} is a Debian package; upgrade it there with "apt install ./swarmd_${version}_ARCH.deb", which moves no task, and run this command again`,
   );
-}
-
-function refusal(message: string): SwarmdError {
-  return new SwarmdError('FAILED_PRECONDITION', message);
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import { isConnectionLost, type Launcher, Session } from './session.ts';
 import type { SshAddress } from './ssh-address.ts';
 import { SSH_CONNECT_MS, type SshSettings, sshLauncher } from './ssh.ts';
@@ -98,9 +98,6 @@ export class RootShell {
         'UNAVAILABLE',
         `the connection to ${this.name} was lost\n${result.errors}`.trim(),
       );
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      `${this.name}: ${result.errors || `exit status ${result.status}`}`,
-    );
+    throw failedPrecondition(`${this.name}: ${result.errors || `exit status ${result.status}`}`);
   }
 }

@@ -1,6 +1,6 @@
 /** Addresses of the form `ssh://[user@]host[:port][/path/to/socket]`. */
 import { isIPv6 } from 'node:net';
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { printable } from './text.ts';
 
 /** A parsed address. Null parts are left to ssh's configuration and to the host's defaults. */
@@ -46,5 +46,5 @@ export function parseSshAddress(url: string): SshAddress {
 }
 
 function invalid(url: string, reason: string): SwarmdError {
-  return new SwarmdError('INVALID_ARGUMENT', `invalid ssh address "${printable(url)}": ${reason}`);
+  return invalidArgument(`invalid ssh address "${printable(url)}": ${reason}`);
 }

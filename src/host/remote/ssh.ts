@@ -3,7 +3,7 @@
  *
  * Invariant: no option here concerns authentication methods or host keys; those stay as the user configured them.
  */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument } from '../../base/errors.ts';
 import type { Launcher } from './session.ts';
 import type { SshAddress } from './ssh-address.ts';
 
@@ -27,10 +27,7 @@ export function sshSettingsOf(
   const text = env['SWARMD_SSH_TIMEOUT'] ?? '';
   if (text === '') return { connectMs: SSH_CONNECT_MS, prompts };
   if (/^[1-9]\d{0,3}s?$/.test(text)) return { connectMs: Number.parseInt(text, 10) * 1000, prompts };
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
-    `invalid SWARMD_SSH_TIMEOUT "${text}": expected seconds, from 1 to 9999`,
-  );
+  throw invalidArgument(`invalid SWARMD_SSH_TIMEOUT "${text}": expected seconds, from 1 to 9999`);
 }
 
 /** Starts shells at `address`. `extraOptions` are further `Keyword=value` options of ssh. */

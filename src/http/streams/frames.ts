@@ -1,6 +1,6 @@
 /** A channel to a task on a WebSocket: frames are JSON with `bytes` in base64, and `{"kind":"end"}` half-closes. */
 import type { Channel } from '../../base/channel.ts';
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { type ChannelFrame, isChannelFrame, type TaskChannel } from '../../model/task-io.ts';
 
 export function framesOf(socket: Channel<unknown, unknown>): TaskChannel {
@@ -35,5 +35,5 @@ function readFrame(message: unknown): ChannelFrame | null {
   if (kind === 'data' && typeof bytes === 'string' && /^[A-Za-z0-9+/]*={0,2}$/.test(bytes))
     return { kind, bytes: Buffer.from(bytes, 'base64') };
   if (kind !== 'data' && isChannelFrame(message)) return message;
-  throw new SwarmdError('INVALID_ARGUMENT', 'invalid channel frame');
+  throw invalidArgument('invalid channel frame');
 }

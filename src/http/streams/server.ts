@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
 import { joinChannels } from '../../base/channel.ts';
 import type { Clock } from '../../base/clock.ts';
-import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { tally } from '../../base/tally.ts';
 import type { TaskChannel } from '../../model/task-io.ts';
 import { CHANNEL_METHOD } from '../socket-channel.ts';
@@ -125,7 +125,7 @@ export class StreamServer {
     }
     const messages = source[method === LOGS_METHOD ? 'logs' : 'watch'](params, ended.signal);
     socket.read().then(
-      () => socket.destroy(new SwarmdError('INVALID_ARGUMENT', `${method} takes only acknowledgements`)),
+      () => socket.destroy(invalidArgument(`${method} takes only acknowledgements`)),
       (error: unknown) => socket.destroy(toSwarmdError(error)),
     );
     for await (const message of messages) await socket.write(message);

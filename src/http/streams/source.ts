@@ -1,5 +1,5 @@
 /** The daemon's streams for one caller, with their parameters validated. */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument } from '../../base/errors.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import { readChannelParams } from '../../model/validation/task-io-schema.ts';
 import { type ApiEndpoint, parseLogsParams } from '../api-routes.ts';
@@ -11,7 +11,7 @@ export function streamsOf(endpoint: ApiEndpoint, caller: Caller): StreamSource {
     logs: (params, signal) => endpoint.serviceLogs(parseLogsParams(params), signal, caller),
     channel(params, signal) {
       const parsed = readChannelParams(params);
-      if (!parsed.ok) throw new SwarmdError('INVALID_ARGUMENT', parsed.reason);
+      if (!parsed.ok) throw invalidArgument(parsed.reason);
       return endpoint.openChannel(parsed.value, signal, caller);
     },
   };

@@ -1,5 +1,5 @@
 /** What one caller may see of one state: which objects, under which names, and with which values. */
-import { SwarmdError } from '../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../base/errors.ts';
 import { type Caller, includesRole, isInScope, matchesPattern } from '../../model/access/caller.ts';
 import { patternsOverlap } from '../../model/access/quota.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
@@ -120,11 +120,11 @@ export class CallerScope {
     try {
       return find(this.visible, ref);
     } catch (error) {
-      if (!isNotFound(error)) throw error;
+      if (!hasCode(error, 'NOT_FOUND')) throw error;
       try {
         find(this.view, ref);
       } catch (other) {
-        if (isNotFound(other)) throw error;
+        if (hasCode(other, 'NOT_FOUND')) throw error;
       }
       throw this.denial(kind, ref);
     }
@@ -218,8 +218,4 @@ export class CallerScope {
 function isCode(key: string, value: unknown): boolean {
   if (key === 'reason') return typeof value === 'string' && !value.includes(' ');
   return ['kind', 'type', 'state', 'filter', 'filters', 'mode', 'hostname', 'from', 'to'].includes(key);
-}
-
-function isNotFound(error: unknown): boolean {
-  return error instanceof SwarmdError && error.code === 'NOT_FOUND';
 }

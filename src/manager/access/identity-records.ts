@@ -3,7 +3,7 @@
  * Invariant: a record's id is the start of its hash, so a credential finds its record without an index.
  */
 import { hash as digestOf, timingSafeEqual } from 'node:crypto';
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { type Random, randomBase36 } from '../../base/random.ts';
 import { type Authority, type Caller, roles, stackPatternProblem } from '../../model/access/caller.ts';
 import {
@@ -71,7 +71,7 @@ export function roomForIdentity(view: StateView, nowMs: number): Action[] {
 
 /** Validates a role and its stack patterns. Throws INVALID_ARGUMENT. */
 export function checkedAuthority({ role, stacks = [] }: IdentityTerms): Authority {
-  const invalid = (message: string): SwarmdError => new SwarmdError('INVALID_ARGUMENT', message);
+  const invalid = (message: string): SwarmdError => invalidArgument(message);
   if (!roles.includes(role)) throw invalid(`invalid role "${role}": must be one of ${roles.join(', ')}`);
   if (stacks.length === 0) {
     if (role !== 'deployer') return { role, stacks: null };

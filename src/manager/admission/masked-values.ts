@@ -1,5 +1,5 @@
 /** Refuses a spec that was copied from what a viewer sees, which would replace real values with the mask. */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { MASK, maskedPath } from '../../model/access/masks.ts';
 import type { Proposal } from './proposal.ts';
 
@@ -9,8 +9,7 @@ export function refuseMaskedValues({ changes }: Proposal): SwarmdError | null {
       continue;
     const path = maskedPath(after.spec);
     if (path === null) continue;
-    return new SwarmdError(
-      'INVALID_ARGUMENT',
+    return invalidArgument(
       `${table} ${after.spec.name}: ${path.join('.')} has ${MASK}, which a viewer gets in place of a value; read the spec as a deployer, or give the real value`,
     );
   }

@@ -1,5 +1,5 @@
 /** Conflicts between a spec and other services: dependency cycles and published ports. */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service } from '../../model/objects.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
@@ -23,10 +23,7 @@ export function cycleWith(view: StateView, specs: readonly ServiceSpec[]): Retur
 export function requireNoCycle(view: StateView, specs: readonly ServiceSpec[]): void {
   const cycle = cycleWith(view, specs);
   if (cycle === null) return;
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
-    `dependency cycle: ${cycleText(cycle)}; remove one of these dependencies`,
-  );
+  throw invalidArgument(`dependency cycle: ${cycleText(cycle)}; remove one of these dependencies`);
 }
 
 /**
@@ -56,6 +53,5 @@ export function takenPort(
 
 export function requireFreePorts(view: StateView, spec: ServiceSpec, own: ServiceId | null): void {
   const taken = takenPort(view, spec, own);
-  if (taken !== null)
-    throw new SwarmdError('FAILED_PRECONDITION', portInUseText(taken.port, taken.by.spec.name, taken.by.id));
+  if (taken !== null) throw failedPrecondition(portInUseText(taken.port, taken.by.spec.name, taken.by.id));
 }

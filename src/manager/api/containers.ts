@@ -1,6 +1,6 @@
 /** API methods that attach standalone containers to cluster networks. They run on the leader. */
 import { isIP } from 'node:net';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
 import type { AttachedContainer, ClusterNode } from '../../model/objects.ts';
@@ -33,30 +33,22 @@ function connection(
   const node = findNode(context.view, nodeRef);
   const { name, attachable, driver } = network.spec;
   if (!attachable || driver !== 'overlay') {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `network ${name} not manually attachable; create it with --attachable for containers that are not tasks`,
     );
   }
   if (!/^[0-9a-f]{1,64}$/.test(container)) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `invalid container id '${container}': must be 1 to 64 hexadecimal digits`,
-    );
+    throw invalidArgument(`invalid container id '${container}': must be 1 to 64 hexadecimal digits`);
   }
   if (node.description.networkRung !== 'overlay' || !node.description.runtimes.includes('docker')) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `node ${node.description.hostname} has no container engine that supports overlay networks`,
     );
   }
   const subnet = parseIpPrefix(network.subnet);
   const wanted = address === null ? null : parseIpAddress(address);
   if (address !== null && (wanted === null || subnet === null || !prefixContains(subnet, wanted))) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `invalid address '${address}': must be in the subnet ${network.subnet}`,
-    );
+    throw invalidArgument(`invalid address '${address}': must be in the subnet ${network.subnet}`);
   }
   const { containers = [] } = node;
   if (containers.some((one) => one.networkId === network.id && one.container === container)) {
@@ -86,17 +78,13 @@ function dnsSettings(
 ): Pick<AttachedContainer, 'names' | 'nameservers'> {
   const isName = (one: unknown): boolean => typeof one === 'string' && /^[!-~]{1,253}$/.test(one);
   if (names.length > DNS_ENTRIES_MAX || !names.every(isName)) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `invalid container names: give at most ${DNS_ENTRIES_MAX}, each of 1 to 253 ASCII characters without spaces`,
     );
   }
   const isAddress = (one: unknown): boolean => typeof one === 'string' && one.length < 64 && isIP(one) !== 0;
   if (nameservers.length > DNS_ENTRIES_MAX || !nameservers.every(isAddress)) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `invalid name servers: give at most ${DNS_ENTRIES_MAX} IP addresses`,
-    );
+    throw invalidArgument(`invalid name servers: give at most ${DNS_ENTRIES_MAX} IP addresses`);
   }
   return { ...(names.length === 0 ? {} : { names }), ...(nameservers.length === 0 ? {} : { nameservers }) };
 }

@@ -5,7 +5,7 @@
  * that fails or runs an older version is reported and does not fail the run; runs do not overlap.
  */
 import { isIPv4 } from 'node:net';
-import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, hasCode, invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { MTU_OPTION } from '../../model/defaults.ts';
 import {
   type ClusterExamination,
@@ -62,7 +62,7 @@ function selectNodes(
     return { nodes, omitted: all.length - nodes.length };
   }
   if (refs.length >= DOCTOR_NODES_MAX || !refs.every((ref) => typeof ref === 'string'))
-    throw new SwarmdError('INVALID_ARGUMENT', `give at most ${DOCTOR_NODES_MAX - 1} names or ids of nodes`);
+    throw invalidArgument(`give at most ${DOCTOR_NODES_MAX - 1} names or ids of nodes`);
   const { leaderId } = context.raftStatus();
   const leader = all.filter(({ manager }) => manager?.raftId === leaderId);
   return { nodes: [...new Set([...refs.map((ref) => findNode(context.view, ref)), ...leader])], omitted: 0 };
@@ -104,8 +104,7 @@ async function examine(
     const error = errors.get(node) ?? examinations.errors.get(node);
     if (error === undefined) return { kind: 'disconnected', nodeId };
     // This is how a node rejects a method that it does not know; `doctor.clock` has no argument that could be invalid.
-    const isUnknown =
-      clock === undefined && error instanceof SwarmdError && error.code === 'INVALID_ARGUMENT';
+    const isUnknown = clock === undefined && hasCode(error, 'INVALID_ARGUMENT');
     if (isUnknown) return { kind: 'unsupported', nodeId };
     return { kind: 'failed', nodeId, error: errorMessage(error) };
   };

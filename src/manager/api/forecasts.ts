@@ -1,5 +1,5 @@
 /** API methods for explanations and dry runs. They run on the leader and propose nothing. */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from '../../model/forecast.ts';
 import type { ClusterNode } from '../../model/objects.ts';
@@ -51,7 +51,7 @@ function forecastNodesOf(context: NodeApiContext, params: ApiParams<'node.foreca
   const lose = nodesOf(context, 'lose', params.lose);
   const drain = nodesOf(context, 'drain', params.drain);
   if (lose.length + drain.length === 0) {
-    throw new SwarmdError('INVALID_ARGUMENT', 'no node is named; give nodes to lose or to drain');
+    throw invalidArgument('no node is named; give nodes to lose or to drain');
   }
   return unwrapForecast(forecastNodes(context.view, { lose, drain }, timeOf(context)));
 }
@@ -59,7 +59,7 @@ function forecastNodesOf(context: NodeApiContext, params: ApiParams<'node.foreca
 function nodesOf(context: NodeApiContext, name: string, refs: readonly unknown[]): ClusterNode[] {
   const nodes = refs.map((ref) => {
     if (typeof ref === 'string') return findNode(context.view, ref);
-    throw new SwarmdError('INVALID_ARGUMENT', `parameter ${name} holds a ${typeof ref}; give names or ids`);
+    throw invalidArgument(`parameter ${name} holds a ${typeof ref}; give names or ids`);
   });
   return [...new Set(nodes)];
 }

@@ -1,5 +1,5 @@
 /** The API methods of grants. */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { matchesPattern, stackPatternProblem } from '../../model/access/caller.ts';
 import {
   type Grant,
@@ -28,10 +28,10 @@ import type { Handlers } from './handler.ts';
 
 function parseRequest({ stack, allows }: ApiParams<'grant.add'>): Grant[] {
   const problem = stackPatternProblem(stack);
-  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', problem);
+  if (problem !== null) throw invalidArgument(problem);
   return allows.map((text: unknown) => {
     if (typeof text === 'string') return required(parseGrant(text));
-    throw new SwarmdError('INVALID_ARGUMENT', 'parameter allows must be a list of strings');
+    throw invalidArgument('parameter allows must be a list of strings');
   });
 }
 
@@ -62,7 +62,7 @@ async function addGrants(
 ): Promise<GrantResult> {
   const { view } = context;
   const grants = parseRequest(params);
-  if (grants.length === 0) throw new SwarmdError('INVALID_ARGUMENT', 'give at least one grant');
+  if (grants.length === 0) throw invalidArgument('give at least one grant');
   const stored = (): readonly string[] => view.get('grant', params.stack)?.allows ?? [];
   const build = (): Action[] => {
     const allows = [...new Set([...stored(), ...grants.map(grantText)])].sort();

@@ -1,6 +1,6 @@
 /** The API methods that issue, list and revoke tokens and client certificates. */
 import { hash as digestOf, X509Certificate } from 'node:crypto';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { ACCESS_LEVEL } from '../../base/feature-level.ts';
 import { holderName, isOwnName } from '../../model/access/caller.ts';
 import {
@@ -120,19 +120,23 @@ function checkCertificateRequest(
 ): void {
   const isNamed = name.length > 0 && name.length <= 64;
   if (!isNamed || hosts?.every((host) => typeof host === 'string' && host !== '') === false)
-    throw invalid('a certificate needs a name of up to 64 characters, and hosts that are names or addresses');
+    throw invalidArgument(
+      'a certificate needs a name of up to 64 characters, and hosts that are names or addresses',
+    );
   checkTtl(ttlMs);
   if ((role ?? stacks ?? ttlMs) !== undefined) {
-    if (hosts !== null) throw invalid("a daemon's certificate takes no role, stacks or lifetime");
+    if (hosts !== null) throw invalidArgument("a daemon's certificate takes no role, stacks or lifetime");
     requireLevel(context.view, ACCESS_LEVEL, 'a certificate with a role or a lifetime');
     checkName(name);
   }
   if (hosts !== null || role !== undefined) return;
-  if (stacks !== undefined) throw invalid('stack patterns need a role: viewer or deployer');
+  if (stacks !== undefined) throw invalidArgument('stack patterns need a role: viewer or deployer');
   // Forgetting the role at a renewal must not make a deployer an admin.
   const lesser = [...context.view.all('identity')].find((one) => one.name === name && one.role !== 'admin');
   if (lesser !== undefined)
-    throw invalid(`${name} already has the role ${lesser.role}; state the certificate's role with --role`);
+    throw invalidArgument(
+      `${name} already has the role ${lesser.role}; state the certificate's role with --role`,
+    );
 }
 
 function listIdentities(context: ApiContext): IdentityView[] {
@@ -159,7 +163,7 @@ async function removeIdentities(
   const removed = new Set(matching.filter(({ kind }) => kind !== 'revocation').map(({ id }) => id));
   if (removed.size === 0) {
     throw matching.length > 0
-      ? new SwarmdError('FAILED_PRECONDITION', 'a revocation cannot be undone; issue a new certificate')
+      ? failedPrecondition('a revocation cannot be undone; issue a new certificate')
       : new SwarmdError(
           'NOT_FOUND',
           `no token, certificate or sign-in is named ${ref}; see "swarmd token ls"`,
@@ -183,7 +187,9 @@ async function revokeLegacy(
   const serial = params.serial.replaceAll(':', '').toLowerCase();
   const isAll = serial === ALL_SERIALS;
   if (!isAll && !/^[0-9a-f]{32}$/.test(serial))
-    throw invalid('invalid serial number: it has 32 hexadecimal digits, as "openssl x509 -serial" prints it');
+    throw invalidArgument(
+      'invalid serial number: it has 32 hexadecimal digits, as "openssl x509 -serial" prints it',
+    );
   if ([serial, ALL_SERIALS].some((one) => view.get('identity', revocationId(one)) !== undefined)) return null;
   if (params.force !== true && caller.serial !== undefined && (isAll || serial === caller.serial))
     requireAnotherAdmin(context, listIdentities(context));
@@ -210,25 +216,20 @@ function isActiveAdmin({ role, status }: IdentityView): boolean {
 /** The socket's own client is admin whatever is removed, so it cannot lock itself out. */
 function requireAnotherAdmin({ caller }: ApiContext, remaining: readonly IdentityView[]): void {
   if (caller.via === 'socket' || remaining.some(isActiveAdmin)) return;
-  throw new SwarmdError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     "this would revoke the last admin identity, and leave only a manager's unix socket to administer the cluster; create another admin first, or use --force",
   );
 }
 
 function checkName(name: string): void {
-  if (isOwnName(name)) throw invalid(`the name ${name} is reserved; choose another`);
+  if (isOwnName(name)) throw invalidArgument(`the name ${name} is reserved; choose another`);
   if (/^[a-zA-Z0-9][\w.@+-]{0,63}$/.test(name)) return;
-  throw invalid(
+  throw invalidArgument(
     `invalid name ${JSON.stringify(name.slice(0, 80))}: use up to 64 letters, digits and "_.@+-", beginning with a letter or digit`,
   );
 }
 
 function checkTtl(ttlMs: number | undefined): void {
   if (ttlMs !== undefined && !(Number.isInteger(ttlMs) && ttlMs >= 1_000 && ttlMs <= TTL_MAX_MS))
-    throw invalid('invalid lifetime: it must be whole milliseconds, from 1 second to 100 years');
-}
-
-function invalid(message: string): SwarmdError {
-  return new SwarmdError('INVALID_ARGUMENT', message);
+    throw invalidArgument('invalid lifetime: it must be whole milliseconds, from 1 second to 100 years');
 }

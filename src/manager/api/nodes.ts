@@ -1,6 +1,6 @@
 /** API methods of nodes and of the cluster. They run on the leader. */
 import { isDeepStrictEqual } from 'node:util';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
 import { authorize } from '../../model/access/permissions.ts';
 import type { ApiParams, ApiResult, ClusterView, NodeView, RemovedNode } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
@@ -88,8 +88,7 @@ export async function removeNode(
   const node = findNode(view, params.ref);
   const name = node.description.hostname;
   if (isNodeUp(node) && !params.force) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `node ${name} is not down and can't be removed; run "swarmd leave" on it first, or remove it with --force`,
     );
   }
@@ -128,22 +127,15 @@ function requireRemovable(context: NodeApiContext, node: ClusterNode, force: boo
   if (member === undefined) return;
   const voters = status.members.filter((one) => one.voter);
   if (voters.length === 1 && member.voter) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      `node ${node.description.hostname} is the last manager; the cluster needs it`,
-    );
+    throw failedPrecondition(`node ${node.description.hostname} is the last manager; the cluster needs it`);
   }
   if (!force) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `node ${node.description.hostname} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal; removing it changes the quorum (${voters.length} voters now). Repeat with --force to do both`,
     );
   }
   if (raftId === status.memberId) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      'the leader does not remove itself; run "swarmd leave --force" on it',
-    );
+    throw failedPrecondition('the leader does not remove itself; run "swarmd leave --force" on it');
   }
   requireQuorumWithout(context, node, 'removing');
 }
@@ -187,8 +179,7 @@ async function updateCluster(
   }
   const { defaultAddressPool, subnetSize } = cluster.spec;
   if (!isDeepStrictEqual([spec.defaultAddressPool, spec.subnetSize], [defaultAddressPool, subnetSize])) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `the address pool is chosen when a cluster is created (${defaultAddressPool.join(', ')} in /${subnetSize} subnets) and cannot be changed; give a network its own subnet instead`,
     );
   }
@@ -211,8 +202,7 @@ async function joinTokens(
 ): Promise<ApiResult<'cluster.tokens'>> {
   const { rotate } = params;
   if (rotate !== null && rotate !== 'worker' && rotate !== 'manager') {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `parameter rotate of cluster.tokens is ${JSON.stringify(rotate)}; give "worker", "manager" or null`,
     );
   }
@@ -242,8 +232,7 @@ export async function unlockKey(
     const build = (): Action[] => {
       const cluster = theCluster(context.view);
       if (cluster.unlockKey === undefined) {
-        throw new SwarmdError(
-          'FAILED_PRECONDITION',
+        throw failedPrecondition(
           'the managers are not locked; lock them with "swarmd swarm update --autolock"',
         );
       }

@@ -1,5 +1,5 @@
 /** API methods of networks, and helpers shared with secrets and configs. They run on the leader. */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { type NetworkId, newId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
@@ -33,7 +33,7 @@ export async function createNetwork(
   requireFreeName(context.view, 'network', spec.name);
   const object: Network = { id: newId<NetworkId>(context.random), meta: NEW_META, spec, subnet: '', vni: 0 };
   const refusal = creationRefusals(context.view, [object]).get(object);
-  if (refusal !== undefined) throw new SwarmdError('FAILED_PRECONDITION', refusal);
+  if (refusal !== undefined) throw failedPrecondition(refusal);
   await commit(context, [{ kind: 'create', table: 'network', object }], signal);
   return context.view.get('network', object.id) ?? object;
 }
@@ -45,8 +45,7 @@ export async function removeNetwork(
 ): Promise<null> {
   const network = findNetwork(context.view, params.ref);
   if (network.spec.ingress) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `ingress network cannot be removed: ${network.spec.name} carries the published ports`,
     );
   }
@@ -57,8 +56,7 @@ export async function removeNetwork(
     all.filter(({ networkId }) => networkId === network.id).map(({ container }) => container),
   );
   if (containers.length > 0) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `network ${network.spec.name} is in use by ${containers.join(', ')}; disconnect these containers first`,
     );
   }

@@ -1,5 +1,5 @@
 /** The API methods of quotas. */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { stackPatternProblem } from '../../model/access/caller.ts';
 import {
   patternsOverlap,
@@ -39,7 +39,7 @@ async function setQuota(
 }
 
 function parseQuota({ pattern, ...limits }: ApiParams<'quota.set'>): Quota {
-  const invalid = (message: string): SwarmdError => new SwarmdError('INVALID_ARGUMENT', message);
+  const invalid = (message: string): SwarmdError => invalidArgument(message);
   const problem = stackPatternProblem(pattern);
   if (problem !== null) throw invalid(problem);
   const given = quotaResources.filter((resource) => limits[resource] !== undefined);

@@ -1,5 +1,5 @@
 /** Rotates the cluster's root certificate. cluster/membership/root-trust.ts says what nodes trust meanwhile. */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
 import type { Cluster } from '../../model/objects.ts';
 import {
@@ -26,8 +26,7 @@ export async function rotateRoot(
   const cluster = theCluster(context.view);
   if (cluster.rootRotation !== undefined) {
     const waiting = nodesToRenew(context.view, cluster).map((node) => node.description.hostname || node.id);
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `the root certificate is being rotated already; it waits for ${waiting.join(', ') || 'nobody'}: bring them back, or remove them with "swarmd node rm --force"`,
     );
   }
@@ -53,8 +52,7 @@ function givenAuthority(params: ApiParams<'cluster.rotate-root'>): CertificateAu
   if (typeof certificatePem === 'string' && typeof keyPem === 'string') {
     return { certificatePem: `${certificatePem.trim()}\n`, privateKeyPem: keyPem };
   }
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     'a new root needs both its certificate and its private key, as PEM; omit both to generate them',
   );
 }

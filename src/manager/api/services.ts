@@ -1,5 +1,5 @@
 /** API methods of services and tasks. */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition } from '../../base/errors.ts';
 import type { ApiParams, AutoscaleView, ServiceView, Warned } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
@@ -94,25 +94,22 @@ export function updatedService(
   const { view } = context;
   const spec = resolveReferences(view, keepsReplicas ? keepScaledReplicas(parsed, current.spec) : parsed);
   if (spec.name !== current.spec.name) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `renaming services is not supported: service ${current.spec.name} keeps its name; create another one`,
     );
   }
   if ((spec.selector === undefined) !== (current.spec.selector === undefined)) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `service ${spec.name} cannot change between selecting tasks and running them; remove the service and create it again`,
     );
   }
   if (spec.mode.kind !== current.spec.mode.kind) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `service mode change is not allowed: the mode of service ${spec.name} cannot change from ${current.spec.mode.kind} to ${spec.mode.kind}; remove the service and create it again`,
     );
   }
   const renumbering = ordinalProblem(current.spec, spec);
-  if (renumbering !== null) throw new SwarmdError('FAILED_PRECONDITION', renumbering);
+  if (renumbering !== null) throw failedPrecondition(renumbering);
   requireFreePorts(view, spec, current.id);
   return startUpdate(current, spec, context.nowMs());
 }
@@ -125,7 +122,7 @@ async function rollbackService(
   const current = findService(context.view, params.ref);
   requireVersion(current, params.version);
   const next = startRollback(current, context.nowMs());
-  if (!next.ok) throw new SwarmdError('FAILED_PRECONDITION', next.reason);
+  if (!next.ok) throw failedPrecondition(next.reason);
   requireFreePorts(context.view, next.value.spec, current.id);
   return await replace(context, current, next.value, signal);
 }
@@ -138,7 +135,7 @@ async function promoteService(
   const current = findService(context.view, params.ref);
   requireVersion(current, params.version);
   const next = startPromotion(current);
-  if (!next.ok) throw new SwarmdError('FAILED_PRECONDITION', next.reason);
+  if (!next.ok) throw failedPrecondition(next.reason);
   return await replace(context, current, next.value, signal);
 }
 
@@ -154,14 +151,12 @@ export async function runService(
     const service = findService(view, id);
     const { name, mode, schedule } = service.spec;
     if (mode.kind !== 'replicated-job' && mode.kind !== 'global-job') {
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `service ${name} is of mode ${mode.kind}: it runs all the time; only a job has runs`,
       );
     }
     if (!endsLast && schedule?.whenRunning !== 'replace' && isRunInProgress(view, service)) {
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `the last run of service ${name} is still in progress; wait for it, or replace it: swarmd service run --replace ${name}`,
       );
     }

@@ -3,7 +3,7 @@
  * Invariants: nothing is stored before the provider has vouched for a person with a role; a ticket yields one token at
  * most; the role follows from the settings in force when the token is committed.
  */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import {
   authorityOfGroups,
@@ -182,7 +182,7 @@ function roomForSignIn(view: StateView, subject: string, nowMs: number): Action[
 async function signOut(context: ApiContext, _params: unknown, signal: AbortSignal): Promise<null> {
   const { via, identityId } = context.caller;
   if (via !== 'oidc' || identityId === undefined)
-    throw new SwarmdError('FAILED_PRECONDITION', 'the caller did not sign in with "swarmd login"');
+    throw failedPrecondition('the caller did not sign in with "swarmd login"');
   await commit(context, [deletionOf({ id: identityId })], signal);
   return null;
 }

@@ -1,5 +1,5 @@
 /** The API method `volume.abandon`. It runs on the leader. */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { releaseClaims } from '../planning/replacement/claims.ts';
 import { planAbandonment } from '../planning/scheduler/volume-abandon.ts';
@@ -18,7 +18,7 @@ async function abandonVolume(
   const { view } = context;
   const build = (): readonly Action[] => {
     const plan = planAbandonment(view, name, node);
-    if (!plan.ok) throw new SwarmdError('FAILED_PRECONDITION', plan.reason);
+    if (!plan.ok) throw failedPrecondition(plan.reason);
     // Only the volume's record still knows the host name of a removed node.
     const [chosen = node] = plan.value.flatMap((one) =>
       'object' in one && one.table === 'volume' ? one.object.nodeId : [],

@@ -1,6 +1,6 @@
 /** Proposes an API call's actions to Raft and maps the outcome to a result or an error. */
 import { assertNever } from '../../base/assert.ts';
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
 import { type Action, BATCH_BYTES_MAX, type Refusal } from '../state/actions.ts';
 import type { ApiContext } from './context.ts';
 import { nameTaken } from './lookup.ts';
@@ -58,7 +58,7 @@ export async function commitLatest(
       await commit(context, actions, signal);
       return;
     } catch (error) {
-      const raced = error instanceof SwarmdError && error.code === 'CONFLICT';
+      const raced = hasCode(error, 'CONFLICT');
       if (!raced || attempt === ATTEMPTS_MAX) throw error;
     }
   }
@@ -82,7 +82,7 @@ export function rejectionError(refusal: Refusal): SwarmdError {
         `${nameTaken(refusal.table, refusal.name)}; choose another name`,
       );
     case 'feature-level':
-      return new SwarmdError('FAILED_PRECONDITION', refusal.message);
+      return failedPrecondition(refusal.message);
     case 'undecodable':
       return new SwarmdError('INTERNAL', `the change could not be read back: ${refusal.message}`);
     default:

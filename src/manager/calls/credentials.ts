@@ -1,6 +1,6 @@
 /** Stores the registry credentials that are sent with a service. */
 import { Buffer } from 'node:buffer';
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument } from '../../base/errors.ts';
 import { tryParseJson } from '../../base/json.ts';
 import { registryOf } from '../../model/image-reference.ts';
 import { NEW_META } from '../../model/meta.ts';
@@ -31,8 +31,7 @@ export function credentialActions(view: StateView, service: Service, registryAut
 
 /** Whether the credentials are empty: clients that have none send an empty object. Throws if they are malformed. */
 export function isEmptyAuth(text: string): boolean {
-  const malformed = new SwarmdError(
-    'INVALID_ARGUMENT',
+  const malformed = invalidArgument(
     'invalid registryAuth: must be a base64-encoded JSON object with username and password, or identitytoken',
   );
   if (text.length > REGISTRY_AUTH_BYTES_MAX) throw malformed;

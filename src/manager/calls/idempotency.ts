@@ -4,7 +4,7 @@
  * Every mutating method takes the key as its parameter `once`, and the key is logged with the call's first change. A
  * repeated call returns the current state of the object that the first one changed.
  */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument } from '../../base/errors.ts';
 import type { Outcome } from '../state/actions.ts';
 import { isOutcomeKey } from '../state/idempotency-keys.ts';
 import type { StateView } from '../state/view.ts';
@@ -32,10 +32,7 @@ export class AppliedBefore extends Error {
 export function idempotencyKey(once: unknown): IdempotencyKey | null {
   if (once === null || once === undefined) return null;
   if (isOutcomeKey(once)) return { key: once, used: false };
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
-    'invalid parameter once: must be 16 to 64 characters of 0-9, A-Z, a-z, _ and -',
-  );
+  throw invalidArgument('invalid parameter once: must be 16 to 64 characters of 0-9, A-Z, a-z, _ and -');
 }
 
 /**
@@ -63,8 +60,7 @@ export async function atMostOnce(
 
 function replay(outcome: Outcome, kind: string, resultFor: (outcome: Outcome) => unknown): unknown {
   if (outcome.table !== kind) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `the key of this call was used for a change of a ${outcome.table}; every change needs a key of its own`,
     );
   }

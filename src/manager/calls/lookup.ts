@@ -1,5 +1,5 @@
 /** Finds objects by id, name or unique id prefix. NOT_FOUND errors suggest the nearest existing name. */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../base/errors.ts';
 import type {
   ClusterNode,
   Config,
@@ -22,8 +22,7 @@ export function pick<T extends Candidate>(
   all: Iterable<T>,
   nameOf: (object: T) => string,
 ): T {
-  if (ref === '')
-    throw new SwarmdError('INVALID_ARGUMENT', `the ${kind} name is empty; give a name or an id`);
+  if (ref === '') throw invalidArgument(`the ${kind} name is empty; give a name or an id`);
   const named: T[] = [];
   const prefixed: T[] = [];
   const names: string[] = [];
@@ -145,7 +144,6 @@ function editDistance(a: string, b: string, bound: number): number {
 
 export function theCluster(view: StateView): Cluster {
   const [cluster] = view.all('cluster');
-  if (cluster === undefined)
-    throw new SwarmdError('FAILED_PRECONDITION', 'the cluster is still starting; try again');
+  if (cluster === undefined) throw failedPrecondition('the cluster is still starting; try again');
   return cluster;
 }

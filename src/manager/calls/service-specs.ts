@@ -1,5 +1,5 @@
 /** From a requested spec to a stored service: what the methods of services, stacks and frameworks share. */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
@@ -75,12 +75,12 @@ export function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSp
       );
     }
     if (network.spec.ingress) {
-      throw new SwarmdError('INVALID_ARGUMENT', ingressByNameText(spec.name, network.spec.name));
+      throw invalidArgument(ingressByNameText(spec.name, network.spec.name));
     }
     return { ...attachment, target: network.id };
   });
   const problem = namesOnlyProblem({ networks }, (id) => view.get('network', id)?.spec);
-  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', problem);
+  if (problem !== null) throw invalidArgument(problem);
   const task = mapContainers(spec.task, (container) => resolveFiles(view, container));
   return mapRouteFiles({ ...spec, task: { ...task, networks } }, (kind, reference) => {
     const object = findFile(view, kind, reference);

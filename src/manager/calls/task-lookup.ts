@@ -1,5 +1,5 @@
 /** Resolves a reference to a running task, for exec, logs and stats. */
-import { SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
 import type { TaskOrigin } from '../../model/api.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { podContainers } from '../../model/pod.ts';
@@ -27,7 +27,7 @@ export function findReachableTask(view: StateView, ref: string): Task {
   const running = runningTasks(view, service.id);
   const [only, ...others] = running;
   if (only === undefined) {
-    throw new SwarmdError('FAILED_PRECONDITION', `service ${service.spec.name} has no running task`);
+    throw failedPrecondition(`service ${service.spec.name} has no running task`);
   }
   if (others.length === 0) return only;
   const names = running.slice(0, NAMES_SHOWN_MAX).map((task) => nameOf(task));
@@ -77,7 +77,7 @@ function serviceNamed(view: StateView, ref: string): Service | null {
   try {
     return findService(view, ref);
   } catch (error) {
-    if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
+    if (hasCode(error, 'NOT_FOUND')) return null;
     throw error;
   }
 }

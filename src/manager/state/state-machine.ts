@@ -4,7 +4,7 @@
  * this program supports, nothing more is applied or written to a snapshot.
  */
 import { AssertionError } from '../../base/assert.ts';
-import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { SnapshotInPieces } from '../../model/api.ts';
 import type { RaftStatus } from '../../raft/types.ts';
@@ -26,8 +26,7 @@ export function takeCheckpoint(
   { appliedIndex, term, members }: RaftStatus,
 ): SnapshotInPieces {
   const [cluster] = store.all('cluster');
-  if (cluster === undefined)
-    throw new SwarmdError('FAILED_PRECONDITION', 'the cluster is still starting; try again');
+  if (cluster === undefined) throw failedPrecondition('the cluster is still starting; try again');
   const bytes = payloadsLength(store);
   if (bytes > CHECKPOINT_BYTES_MAX) {
     throw new SwarmdError(

@@ -4,7 +4,7 @@
  * The node keeps the previous counters and divides by its own monotonic time. A new leader therefore needs no baseline,
  * and neither a lost answer nor a clock that jumps distorts a rate.
  */
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument } from '../../base/errors.ts';
 import type { TaskId } from '../ids.ts';
 import { DURATION_BOUNDS_MS, type RouteTraffic } from '../routes/traffic.ts';
 import type { TaskStats } from '../task-io.ts';
@@ -58,7 +58,7 @@ export function parseSampleRequest(value: unknown): SampleRequest {
     taskIds.length <= REPORT_ROWS_MAX &&
     taskIds.every((id) => typeof id === 'string' && id.length <= 64);
   if (hasIds && isAmount(routesMax) && routesMax <= REPORT_ROWS_MAX) return { taskIds, routesMax };
-  throw new SwarmdError('INVALID_ARGUMENT', `expected at most ${REPORT_ROWS_MAX} task ids and routes`);
+  throw invalidArgument(`expected at most ${REPORT_ROWS_MAX} task ids and routes`);
 }
 
 function isAmount(value: unknown): value is number {

@@ -5,7 +5,7 @@
  */
 import { type NeededNames, NEEDS_METHOD } from '../../model/session/needs.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { errorMessage, hasCode, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { WAKE_METHOD } from '../../model/routes/traffic.ts';
@@ -340,7 +340,7 @@ export class Session {
     } catch (error) {
       // After a stall of this process, timers fire before responses are read: the timeout says nothing about the leader.
       const wasStalled = this.#dependencies.clock.monotonicMs() - sentMs > timeoutMs + SILENCE_MS;
-      const isTimeout = error instanceof SwarmdError && error.code === 'TIMEOUT';
+      const isTimeout = hasCode(error, 'TIMEOUT');
       if (wasStalled && isTimeout && !this.#isSuspected) {
         this.#isSuspected = true;
         this.#scheduleHeartbeat(0);

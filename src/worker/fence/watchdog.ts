@@ -23,7 +23,7 @@ import {
 import { constants as system, uptime } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
-import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
@@ -159,8 +159,7 @@ export class ShellWatchdog implements Watchdog, WatchdogTargets {
 
   #requirePermit(id: TaskId): void {
     const permit = this.permitOf(id);
-    if (permit !== null && !existsSync(permit))
-      throw new SwarmdError('FAILED_PRECONDITION', PARTITIONED_VERDICT);
+    if (permit !== null && !existsSync(permit)) throw failedPrecondition(PARTITIONED_VERDICT);
   }
 
   #register(task: Task): Guarded {

@@ -2,7 +2,7 @@
 import { type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../model/images/reference.ts';
 import { ENGINE_SLOW_CALL_MS, engineAddress } from '../runtime/docker/engine.ts';
 import { engineOutage } from '../runtime/docker/errors.ts';
@@ -70,7 +70,7 @@ export function imageEngine(host: string): ImageEngine {
         };
         return { id: info.Id, layers: info.RootFS?.Layers ?? [], sizeBytes: info.Size ?? 0 };
       } catch (error) {
-        if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
+        if (hasCode(error, 'NOT_FOUND')) return null;
         throw error;
       }
     },

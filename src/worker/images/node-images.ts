@@ -8,7 +8,13 @@
  */
 import { timeLimit } from '../../base/abort.ts';
 import type { Timer } from '../../base/clock.ts';
-import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import {
+  errorMessage,
+  failedPrecondition,
+  invalidArgument,
+  SwarmdError,
+  toSwarmdError,
+} from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import {
@@ -100,7 +106,7 @@ export class NodeImages {
     const problem =
       imageReferenceProblem(image) ??
       (image.includes('@') || image.startsWith(CLUSTER_IMAGE_PREFIX) ? 'name it by a tag of your own' : null);
-    if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', `cannot push ${image}: ${problem}`);
+    if (problem !== null) throw invalidArgument(`cannot push ${image}: ${problem}`);
     const engine = this.#requireEngine();
     const found = await engine.inspect(image, signal);
     if (found === null)
@@ -225,7 +231,7 @@ export class NodeImages {
   async serve(params: unknown, stream: RpcStream, { connection, signal }: RpcContext): Promise<void> {
     const { image, blob } = (params ?? {}) as Partial<BlobRequest>;
     if (connection.peer === null) throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed');
-    if (!isDigest(image) || !isDigest(blob)) throw new SwarmdError('INVALID_ARGUMENT', 'invalid digest');
+    if (!isDigest(image) || !isDigest(blob)) throw invalidArgument('invalid digest');
     const request = { digest: image, reader: connection.peer.nodeId };
     const admitted = this.#admitted.getOrInsertComputed(connection, () =>
       this.#call(LOCATE_METHOD, request, signal),
@@ -299,9 +305,6 @@ export class NodeImages {
   #requireEngine(): ImageEngine {
     const { engine } = this.#dependencies;
     if (engine !== null) return engine;
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      'this node has no container engine; use a manager that has one',
-    );
+    throw failedPrecondition('this node has no container engine; use a manager that has one');
   }
 }

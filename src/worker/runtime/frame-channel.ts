@@ -4,7 +4,7 @@
  * The transport is released exactly once, when its output ends or the channel is destroyed. Later writes are rejected.
  */
 import type { Writable } from 'node:stream';
-import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { invalidArgument, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { ChannelFrame, TaskChannel } from '../../model/task-io.ts';
 
 /** The transport underneath a channel. */
@@ -82,5 +82,5 @@ export function writeBytes(to: Writable, bytes: Uint8Array): Promise<void> {
 
 /** The error for a frame kind that this channel does not support. */
 export function unexpectedFrame(frame: ChannelFrame, what: string): SwarmdError {
-  return new SwarmdError('INVALID_ARGUMENT', `${what} does not accept "${frame.kind}" frames`);
+  return invalidArgument(`${what} does not accept "${frame.kind}" frames`);
 }

@@ -1,5 +1,5 @@
 import { constants } from 'node:os';
-import { SwarmdError } from '../../base/errors.ts';
+import { invalidArgument } from '../../base/errors.ts';
 
 /** Normalizes `TERM`, `SIGTERM`, `sigterm` or a number to a signal name. Throws INVALID_ARGUMENT if it is unknown. */
 export function signalName(name: string): NodeJS.Signals {
@@ -8,5 +8,5 @@ export function signalName(name: string): NodeJS.Signals {
     ? Object.keys(signals).find((known) => signals[known] === Number(name))
     : name.toUpperCase().replace(/^(?!SIG)/, 'SIG');
   if (full !== undefined && signals[full] !== undefined) return full as NodeJS.Signals;
-  throw new SwarmdError('INVALID_ARGUMENT', `signal ${name} does not exist on this node`);
+  throw invalidArgument(`signal ${name} does not exist on this node`);
 }

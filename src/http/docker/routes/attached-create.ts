@@ -3,7 +3,7 @@
  * Compose list all networks in the create request; the container is created on the first and connected to the others.
  * If connecting fails, the container is removed.
  */
-import { SwarmdError } from '../../../base/errors.ts';
+import { hasCode } from '../../../base/errors.ts';
 import { type CreateBody, createAttached, removeContainer } from './attached-run.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
@@ -53,7 +53,7 @@ export async function createOnClusterNetworks(
     } catch (error) {
       await removeContainer(engine, id, version);
       // After a 404, Docker's client would pull the image.
-      const isUnknown = error instanceof SwarmdError && error.code === 'NOT_FOUND';
+      const isUnknown = hasCode(error, 'NOT_FOUND');
       throw isUnknown ? new DockerError(400, `network ${name} not found`) : error;
     }
   }

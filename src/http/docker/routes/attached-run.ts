@@ -7,7 +7,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { SwarmdError } from '../../../base/errors.ts';
+import { hasCode } from '../../../base/errors.ts';
 import {
   containerNames,
   type InspectedContainer,
@@ -136,7 +136,7 @@ async function attach(
     await removeContainer(engine, id, version);
     await disconnect(context, nodeId, id);
     // After a 404, Docker's client would pull the image.
-    const isUnknown = error instanceof SwarmdError && error.code === 'NOT_FOUND';
+    const isUnknown = hasCode(error, 'NOT_FOUND');
     throw isUnknown ? new DockerError(400, `network ${mode} not found`) : error;
   }
 }

@@ -1,5 +1,5 @@
 /** The `/secrets` and `/configs` routes. They are the same, except that a secret's payload is never returned. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { Config, Secret } from '../../../model/objects.ts';
 import type { ConfigSpec } from '../../../model/spec.ts';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../../model/defaults.ts';
@@ -55,7 +55,7 @@ async function* withPayloads(
       return [payloadToDocker(await swarm.call('config.inspect', { ref: id }, signal))];
     } catch (error) {
       // It was removed after it was listed.
-      if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return [];
+      if (hasCode(error, 'NOT_FOUND')) return [];
       throw error;
     }
   };

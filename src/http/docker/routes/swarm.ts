@@ -1,5 +1,5 @@
 /** The `/swarm` routes: the cluster, its settings and its tokens. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ClusterView } from '../../../model/api.ts';
 import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
@@ -193,7 +193,7 @@ async function keepRotationCounter(
       return;
     } catch (error) {
       // The rotation itself changes the cluster object.
-      const isConflict = error instanceof SwarmdError && error.code === 'CONFLICT';
+      const isConflict = hasCode(error, 'CONFLICT');
       if (!isConflict || attempt === CONFLICT_ATTEMPTS) throw error;
     }
   }

@@ -4,7 +4,7 @@
  * audience and expiry it has checked; in the code flow also the state and the nonce.
  */
 import * as client from 'openid-client';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { isSafeUrl, type OidcSettings, type SignInPrompt } from '../../../model/access/oidc.ts';
 import { type Claims, isComplete, type Person, personOf } from './claims.ts';
 import { PROVIDER_TIMEOUT_MS, providerFetch } from './provider-fetch.ts';
@@ -30,7 +30,7 @@ export class RelyingParty {
   static async discover(settings: OidcSettings, timeoutMs = PROVIDER_TIMEOUT_MS): Promise<RelyingParty> {
     const { issuer, clientId, clientSecret, caPem, groupsClaim } = settings;
     const unusable = (why: string): SwarmdError =>
-      new SwarmdError('FAILED_PRECONDITION', `${issuer} is not a usable OpenID Connect issuer: ${why}`);
+      failedPrecondition(`${issuer} is not a usable OpenID Connect issuer: ${why}`);
     const config = await client
       .discovery(new URL(issuer), clientId, {}, authentication(clientSecret), {
         [client.customFetch]: providerFetch(caPem, timeoutMs),
@@ -77,7 +77,7 @@ export class RelyingParty {
   /** @see RFC 8628 */
   async beginWithDevice(): Promise<Beginning> {
     const failed = (why: string): SwarmdError =>
-      new SwarmdError('FAILED_PRECONDITION', `the identity provider does not start the device flow: ${why}`);
+      failedPrecondition(`the identity provider does not start the device flow: ${why}`);
     if (this.#config.serverMetadata().device_authorization_endpoint === undefined)
       throw failed('it has no such endpoint; use "swarmd login --device=false"');
     const response = await client

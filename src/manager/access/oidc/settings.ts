@@ -3,7 +3,7 @@
  * Invariant: the entry that changes the settings also ends the sign-ins that they no longer support.
  */
 import { X509Certificate } from 'node:crypto';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, invalidArgument } from '../../../base/errors.ts';
 import { randomBase36 } from '../../../base/random.ts';
 import type { Identity } from '../../../model/access/identity.ts';
 import {
@@ -35,10 +35,7 @@ export const SIGN_INS_LOCK = ['sign-ins'];
 export function theProvider(view: StateView): OidcProvider {
   const provider = view.get('provider', PROVIDER_ID);
   if (provider !== undefined) return provider;
-  throw new SwarmdError(
-    'FAILED_PRECONDITION',
-    'the cluster has no identity provider; an admin sets one with "swarmd oidc set"',
-  );
+  throw failedPrecondition('the cluster has no identity provider; an admin sets one with "swarmd oidc set"');
 }
 
 export function providerStatus({ view }: ApiContext): ApiResult<'oidc.status'> {
@@ -114,7 +111,7 @@ function checkedSettings(value: unknown): OidcSettings {
     try {
       run();
     } catch (error) {
-      throw new SwarmdError('INVALID_ARGUMENT', `${what}: ${errorMessage(error)}`);
+      throw invalidArgument(`${what}: ${errorMessage(error)}`);
     }
   };
   for (const mapping of settings.groups) check(`group ${mapping.group}`, () => checkedAuthority(mapping));

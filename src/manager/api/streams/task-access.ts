@@ -5,7 +5,7 @@
  * manager and the task's node, whichever manager leads.
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import { type ErrorCode, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { type Caller, OWN_CALLER } from '../../../model/access/caller.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../../../model/api.ts';
@@ -200,8 +200,7 @@ export class TaskAccess {
     const found = reachableTask({ caller, view: store }, ref);
     admitEntry(store, caller, found);
     const { id: taskId, nodeId, ...task } = found;
-    if (nodeId === '')
-      throw new SwarmdError('FAILED_PRECONDITION', `task ${taskId} is not assigned to a node yet`);
+    if (nodeId === '') throw failedPrecondition(`task ${taskId} is not assigned to a node yet`);
     const connection = dispatcher.connectionOf(nodeId);
     if (connection === null) {
       const { hostname } = originOf(store, { id: taskId, nodeId, ...task });

@@ -1,5 +1,5 @@
 /** The dispatcher's errors, and helpers for peers and node status. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ClusterNode, NodeStatus } from '../../../model/objects.ts';
 import type { SessionMessage } from '../../../model/session/messages.ts';
 
@@ -33,7 +33,7 @@ export function sessionOver(): SwarmdError {
 
 /** Leadership ended while the request was served. */
 export function notLeading(): SwarmdError {
-  return new SwarmdError('FAILED_PRECONDITION', 'this manager is no longer the leader; try another manager');
+  return failedPrecondition('this manager is no longer the leader; try another manager');
 }
 
 /** The host of a peer's `host:port`, without brackets and IPv4-mapped prefix. */

@@ -4,7 +4,7 @@
  * Invariants: a session is relayed only at the node's request, over one hop, and only while the leader that the node
  * named is in office. Only a manager may act for another node.
  */
-import { SwarmdError, toSwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
 import { LIVENESS_METHOD, type RelayRequest } from '../../../model/session/reconnect.ts';
 import type { HeartbeatResponse } from '../../../model/session/messages.ts';
 import type { RaftMember } from '../../../raft/types.ts';
@@ -163,10 +163,7 @@ function envelopeOf(method: string, params: unknown, context: RpcContext): Envel
 function parseEnvelope(value: unknown): Envelope {
   const { nodeId, remoteAddress, method, params } = (value ?? {}) as Partial<Record<keyof Envelope, unknown>>;
   if (typeof nodeId !== 'string' || typeof remoteAddress !== 'string' || typeof method !== 'string')
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      'invalid relayed request: it must name a node, its address and a method',
-    );
+    throw invalidArgument('invalid relayed request: it must name a node, its address and a method');
   return { nodeId, remoteAddress, method, params };
 }
 

@@ -10,7 +10,7 @@
  */
 import { timeLimit } from '../../../base/abort.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { announcementSchema } from '../../../model/validation/rpc-schema.ts';
 import type { RaftMember, RaftStatus } from '../../../raft/types.ts';
@@ -157,7 +157,7 @@ export interface Announcement {
 export function parseAnnouncement(nodeId: unknown, params: unknown): Announcement {
   const address = announcementSchema.safeParse(params).data?.address;
   if (typeof nodeId !== 'string' || address === undefined || !parseAddress(address).ok)
-    throw new SwarmdError('INVALID_ARGUMENT', 'invalid announcement: a node and a host:port are required');
+    throw invalidArgument('invalid announcement: a node and a host:port are required');
   return { nodeId, address };
 }
 
@@ -174,8 +174,7 @@ export async function handleAnnouncement(
   const { members, role } = context.raftStatus();
   const member = members.find((one) => one.nodeId === nodeId);
   if (member === undefined) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `node ${nodeId} is not a member of the Raft cluster; have it leave and join again`,
     );
   }

@@ -1,6 +1,6 @@
 /** Admits new nodes by exchanging a join token for a certificate, and renews certificates. */
 import { createHmac } from 'node:crypto';
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { BASE_FEATURE_LEVEL } from '../../../base/feature-level.ts';
 import { clusterCaller } from '../../../model/access/caller.ts';
 import { newId, type NodeId } from '../../../model/ids.ts';
@@ -47,7 +47,7 @@ export function parseJoinRequest(params: unknown): JoinRequest {
   const request = joinRequestSchema.safeParse(params);
   if (request.success) return request.data;
   const field = String(request.error.issues[0]?.path[0] ?? 'token');
-  throw new SwarmdError('INVALID_ARGUMENT', `the join request has no valid ${field}`);
+  throw invalidArgument(`the join request has no valid ${field}`);
 }
 
 /**
@@ -95,7 +95,7 @@ export async function admitNode(
       lifetimeMs: cluster.spec.certificateLifeMs,
     });
     if (certificate.ok) return certificate.value;
-    throw new SwarmdError('INVALID_ARGUMENT', `the join request is refused: ${certificate.reason}`);
+    throw invalidArgument(`the join request is refused: ${certificate.reason}`);
   };
   const host = address.includes(':') ? `[${address}]` : address;
   const fresh: ClusterNode = {
@@ -150,7 +150,7 @@ async function addNode(
   const added = ({ objectId }: Outcome): ClusterNode => {
     const before = context.view.get('node', objectId);
     if (before !== undefined) return before;
-    throw new SwarmdError('FAILED_PRECONDITION', 'the node was removed while it was joining; join again');
+    throw failedPrecondition('the node was removed while it was joining; join again');
   };
   return (await atMostOnce(context.view, call, 'node', add, added)) as ClusterNode;
 }
@@ -177,7 +177,6 @@ export async function renewCertificate(
     nowMs: context.nowMs(),
     lifetimeMs: cluster.spec.certificateLifeMs,
   });
-  if (!certificate.ok)
-    throw new SwarmdError('INVALID_ARGUMENT', `the renewal is refused: ${certificate.reason}`);
+  if (!certificate.ok) throw invalidArgument(`the renewal is refused: ${certificate.reason}`);
   return certificate.value;
 }

@@ -4,7 +4,7 @@
  * Invariant: a daemon keeps its node as long as it responds on its session's connection. The session alone proves
  * nothing, because it outlasts a machine that lost power.
  */
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { nodeFatesRequestSchema } from '../../../model/validation/rpc-schema.ts';
 import type { RpcConnection, RpcContext } from '../../../rpc/types.ts';
@@ -97,7 +97,7 @@ async function instanceAt(connection: RpcConnection, signal: AbortSignal): Promi
 /** Handles {@link FATES_METHOD}. */
 export function nodeFates(view: StateView, params: unknown): NodeFate[] {
   const request = nodeFatesRequestSchema.safeParse(params);
-  if (!request.success) throw new SwarmdError('INVALID_ARGUMENT', 'the request needs nodeIds and rpcAddress');
+  if (!request.success) throw invalidArgument('the request needs nodeIds and rpcAddress');
   const { nodeIds, rpcAddress } = request.data;
   const [cluster] = view.all('cluster');
   return nodeIds.map((id: unknown): NodeFate => {

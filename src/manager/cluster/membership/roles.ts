@@ -8,7 +8,7 @@
  *
  * A demotion never leaves fewer reachable managers than the new quorum. The next leader finishes an interrupted one.
  */
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { NodeView } from '../../../model/api.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
@@ -30,14 +30,12 @@ export async function promoteNode(
 ): Promise<NodeView> {
   const name = node.description.hostname;
   if (node.status.state !== 'ready') {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `node ${name} is ${node.status.state}; only a node that is ready can become a manager`,
     );
   }
   if (node.rpcAddress === undefined) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `node ${name} did not report an address for managers; restart its daemon, or let it leave and join as a manager`,
     );
   }
@@ -116,8 +114,7 @@ export function requireQuorumWithout(
   const name = node.description.hostname;
   if (rest.length === voters.length) return;
   if (rest.length === 0) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `attempting to ${doing === 'removing' ? 'remove' : 'demote'} the last manager of the swarm: node ${name} is the last manager, and ${doing} it would lose the cluster. Promote another node first`,
     );
   }

@@ -1,5 +1,5 @@
 /** The API methods for the certificates of routes. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { isInScope } from '../../../model/access/caller.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
@@ -36,7 +36,7 @@ async function retryOrder(
 ): Promise<null> {
   const { view } = context;
   const normalized = normalizeHost(params.host);
-  if (!normalized.ok) throw new SwarmdError('INVALID_ARGUMENT', `invalid host: ${normalized.reason}`);
+  if (!normalized.ok) throw invalidArgument(`invalid host: ${normalized.reason}`);
   const host = normalized.value;
   const build = (): readonly Action[] => {
     if (!isOrderedForCaller(context, host))
@@ -44,11 +44,11 @@ async function retryOrder(
     const stored = view.get('certificate', host);
     const failure = currentFailure(stored, acmeConfigOf(view));
     if (stored === undefined || failure === undefined)
-      throw new SwarmdError('FAILED_PRECONDITION', `there is no failed order for ${host} to repeat`);
+      throw failedPrecondition(`there is no failed order for ${host} to repeat`);
     const nowMs = context.nowMs();
     if (failure.blockedUntil !== undefined && failure.blockedUntil > nowMs) {
       const until = new Date(failure.blockedUntil).toISOString();
-      throw new SwarmdError('FAILED_PRECONDITION', `the CA accepts no order for ${host} before ${until}`);
+      throw failedPrecondition(`the CA accepts no order for ${host} before ${until}`);
     }
     const object = { ...stored, failure: { ...failure, retryAt: nowMs } };
     return [{ kind: 'update', table: 'certificate', object, expect: stored.meta.version }];

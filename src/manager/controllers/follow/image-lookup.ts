@@ -1,5 +1,5 @@
 /** Resolves an image for the leader, through the engine of a node: a manager need not have one. */
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, invalidArgument } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
@@ -56,7 +56,7 @@ export async function lookUpForCaller(
   signal: AbortSignal,
 ): Promise<ApiResult<'image.lookup'>> {
   const problem = imageReferenceProblem(image);
-  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', `invalid image: ${problem}`);
+  if (problem !== null) throw invalidArgument(`invalid image: ${problem}`);
   // No registry has these, and `image.list` shows the caller those that it may see.
   if (image.startsWith(CLUSTER_IMAGE_PREFIX)) return { image };
   const query = { image, registryAuth: null, keepsLocal: isPermitted(context.caller, 'engine.read') };

@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import { type ErrorCode, failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
@@ -69,10 +69,7 @@ export async function followSource(
   const { view } = context;
   const spec = required(parseSourceSpec(given));
   if (!Object.values(registryAuth).every((auth) => typeof auth === 'string'))
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      'parameter registryAuth of source.follow must map registries to strings',
-    );
+    throw invalidArgument('parameter registryAuth of source.follow must map registries to strings');
   const auths = Object.entries(registryAuth).filter(([, auth]) => !isEmptyAuth(auth));
   admitSource(view, context.caller, stack, spec);
   const former = view.get('source', stack);
@@ -333,8 +330,7 @@ function transportWarnings({ url }: SourceSpec): string[] {
 }
 
 function repositoriesOf({ repositories }: FollowContext): Repositories {
-  if (repositories === undefined)
-    throw new SwarmdError('FAILED_PRECONDITION', 'this manager cannot read git repositories');
+  if (repositories === undefined) throw failedPrecondition('this manager cannot read git repositories');
   return repositories;
 }
 

@@ -2,7 +2,7 @@
  * `framework.accept`: turns each launch into a service with one task on the offered node.
  * Invariant: every launch is stored, or is answered with a status, unless the call fails or the stream ends.
  */
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { isObject } from '../../../base/is-object.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import { defaultRestartPolicy } from '../../../model/defaults.ts';
@@ -26,15 +26,7 @@ import { requireFreePorts } from '../../admission/service-conflicts.ts';
 import { newTask } from '../../planning/replacement/task-factory.ts';
 import { launchObstacle } from '../../planning/scheduler/volume-data.ts';
 import type { Action } from '../../state/actions.ts';
-import {
-  invalid,
-  leaderOf,
-  onStream,
-  refuseMsOf,
-  type Stream,
-  wordsOf,
-  type FrameworkContext,
-} from './access.ts';
+import { leaderOf, onStream, refuseMsOf, type Stream, wordsOf, type FrameworkContext } from './access.ts';
 import type { Launch as Accepted } from './allocation/allocator.ts';
 import { covers, NOTHING, plus } from './allocation/amounts.ts';
 import { acknowledgement, isLaunched, reservationOf } from './core/ledger.ts';
@@ -63,7 +55,9 @@ export async function acceptOffers(
   const offerIds = wordsOf('offerIds', params.offerIds);
   const refuseMs = refuseMsOf(params);
   if (params.launches.length > LAUNCHES_PER_ACCEPT_MAX)
-    throw invalid(`an accept has at most ${LAUNCHES_PER_ACCEPT_MAX} launches; the rest is offered again`);
+    throw invalidArgument(
+      `an accept has at most ${LAUNCHES_PER_ACCEPT_MAX} launches; the rest is offered again`,
+    );
   const names = params.launches.map((launch: unknown) => (isObject(launch) ? launch.name : undefined));
   wordsOf('the names of launches', names);
   return await onStream(context, params, async (stream) => {
@@ -118,13 +112,15 @@ function draftsOf(
 function draftOf(context: FrameworkContext, framework: Framework, launch: Launch): Draft {
   const { name, task, labels = {}, ports = [], registryAuth = null } = launch;
   const unknown = Object.keys(launch).find((key) => !LAUNCH_KEYS.includes(key));
-  if (unknown !== undefined) throw invalid(`a launch has no ${unknown}; it takes ${LAUNCH_KEYS.join(', ')}`);
-  if (!isObject(task) || !isObject(labels)) throw invalid('task and labels must be objects');
-  if (!Array.isArray(ports) || !ports.every(isObject)) throw invalid('ports must be a list of objects');
+  if (unknown !== undefined)
+    throw invalidArgument(`a launch has no ${unknown}; it takes ${LAUNCH_KEYS.join(', ')}`);
+  if (!isObject(task) || !isObject(labels)) throw invalidArgument('task and labels must be objects');
+  if (!Array.isArray(ports) || !ports.every(isObject))
+    throw invalidArgument('ports must be a list of objects');
   if ('restart' in task || 'shares' in task)
-    throw invalid("a framework's task runs once and alone; omit task.restart and task.shares");
+    throw invalidArgument("a framework's task runs once and alone; omit task.restart and task.shares");
   if (registryAuth !== null && typeof registryAuth !== 'string')
-    throw invalid('registryAuth must be a string');
+    throw invalidArgument('registryAuth must be a string');
   const requested = {
     name: `${framework.name}_${name}`,
     labels: { ...labels, [STACK_LABEL]: framework.name },
@@ -145,11 +141,11 @@ function draftOf(context: FrameworkContext, framework: Framework, launch: Launch
 /** Refuses what would let a task take more than its share, or keep a service out. */
 function requireYielding(task: TaskSpec): void {
   if (covers(NOTHING, reservationOf(task)))
-    throw invalid('task.resources.reservations: must say what the task takes of the offer');
+    throw invalidArgument('task.resources.reservations: must say what the task takes of the offer');
   if ((task.placement.affinities ?? []).length > 0)
-    throw invalid('task.placement.affinities: a framework chooses the node itself; omit them');
+    throw invalidArgument('task.placement.affinities: a framework chooses the node itself; omit them');
   if (containersOf(task).some(({ stopGraceMs }) => stopGraceMs > LAUNCH_STOP_GRACE_MS_MAX))
-    throw invalid(`stopGraceMs: must be at most ${LAUNCH_STOP_GRACE_MS_MAX} for a framework's task`);
+    throw invalidArgument(`stopGraceMs: must be at most ${LAUNCH_STOP_GRACE_MS_MAX} for a framework's task`);
 }
 
 /** Stores the launches in one entry. If that is refused, each is tried alone, so that one does not fail the others. */
@@ -217,7 +213,7 @@ function actionsOf(
   requireFreePorts(view, service.spec, null);
   const task = newTask(view, service, { slot: 1, nodeId }, { nowMs: context.nowMs(), random });
   const obstacle = launchObstacle(view, task);
-  if (obstacle !== null) throw invalid(obstacle);
+  if (obstacle !== null) throw invalidArgument(obstacle);
   const object = { ...service, launch: { frameworkId, name, role, taskId: task.id, nodeId } };
   return [
     ...(isReplaced ? [acknowledgement(former, true)] : []),

@@ -1,5 +1,5 @@
 /** Who may act for a framework, and the checks that its calls share. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { type Caller, includesRole, isInScope } from '../../../model/access/caller.ts';
 import type { StreamRef } from '../../../model/frameworks/api.ts';
 import { CALL_ITEMS_MAX } from '../../../model/frameworks/limits.ts';
@@ -13,10 +13,6 @@ import type { FrameworkLeader } from './leader.ts';
 export interface FrameworkContext extends NodeApiContext {
   /** Absent on a follower. */
   readonly frameworks?: FrameworkLeader | undefined;
-}
-
-export function invalid(message: string): SwarmdError {
-  return new SwarmdError('INVALID_ARGUMENT', message);
 }
 
 export function requireScope(caller: Caller, name: string): void {
@@ -77,14 +73,16 @@ export function removedError(): SwarmdError {
 /** Validates a list of offer ids, uuids or task names. */
 export function wordsOf(parameter: string, items: readonly unknown[]): readonly string[] {
   if (items.length > CALL_ITEMS_MAX)
-    throw invalid(`${parameter} has ${items.length} items; give at most ${CALL_ITEMS_MAX} in one call`);
+    throw invalidArgument(
+      `${parameter} has ${items.length} items; give at most ${CALL_ITEMS_MAX} in one call`,
+    );
   const isWord = (item: unknown): item is string =>
     typeof item === 'string' && item.length <= NAME_LENGTH_MAX;
   if (items.every(isWord)) return items;
-  throw invalid(`each of ${parameter} must be a string of up to ${NAME_LENGTH_MAX} characters`);
+  throw invalidArgument(`each of ${parameter} must be a string of up to ${NAME_LENGTH_MAX} characters`);
 }
 
 export function refuseMsOf({ refuseMs }: { readonly refuseMs?: number }): number | undefined {
-  if (refuseMs !== undefined && refuseMs < 0) throw invalid('refuseMs must be 0 or more');
+  if (refuseMs !== undefined && refuseMs < 0) throw invalidArgument('refuseMs must be 0 or more');
   return refuseMs;
 }

@@ -1,5 +1,5 @@
 /** The API methods of frameworks. The leader serves them all, because only it knows the streams and offers. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { isInScope } from '../../../model/access/caller.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { FrameworkView, RoleView, StreamRef } from '../../../model/frameworks/api.ts';
@@ -11,7 +11,6 @@ import { pick } from '../../calls/lookup.ts';
 import type { Action } from '../../state/actions.ts';
 import { acceptOffers } from './accept.ts';
 import {
-  invalid,
   leaderOf,
   onStream,
   refuseMsOf,
@@ -41,10 +40,7 @@ async function killTask(
     const { open, storing } = broker.ledger.account(framework.id);
     const service = open.get(params.name);
     if (service === undefined && storing.has(params.name))
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
-        `task ${params.name} is being launched; kill it once that call has returned`,
-      );
+      throw failedPrecondition(`task ${params.name} is being launched; kill it once that call has returned`);
     if (service === undefined) broker.reconcile(framework.id, names);
     return service?.id ?? '';
   });
@@ -97,7 +93,7 @@ async function setWeight(
   const { view } = context;
   requireRole(id);
   if (weight < ROLE_WEIGHT_MIN || weight > ROLE_WEIGHT_MAX)
-    throw invalid(`a weight must be from ${ROLE_WEIGHT_MIN} to ${ROLE_WEIGHT_MAX}`);
+    throw invalidArgument(`a weight must be from ${ROLE_WEIGHT_MIN} to ${ROLE_WEIGHT_MAX}`);
   const build = (): Action[] => {
     const [table, object] = ['roleWeight', { id, meta: NEW_META, weight }] as const;
     const current = view.get(table, id);

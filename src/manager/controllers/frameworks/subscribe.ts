@@ -1,5 +1,5 @@
 /** Stores a framework and opens its stream, on the leader. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { SCHEDULING_LEVEL } from '../../../base/feature-level.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import { DEFAULT_ROLE, SUBSCRIBE_METHOD, type SubscribeParams } from '../../../model/frameworks/api.ts';
@@ -19,14 +19,7 @@ import { withAudit } from '../../records/audit/changes.ts';
 import type { Action } from '../../state/actions.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
-import {
-  invalid,
-  leaderOf,
-  removedError,
-  requireOwner,
-  requireScope,
-  type FrameworkContext,
-} from './access.ts';
+import { leaderOf, removedError, requireOwner, requireScope, type FrameworkContext } from './access.ts';
 import type { Subscription } from './leader.ts';
 
 /** Without `_`, which separates it from the name of a task. */
@@ -34,20 +27,20 @@ const NAME = new RegExp(`^[A-Za-z0-9][A-Za-z0-9-]{0,${FRAMEWORK_NAME_LENGTH_MAX 
 
 export function requireRole(role: unknown): void {
   if (role === DEFAULT_ROLE || (typeof role === 'string' && /^[\w.-]{1,64}$/.test(role))) return;
-  throw invalid(`invalid role: use ${DEFAULT_ROLE}, or up to 64 letters, digits and "_.-"`);
+  throw invalidArgument(`invalid role: use ${DEFAULT_ROLE}, or up to 64 letters, digits and "_.-"`);
 }
 
 function termsOf(params: SubscribeParams): Pick<Framework, 'name' | 'roles' | 'failoverTimeoutMs'> {
   const { name, roles = [DEFAULT_ROLE], failoverTimeoutMs = 0 } = params;
   if (!NAME.test(name))
-    throw invalid(
+    throw invalidArgument(
       `invalid framework name: use up to ${FRAMEWORK_NAME_LENGTH_MAX} letters, digits and '-', with a letter or digit first`,
     );
   if (roles.length === 0 || roles.length > FRAMEWORK_ROLES_MAX)
-    throw invalid(`a framework needs 1 to ${FRAMEWORK_ROLES_MAX} roles`);
+    throw invalidArgument(`a framework needs 1 to ${FRAMEWORK_ROLES_MAX} roles`);
   for (const role of roles) requireRole(role);
   if (failoverTimeoutMs < 0 || failoverTimeoutMs > FAILOVER_TIMEOUT_MS_MAX)
-    throw invalid(`failoverTimeoutMs must be from 0 to ${FAILOVER_TIMEOUT_MS_MAX} (365 days)`);
+    throw invalidArgument(`failoverTimeoutMs must be from 0 to ${FAILOVER_TIMEOUT_MS_MAX} (365 days)`);
   return { name, roles: [...new Set(roles)], failoverTimeoutMs };
 }
 

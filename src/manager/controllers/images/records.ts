@@ -1,5 +1,5 @@
 /** Reads and changes the records of cluster images. Invariant: a name belongs to one image at most. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ImageLocation, ImageRegistration, ImageReport } from '../../../model/images/messages.ts';
 import type { ClusterImage, ImageView } from '../../../model/images/objects.ts';
@@ -25,7 +25,7 @@ function findImage(view: StateView, ref: string): { readonly image: ClusterImage
     prefix === undefined ? [] : [...view.all('image')].filter(({ id }) => hexOf(id).startsWith(prefix));
   if (image === undefined)
     throw new SwarmdError('NOT_FOUND', `the cluster has no image ${ref}; list them with "swarmd image ls"`);
-  if (other !== undefined) throw new SwarmdError('INVALID_ARGUMENT', `${ref} matches several images`);
+  if (other !== undefined) throw invalidArgument(`${ref} matches several images`);
   return { image };
 }
 

@@ -1,5 +1,5 @@
 /** The API methods that plan, apply and remove stacks. Callers of those that write hold the lock on everything. */
-import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import { type ErrorCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { Forecast } from '../../../model/forecast.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
@@ -24,18 +24,14 @@ const ATTEMPTS_MAX = 10;
 /** The errors of a commit whose objects were changed or deleted after it was prepared. */
 const RACES: ReadonlySet<ErrorCode> = new Set(['CONFLICT', 'NOT_FOUND']);
 
-function invalid(message: string): SwarmdError {
-  return new SwarmdError('INVALID_ARGUMENT', message);
-}
-
 export function parseTarget<T extends StackTarget>(target: T): T {
   if ((target.definition === null) === (target.revision === null))
-    throw invalid('give either the parameter definition or the parameter revision');
+    throw invalidArgument('give either the parameter definition or the parameter revision');
   if (target.definition === null) return target;
   const parsed = parseStackDefinition(target.definition);
   const definition = required(parsed.ok ? parsed : { ...parsed, reason: `invalid stack: ${parsed.reason}` });
   if (definition.name !== target.stack)
-    throw invalid(`the definition is of stack ${definition.name}, not of ${target.stack}`);
+    throw invalidArgument(`the definition is of stack ${definition.name}, not of ${target.stack}`);
   return { ...target, definition };
 }
 
@@ -82,9 +78,9 @@ export async function applyStack(
 ): Promise<StackChanges> {
   const { atomicTimeoutMs = 1, registryAuth = {} } = params;
   if (!Number.isSafeInteger(atomicTimeoutMs) || atomicTimeoutMs < 1)
-    throw invalid('parameter atomicTimeoutMs of stack.apply must be a whole number of 1 or more');
+    throw invalidArgument('parameter atomicTimeoutMs of stack.apply must be a whole number of 1 or more');
   if (!Object.values(registryAuth).every((auth) => typeof auth === 'string'))
-    throw invalid('parameter registryAuth of stack.apply must map service names to strings');
+    throw invalidArgument('parameter registryAuth of stack.apply must map service names to strings');
   const request = { ...parseTarget(params), ...delegationOf(context.caller) };
   return await deploy(context, request, params.digest, signal);
 }

@@ -1,6 +1,6 @@
 /** The API methods of webhooks. A URL is a credential for most receivers, so no result or error repeats it. */
 import { systemClock } from '../../../base/clock.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { stackPatternProblem } from '../../../model/access/caller.ts';
 import { PATTERNS_MAX } from '../../../model/access/identity.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
@@ -66,7 +66,7 @@ function parseSettings({
   alerts = [],
   stacks = [],
 }: ApiParams<'webhook.create'>): Pick<Webhook, 'id' | 'url' | 'alerts' | 'stacks'> {
-  const invalid = (message: string): SwarmdError => new SwarmdError('INVALID_ARGUMENT', message);
+  const invalid = (message: string): SwarmdError => invalidArgument(message);
   const parsed = URL.parse(url);
   if (
     parsed === null ||

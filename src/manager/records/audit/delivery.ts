@@ -3,7 +3,7 @@
  * Invariants: an entry is recorded once however often it is delivered. The node of a record is the one that sent it, and
  * a worker's record names no object and counts towards that worker's share.
  */
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { DeliveredEntry } from '../../../model/audit/record.ts';
 import { deliverySchema } from '../../../model/validation/audit.ts';
 import type { PeerIdentity, RpcHandlers } from '../../../rpc/types.ts';
@@ -51,7 +51,7 @@ export async function writeEntries(
 ): Promise<null> {
   const { view } = context;
   const parsed = deliverySchema.safeParse(entries);
-  if (!parsed.success) throw new SwarmdError('INVALID_ARGUMENT', 'the audit entries are malformed');
+  if (!parsed.success) throw invalidArgument('the audit entries are malformed');
   const node = nodeName(view, nodeId);
   const actions = (parsed.data as DeliveredEntry[]).flatMap(({ id: own, entry }): Action[] => {
     // With the sender in the id, no node can take the ids of another.

@@ -1,6 +1,6 @@
 /** The API method `audit.list`. Any manager serves it from its own replica. */
 import { binarySearch } from '../../../base/order.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { type Caller, includesRole, isInScope } from '../../../model/access/caller.ts';
 import {
   AUDIT_PAGE_MAX,
@@ -42,7 +42,7 @@ export async function listAudit(
 /** Returns the position of `after`. */
 function validated({ after, kind, limit = 1, waitMs = 0 }: AuditQuery): Position | null {
   const invalid = (parameter: string, rule: string): SwarmdError =>
-    new SwarmdError('INVALID_ARGUMENT', `parameter ${parameter} of audit.list must be ${rule}`);
+    invalidArgument(`parameter ${parameter} of audit.list must be ${rule}`);
   if (kind !== undefined && !auditKinds.includes(kind))
     throw invalid('kind', `one of ${auditKinds.join(', ')}`);
   if (!Number.isInteger(limit) || limit < 1 || limit > AUDIT_PAGE_MAX)

@@ -1,5 +1,5 @@
 /** `event.list`: pages of events, and the long poll by which clients follow them. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import {
   EVENT_FILTER_VALUES_MAX,
   EVENT_PAGE_MAX,
@@ -21,27 +21,20 @@ export interface EventContext extends Pick<NodeApiContext, 'caller' | 'view' | '
 
 export function logOf({ events }: EventContext): EventLog {
   if (events !== undefined) return events;
-  throw new SwarmdError(
-    'FAILED_PRECONDITION',
-    'this manager keeps no history; see its log, or use another manager',
-  );
-}
-
-function invalid(message: string): SwarmdError {
-  return new SwarmdError('INVALID_ARGUMENT', message);
+  throw failedPrecondition('this manager keeps no history; see its log, or use another manager');
 }
 
 export function checkRange({ sinceMs = -Infinity, untilMs = Infinity }: TimeRange): void {
-  if (sinceMs > untilMs) throw invalid('the time range ends before it begins');
+  if (sinceMs > untilMs) throw invalidArgument('the time range ends before it begins');
 }
 
 function check(params: EventListParams): void {
   const { limit = 1, waitMs = 0 } = params;
   checkRange(params);
   if (!Number.isInteger(limit) || limit < 1 || limit > EVENT_PAGE_MAX)
-    throw invalid(`limit must be a whole number from 1 to ${EVENT_PAGE_MAX}`);
+    throw invalidArgument(`limit must be a whole number from 1 to ${EVENT_PAGE_MAX}`);
   if (waitMs < 0 || waitMs > EVENT_WAIT_MS_MAX)
-    throw invalid(`waitMs must be from 0 to ${EVENT_WAIT_MS_MAX}`);
+    throw invalidArgument(`waitMs must be from 0 to ${EVENT_WAIT_MS_MAX}`);
   for (const name of ['kinds', 'actions', 'stacks', 'services', 'nodes'] as const) {
     const values: readonly unknown[] = params[name] ?? [''];
     if (
@@ -49,11 +42,11 @@ function check(params: EventListParams): void {
       values.length > EVENT_FILTER_VALUES_MAX ||
       values.some((one) => typeof one !== 'string')
     )
-      throw invalid(`the filter ${name} must be a list of 1 to ${EVENT_FILTER_VALUES_MAX} strings`);
+      throw invalidArgument(`the filter ${name} must be a list of 1 to ${EVENT_FILTER_VALUES_MAX} strings`);
   }
   const unknown = params.kinds?.find((kind) => !eventKinds.some((known) => known === kind));
   if (unknown !== undefined)
-    throw invalid(`invalid kind of event "${unknown}": must be one of ${eventKinds.join(', ')}`);
+    throw invalidArgument(`invalid kind of event "${unknown}": must be one of ${eventKinds.join(', ')}`);
 }
 
 export async function listEvents(

@@ -1,5 +1,5 @@
 /** `event.timeline`: finds a service or node, also a removed one, and folds its events into a story. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { Coverage, Timeline, TimeRange } from '../../../model/history/event-api.ts';
 import type { HistoryEvent } from '../../../model/history/event.ts';
@@ -93,7 +93,7 @@ async function resolve(
   signal: AbortSignal,
 ): Promise<[Candidate, ...Candidate[]]> {
   const [, kind, ref = ''] = /^(?:(service|node)\/)?(.*)$/s.exec(text) ?? [];
-  if (ref === '') throw new SwarmdError('INVALID_ARGUMENT', 'the name is empty; give a service or a node');
+  if (ref === '') throw invalidArgument('the name is empty; give a service or a node');
   const isOfKind = (one: Candidate): boolean => kind === undefined || one.kind === kind;
   const isExact = (one: Candidate): boolean => isOfKind(one) && (one.name === ref || one.id === ref);
   const hasPrefix = (one: Candidate): boolean => isOfKind(one) && one.id.startsWith(ref);

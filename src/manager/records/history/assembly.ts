@@ -1,7 +1,7 @@
 /** Connects a history to its manager's state machine and to the other managers. */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { RaftMember } from '../../../raft/types.ts';
 import type { ConnectionPool } from '../../../rpc/connection-pool.ts';
@@ -59,7 +59,7 @@ export function historyHandlers(
   const admit = (params: unknown, context: RpcContext): void => {
     requireManager(context);
     if ((params as { readonly format?: unknown } | null)?.format !== 1)
-      throw new SwarmdError('FAILED_PRECONDITION', 'this manager has its history in format 1 only');
+      throw failedPrecondition('this manager has its history in format 1 only');
   };
   return {
     calls: {

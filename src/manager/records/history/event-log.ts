@@ -6,7 +6,7 @@
  * entry is applied. Cursors are the same on every manager. API methods find the log in `context.events`.
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument } from '../../../base/errors.ts';
 import type { HistoryEvent } from '../../../model/history/event.ts';
 
 /** All the conditions that are given must hold. */
@@ -70,11 +70,7 @@ export function cursorAfterEntry(index: number): string {
 
 export function parseCursor(text: string): Cursor {
   const match = /^(\d{1,15})\.(\d{1,9})$/.exec(text);
-  if (match === null)
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      'the cursor is not valid: use the id of an event, such as 120.0',
-    );
+  if (match === null) throw invalidArgument('the cursor is not valid: use the id of an event, such as 120.0');
   return [Number(match[1]), Number(match[2])];
 }
 

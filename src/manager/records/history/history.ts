@@ -3,7 +3,7 @@
  * Invariants: an answer is right, or an error says what is available. No failure here stops the manager.
  */
 import { type Clock, sleep, type Timer } from '../../../base/clock.ts';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, hasCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { isNewerDataError } from '../../../base/stored-format.ts';
 import type { Change } from '../../state/actions.ts';
@@ -165,7 +165,7 @@ export class History implements EventLog, HistoryPeer {
     const nowMs = this.#deps.clock.nowMs();
     if (atMs > nowMs + FUTURE_TOLERANCE_MS) {
       const message = `${timeText(atMs)} is in the future: the manager's clock says ${timeText(nowMs)}`;
-      throw new SwarmdError('INVALID_ARGUMENT', message);
+      throw invalidArgument(message);
     }
     const build = async (): Promise<Store> => {
       for (;;) {
@@ -181,7 +181,7 @@ export class History implements EventLog, HistoryPeer {
     try {
       return await this.#views.get(atMs, signal, build);
     } catch (error) {
-      const isMissing = error instanceof SwarmdError && error.code === 'FAILED_PRECONDITION';
+      const isMissing = hasCode(error, 'FAILED_PRECONDITION');
       if (!isMissing || !(await this.#copyBriefly(signal))) throw error;
       return await this.#views.get(atMs, signal, build);
     }

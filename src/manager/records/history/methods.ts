@@ -1,5 +1,5 @@
 /** The API's use of the history: a past state in place of the present one, and the difference of two states. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../../base/errors.ts';
 import { includesRole, isInScope } from '../../../model/access/caller.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { ClusterDifference } from '../../../model/history/past.ts';
@@ -18,8 +18,8 @@ const TIME_MS_MAX = 8.64e15;
 
 async function viewAt({ history }: HistoryContext, atMs: number, signal: AbortSignal): Promise<Store> {
   if (Math.abs(atMs) > TIME_MS_MAX)
-    throw new SwarmdError('INVALID_ARGUMENT', `${atMs} is not a time in milliseconds since the epoch`);
-  if (history === undefined) throw new SwarmdError('FAILED_PRECONDITION', 'this manager keeps no history');
+    throw invalidArgument(`${atMs} is not a time in milliseconds since the epoch`);
+  if (history === undefined) throw failedPrecondition('this manager keeps no history');
   return await history.viewAt(atMs, signal);
 }
 
@@ -38,7 +38,7 @@ export async function diffHistory(
   signal: AbortSignal,
 ): Promise<ClusterDifference> {
   if (untilMs !== undefined && untilMs < sinceMs)
-    throw new SwarmdError('INVALID_ARGUMENT', 'the end of the period is before its beginning');
+    throw invalidArgument('the end of the period is before its beginning');
   const { caller } = context;
   const before = await viewAt(context, sinceMs, signal);
   const after = untilMs === undefined ? context.view : await viewAt(context, untilMs, signal);

@@ -2,7 +2,7 @@
  * Copies steps between the leader and another manager, in both directions, until each has what the other has. The same
  * exchange delivers the newest step, fills the gap of a restart, and gives a new manager the whole week.
  */
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, hasCode } from '../../../base/errors.ts';
 import type { RpcConnection, RpcContext, RpcHandlers } from '../../../rpc/types.ts';
 import { decodeStep, encodeStep, STEP_FORMAT } from './codec.ts';
 import type { Step } from './core/step.ts';
@@ -36,7 +36,7 @@ export function sampleCalls(
   const admitted = async (params: unknown, context: RpcContext): Promise<StepHolder> => {
     requireManager(context);
     if (holder === undefined || (params as { readonly format?: unknown } | null)?.format !== STEP_FORMAT)
-      throw new SwarmdError('FAILED_PRECONDITION', 'this manager keeps no samples in that format');
+      throw failedPrecondition('this manager keeps no samples in that format');
     await holder.loaded;
     return holder;
   };
@@ -78,6 +78,6 @@ export async function exchange(
 
 /** A step that is too large for a message must not hold back the others. */
 function skipTooLarge(error: unknown): null {
-  if (error instanceof SwarmdError && error.code === 'RESOURCE_EXHAUSTED') return null;
+  if (hasCode(error, 'RESOURCE_EXHAUSTED')) return null;
   throw error;
 }

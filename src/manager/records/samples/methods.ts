@@ -1,5 +1,5 @@
 /** The API methods that read time series. Any manager answers from its own steps. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
 import type { TrafficParams, TrafficSamples, UsageParams, UsageSamples } from '../../../model/samples/api.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
 import { type QueryContext, sharedUsageSamples, trafficSamples, type SampleSource } from './core/query.ts';
@@ -11,10 +11,7 @@ export interface SampleContext extends NodeApiContext {
 
 async function queryContext({ samples, view, caller, nowMs }: SampleContext): Promise<QueryContext> {
   if (samples === undefined)
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      'this manager keeps no samples: its --sample-interval is off',
-    );
+    throw failedPrecondition('this manager keeps no samples: its --sample-interval is off');
   await samples.loaded;
   return { store: samples.store, isStored: samples.isStored, view, caller, nowMs: nowMs() };
 }

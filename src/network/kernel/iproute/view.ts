@@ -2,14 +2,14 @@
  * Reads the kernel's network state by running `ip`, `bridge`, `sysctl` and the firewall tools. Malformed output, or a
  * missing optional tool, reads as empty.
  */
-import { SwarmdError } from '../../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { CommandRunner } from '../commands.ts';
 import type { BridgePort, KernelView } from '../view.ts';
 import { number, parseList, record, text } from '../../plan/json.ts';
 import type { RoutingEntry } from '../../plan/operations.ts';
 import { ROUTE_PROTOCOL } from '../../plan/routes.ts';
 import { ownEntries } from '../routing-records.ts';
-import { type ForwardingEntry, type ObservedDevice, type ObservedRoute } from '../../plan/types.ts';
+import type { ForwardingEntry, ObservedDevice, ObservedRoute } from '../../plan/types.ts';
 
 const COMMON_QUERIES = `route show table all proto ${ROUTE_PROTOCOL}\nrule show\nneigh show nud permanent\n`;
 /** Input for one `ip -j -batch` per family. Each query prints a JSON array on its own line, or nothing if unsupported. */
@@ -155,7 +155,7 @@ async function optional<T>(result: Promise<T>): Promise<T | null> {
   try {
     return await result;
   } catch (error) {
-    if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
+    if (hasCode(error, 'NOT_FOUND')) return null;
     throw error;
   }
 }

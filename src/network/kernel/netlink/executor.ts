@@ -8,7 +8,7 @@
 import { writeFile } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
 import { getSystemErrorMessage } from 'node:util';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { parseIpAddress } from '../../../model/network/ip-address.ts';
 import { loadLibc } from '../../../system/libc.ts';
 import {
@@ -276,7 +276,7 @@ function headerTable(table: number): number {
 
 function addressBytes(text: string): Buffer {
   const address = parseIpAddress(text);
-  if (address === null) throw new SwarmdError('INVALID_ARGUMENT', `invalid IP address "${text}"`);
+  if (address === null) throw invalidArgument(`invalid IP address "${text}"`);
   return Buffer.from(address.value.toString(16).padStart(address.version === 4 ? 8 : 32, '0'), 'hex');
 }
 

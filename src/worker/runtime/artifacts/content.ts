@@ -11,7 +11,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { createGunzip } from 'node:zlib';
-import { errorMessage, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+import { errorMessage, invalidArgument, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import { maskUrl } from '../../../model/access/masks.ts';
 import type { Artifact, ContainerSpec } from '../../../model/spec.ts';
 import { artifactName, unpacksByName } from '../../../model/workload/volumes.ts';
@@ -49,8 +49,7 @@ export async function contentOf(
   const stored = storedOf(artifact, sources);
   const found = typeof stored === 'string' ? await stat(stored).catch(() => null) : undefined;
   if (found === null)
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `${maskUrl(artifact.source)} is not on this node; the task needs it as an artifact`,
     );
   const checked = (read: () => Chunks) => () => bounded(read(), artifact, bytesMax);
@@ -168,8 +167,7 @@ async function* bounded(chunks: Chunks, artifact: Artifact, bytesMax: number): A
 }
 
 export function unpackError({ source }: Artifact, reason: string): SwarmdError {
-  return new SwarmdError(
-    'INVALID_ARGUMENT',
+  return invalidArgument(
     `${maskUrl(source)} cannot be unpacked (${reason}); give \`unpack: false\` to keep it as it is`,
   );
 }

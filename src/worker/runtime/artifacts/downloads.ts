@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { unescape as percentDecoded } from 'node:querystring';
 import { Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { maskUrl } from '../../../model/access/masks.ts';
 import type { Artifact, ContainerSpec } from '../../../model/spec.ts';
@@ -111,8 +111,7 @@ async function download(
 function requestOf({ source }: Artifact): Request {
   const url = URL.parse(source);
   if (url === null)
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `${maskUrl(source)} is not a valid URL; in a password, write / as %2F, ? as %3F and # as %23`,
     );
   if (url.username === '' && url.password === '') return new Request(url);
@@ -130,8 +129,7 @@ function reasonOf(error: unknown): string {
 
 export function requireDigest(source: string, expected: string | undefined, found: string): void {
   if (expected === undefined || expected.toLowerCase() === found) return;
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     `${source} has the digest ${found}, not ${expected}; it was changed, or the digest in the service is wrong`,
   );
 }

@@ -11,7 +11,7 @@ import { realpath } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import type Dockerode from 'dockerode';
 import type { Clock } from '../../../base/clock.ts';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, invalidArgument } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { Mount } from '../../../model/spec.ts';
@@ -124,10 +124,7 @@ export class ApiMounts {
 function keepsEngineSocket({ spec, serviceAnnotations }: Task): boolean {
   const value = spec.container.labels[SOCKET_LABEL] ?? serviceAnnotations.labels[SOCKET_LABEL] ?? 'swarm';
   if (value === 'engine' || value === 'swarm') return value === 'engine';
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
-    `invalid label ${SOCKET_LABEL}=${value}: must be engine or swarm`,
-  );
+  throw invalidArgument(`invalid label ${SOCKET_LABEL}=${value}: must be engine or swarm`);
 }
 
 /** Whether `path` names one of the sockets, directly or through symbolic links. */

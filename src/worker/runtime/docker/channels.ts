@@ -9,7 +9,7 @@ import { normalize } from 'node:path/posix';
 import { type Duplex, PassThrough } from 'node:stream';
 import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import { INGRESS_ENGINE_PREFIX } from '../../../model/network/engine-names.ts';
 import type {
@@ -123,8 +123,7 @@ export class DockerChannels {
   ): Promise<TaskChannel> {
     const { Tty: tty, OpenStdin: hasInput } = info.Config;
     if (stdin && !hasInput) {
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         'the task has no input to attach to: its service does not keep it open; attach without it',
       );
     }
@@ -239,8 +238,7 @@ export function rejectTmpfsPath(
     .filter(({ Destination: target }) => `${absolute}/`.startsWith(`${target}/`))
     .sort((a, b) => b.Destination.length - a.Destination.length);
   if (nearest?.Type !== 'tmpfs') return;
-  throw new SwarmdError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `${nearest.Destination} of the task is in memory (tmpfs), where engines cannot copy; use tar in the task: swarmd exec -i TASK tar -x -C ${nearest.Destination}`,
   );
 }
@@ -317,8 +315,7 @@ async function* outputFrames(source: AsyncIterable<Buffer>): AsyncGenerator<Chan
 async function signalInside(container: string, pid: number, signal: string): Promise<void> {
   const groups = pid > 0 ? await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => '') : '';
   if (!groups.includes(container)) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       'the command cannot be signalled: it has ended, or its engine is on another machine',
     );
   }
@@ -328,7 +325,7 @@ async function signalInside(container: string, pid: number, signal: string): Pro
 /** The address of a running container's port, as seen from the engine's host. */
 export function containerAddress(info: Dockerode.ContainerInspectInfo, port: number): TaskAddress {
   if (!info.State.Running) {
-    throw new SwarmdError('FAILED_PRECONDITION', 'the task does not run (any more); it has no ports');
+    throw failedPrecondition('the task does not run (any more); it has no ports');
   }
   if (info.HostConfig.NetworkMode === 'host') return { host: '127.0.0.1', port };
   const networks = Object.entries(info.NetworkSettings.Networks).filter(([, one]) => one.IPAddress !== '');
@@ -336,7 +333,7 @@ export function containerAddress(info: Dockerode.ContainerInspectInfo, port: num
   const chosen = networks.find(([name]) => !name.startsWith(INGRESS_ENGINE_PREFIX)) ?? networks[0];
   const host = chosen?.[1].IPAddress;
   if (host !== undefined) return { host, port };
-  throw new SwarmdError('FAILED_PRECONDITION', 'the task is on no network; its ports cannot be reached');
+  throw failedPrecondition('the task is on no network; its ports cannot be reached');
 }
 
 /** Converts the engine's stats. Reclaimable page cache does not count as used memory. */

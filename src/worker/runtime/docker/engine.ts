@@ -6,7 +6,7 @@
 import type Dockerode from 'dockerode';
 import { abortable, onAbort, timeLimit } from '../../../base/abort.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { NodeDescription } from '../../../model/objects.ts';
 import { engineError, engineOutage } from './errors.ts';
@@ -62,10 +62,7 @@ export function engineAddress(host: string): Dockerode.DockerOptions {
   }
   const match = /^(?:tcp|http):\/\/(\[[^\]]+\]|[^:/]+):(\d+)\/?$/.exec(host);
   if (match === null) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `engine address ${host} is neither unix:///path/to.sock nor tcp://host:port`,
-    );
+    throw invalidArgument(`engine address ${host} is neither unix:///path/to.sock nor tcp://host:port`);
   }
   const [, name = '', port = ''] = match;
   const address = { ...closed, host: name.replace(/^\[|\]$/g, ''), port: Number(port) };

@@ -1,5 +1,11 @@
 /** Classifies the engine's errors as outages, retriable or fatal. */
-import { type ErrorCode, errorMessage, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+import {
+  type ErrorCode,
+  errorMessage,
+  invalidArgument,
+  SwarmdError,
+  systemErrorCode,
+} from '../../../base/errors.ts';
 
 const connectionCodes = [
   'ECONNREFUSED',
@@ -127,7 +133,7 @@ export function pullError(image: string, text: string): SwarmdError {
     );
   }
   if (has('invalid reference', 'invalid repository')) {
-    return new SwarmdError('INVALID_ARGUMENT', `invalid image name '${image}' (${text})`);
+    return invalidArgument(`invalid image name '${image}' (${text})`);
   }
   const unreachable = [
     'no such host',

@@ -8,7 +8,7 @@
  */
 import { json } from 'node:stream/consumers';
 import type { Clock } from '../../../base/clock.ts';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, hasCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { type DistributionInfo, type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
 import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
 import type { Task } from '../../../model/objects.ts';
@@ -85,8 +85,7 @@ export class DockerImages {
     onProgress?: OnProgress,
     policy?: string,
   ): Promise<EnsuredImage> {
-    if (image === '')
-      throw new SwarmdError('INVALID_ARGUMENT', 'a container needs an image; its service has none');
+    if (image === '') throw invalidArgument('a container needs an image; its service has none');
     const fetch = async (abort: AbortController, report: OnProgress): Promise<EnsuredImage> => {
       const pull = { image: withTag(image), registryAuth, abort, onProgress: report };
       const present = await this.#inspect(image, abort.signal);
@@ -149,7 +148,7 @@ export class DockerImages {
         this.#engine.reads.getImage(image).inspect({ abortSignal } as object) as Promise<InspectedImage>;
       return await this.#engine.call(`look for image ${image}`, signal, inspect);
     } catch (error) {
-      if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
+      if (hasCode(error, 'NOT_FOUND')) return null;
       throw error;
     }
   }
@@ -190,7 +189,7 @@ export class DockerImages {
       const found = (await json(await this.#request(image, request, abort.signal))) as DistributionInfo;
       if (found.Descriptor?.digest !== digest) return false;
     } catch (error) {
-      if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return false;
+      if (hasCode(error, 'NOT_FOUND')) return false;
       throw error;
     }
     this.#confirmed.set(repository, digest);

@@ -9,7 +9,7 @@
 import type { Readable } from 'node:stream';
 import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { engineRequirements, unmetRequirement } from '../../../model/placement/engine-requirements.ts';
 import { parseId, type TaskId } from '../../../model/ids.ts';
@@ -264,8 +264,7 @@ export class DockerRuntime implements Runtime {
     const version = this.#engine.factsNow?.engineVersion ?? '';
     const need = unmetRequirement(engineRequirements(task.spec, this.#storage.mountsSubpaths), version);
     if (need === undefined) return;
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `the engine of this node is version ${version}, but ${need.what} needs ${need.major} or later`,
     );
   }

@@ -8,7 +8,7 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type Dockerode from 'dockerode';
-import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import { type ContainerPlan, NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
@@ -90,8 +90,7 @@ export class DockerTaskFiles {
     const inVolume = sources.some((path) => path.includes(FILES_VOLUME_PREFIX + taskId));
     const isInMemory = (await Promise.all(inMemory)).every((found) => found !== null);
     if (isInMemory && (!inVolume || (await this.#volumeTasks(signal)).includes(taskId))) return;
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `the secrets and configs of task ${taskId} were lost before it started, as happens in a reboot`,
     );
   }

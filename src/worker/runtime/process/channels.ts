@@ -5,7 +5,7 @@ import type { ChildProcess } from 'node:child_process';
 import { basename, dirname, resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { assertNever } from '../../../base/assert.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { merge } from '../../../base/fan-in.ts';
 import type { ChannelFrame, ChannelPurpose, LogBatch, TaskChannel } from '../../../model/task-io.ts';
 import { FrameChannel, unexpectedFrame, writeBytes } from '../frame-channel.ts';
@@ -45,7 +45,7 @@ export async function openProcessChannel(task: ProcessTask, purpose: TaskPurpose
   const { record } = task;
   if (purpose.kind === 'copy-out') return await copyOutChannel(task, purpose);
   if (!task.isRunning) {
-    throw new SwarmdError('FAILED_PRECONDITION', `task ${record.taskId} does not run (any more)`);
+    throw failedPrecondition(`task ${record.taskId} does not run (any more)`);
   }
   switch (purpose.kind) {
     case 'exec':
@@ -138,8 +138,7 @@ function terminalChannel(terminal: TerminalProcess, command: Command): TaskChann
 /** Streams the task's new output, line by line. There is no stdin: the task must not depend on this daemon. */
 function attachChannel(purpose: Purpose<'attach'>, task: ProcessTask): TaskChannel {
   if (purpose.stdin) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       'a process task has no input to attach to; attach without it, or run a command beside the task with exec',
     );
   }

@@ -17,7 +17,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument } from '../../../base/errors.ts';
 import type { Random } from '../../../base/random.ts';
 import type { PortMapping, Task } from '../../../model/objects.ts';
 import { isNamesOnly } from '../../../model/network/names-only.ts';
@@ -133,10 +133,7 @@ export async function createTaskDirectory(
   const env = environment(task, setup, options, user, directory);
   const cwd = container.dir === undefined ? join(directory, 'work') : container.dir;
   if (container.dir !== undefined && !(await isDirectory(container.dir))) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `working directory ${container.dir} does not exist on this node`,
-    );
+    throw invalidArgument(`working directory ${container.dir} does not exist on this node`);
   }
   const [command, ...args] = [...(container.command ?? []), ...(container.args ?? [])];
   // What a mount holds cannot be seen yet, and an init process may still write it.
@@ -208,8 +205,7 @@ async function allowTraversal(dataDir: string): Promise<void> {
 /** A task with its own network namespace cannot publish host-mode ports. */
 function refuseNodePorts(task: Task): void {
   if (task.endpointPorts.every(({ publishMode }) => publishMode === 'ingress')) return;
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     'a process task on networks of the cluster has no ports of its node: publish them in ingress mode, or leave out the networks',
   );
 }
@@ -220,7 +216,7 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
   checkProcessSpec(task.spec, 'the task', problems);
   const plan = healthCommand(container.healthCheck);
   const problem = problems[0] ?? (plan.ok ? undefined : plan.reason);
-  if (problem !== undefined) throw new SwarmdError('INVALID_ARGUMENT', problem);
+  if (problem !== undefined) throw invalidArgument(problem);
   if (isolate) return;
   // A search list for the cluster's names is of no use on a node that cannot serve them.
   const needsOwnDns = task.spec.networks.some(isNamesOnly)
@@ -237,8 +233,7 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
   ];
   const first = needs.find(([isRequested]) => isRequested)?.[1];
   if (first === undefined) return;
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     `a process task on this node cannot have ${first}: swarmd must run as root there, with unshare, nsenter and setpriv in /usr/bin`,
   );
 }
@@ -341,7 +336,7 @@ async function mountOf(mount: Mount): Promise<TaskMount> {
     if (path === undefined || (await stat(path).catch(() => null)) !== null) continue;
     const why =
       path === target ? '; a process sees the directories of its node, and can only mount over them' : '';
-    throw new SwarmdError('INVALID_ARGUMENT', `${path}, of a mount, does not exist on this node${why}`);
+    throw invalidArgument(`${path}, of a mount, does not exist on this node${why}`);
   }
   const options = [
     ...(tmpfs?.sizeBytes === undefined ? [] : [`size=${tmpfs.sizeBytes}`]),
@@ -402,15 +397,12 @@ async function isDirectory(path: string): Promise<boolean> {
 async function findCommand(command: string, path: string, cwd: string, lookIn: string): Promise<string> {
   if (command.includes('/')) {
     if (await isExecutable(resolve(lookIn, command))) return resolve(cwd, command);
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `${resolve(cwd, command)} is not an executable file on this node`,
-    );
+    throw invalidArgument(`${resolve(cwd, command)} is not an executable file on this node`);
   }
   for (const directory of path.split(':')) {
     if (directory !== '' && (await isExecutable(join(directory, command)))) return join(directory, command);
   }
-  throw new SwarmdError('INVALID_ARGUMENT', `command ${command} is not on this node (looked in ${path})`);
+  throw invalidArgument(`command ${command} is not on this node (looked in ${path})`);
 }
 
 async function isExecutable(path: string): Promise<boolean> {

@@ -21,7 +21,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { dirname, isAbsolute, join, normalize } from 'node:path';
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument } from '../../../base/errors.ts';
 import type { ContainerSpec } from '../../../model/spec.ts';
 import type { ProcessUser } from './sandbox/user.ts';
 import { requireInside } from './safe-paths.ts';
@@ -85,7 +85,7 @@ export async function createDirectories(base: string, path: string, user: Proces
 /** Normalizes a name to a relative path that `..` cannot escape. */
 export function pathBelow(name: string): string {
   const relative = normalize(join('/', name)).slice(1).replace(/\/+$/, '');
-  if (relative === '') throw new SwarmdError('INVALID_ARGUMENT', `a file of a task cannot be called ${name}`);
+  if (relative === '') throw invalidArgument(`a file of a task cannot be called ${name}`);
   return relative;
 }
 

@@ -5,14 +5,13 @@
  */
 import { realpath } from 'node:fs/promises';
 import { relative } from 'node:path';
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument } from '../../../base/errors.ts';
 
 /** Throws INVALID_ARGUMENT if the existing `path` resolves to a place outside `directory`. */
 export async function requireInside(directory: string, path: string): Promise<void> {
   const [base, resolved] = await Promise.all([realpath(directory), realpath(path)]);
   if (`${resolved}/`.startsWith(`${base}/`)) return;
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     `cannot write below ${relative(directory, path)}: an artifact links it to ${resolved}, outside the task's directory; choose another target`,
   );
 }

@@ -1,7 +1,7 @@
 /** Lists, signals and kills the processes in a task's session. */
 import { existsSync } from 'node:fs';
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { SwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ProcessRun } from './task-directory.ts';
 import { isAlive, type ProcessStat, sendSignal, sessionMembers } from './shim.ts';
 
@@ -35,7 +35,7 @@ export async function enterableProcess(run: ProcessRun, clock: Clock): Promise<n
     if (inside !== null && isSetUp(inside)) return inside;
     await sleep(clock, STOP_POLL_MS, new AbortController().signal);
   }
-  throw new SwarmdError('FAILED_PRECONDITION', 'the task has exited, or has not finished starting');
+  throw failedPrecondition('the task has exited, or has not finished starting');
 }
 
 /** All processes of a task except its supervisors. */

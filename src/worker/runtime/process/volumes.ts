@@ -4,7 +4,7 @@
  */
 import { chmod, chown, lstat, mkdir, readdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
-import { SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { NodeVolumes } from '../../../model/objects.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
 import type { Mount } from '../../../model/spec.ts';
@@ -25,8 +25,7 @@ export async function asBind(mount: Mount, { dataDir, owner, user, isolate }: Vo
   const { type, source: name = '', target, readOnly, volume = {} } = mount;
   if (type !== 'volume') return mount;
   // A template may have expanded to anything.
-  if (!/^[A-Za-z0-9][\w.-]*$/.test(name))
-    throw new SwarmdError('INVALID_ARGUMENT', `invalid volume name '${name}'`);
+  if (!/^[A-Za-z0-9][\w.-]*$/.test(name)) throw invalidArgument(`invalid volume name '${name}'`);
   const isOwn = isTaskVolume(mount);
   const source = isOwn ? join(dataDir, 'task-volumes', owner, name) : join(dataDir, 'volumes', name);
   // An isolated task gets it mounted by root, so no other user needs a way to it.

@@ -1,15 +1,14 @@
 /** Opening, dropping and saving files. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { SwarmdError } from '../../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../../base/errors.ts';
 import { bytesText } from '../../ui/format.ts';
 import type { Attachment } from './editor/draft.ts';
 
 /** Throws INVALID_ARGUMENT, before it reads a file that is too large. */
 export function readFiles(files: readonly File[], bytesMax: number): Promise<Attachment[]> {
   const read = async (file: File): Promise<Attachment> => {
-    if (file.size > bytesMax)
-      throw new SwarmdError('INVALID_ARGUMENT', `${file.name} is larger than ${bytesText(bytesMax)}`);
+    if (file.size > bytesMax) throw invalidArgument(`${file.name} is larger than ${bytesText(bytesMax)}`);
     try {
       return { file: file.name, content: new Uint8Array(await file.arrayBuffer()) };
     } catch (cause) {

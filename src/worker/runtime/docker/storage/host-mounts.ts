@@ -22,7 +22,7 @@ import {
 } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { SwarmdError, systemErrorCode } from '../../../../base/errors.ts';
+import { invalidArgument, SwarmdError, systemErrorCode } from '../../../../base/errors.ts';
 
 /** Holds `NODE/TASK/INDEX` for each subpath. Only root can enter it. */
 export const SUBPATHS_ROOT = '/run/swarmd-subpaths';
@@ -74,10 +74,7 @@ export async function mountSubpath(volume: string, subpath: string, place: strin
 }
 
 export async function openBeneath(volume: string, subpath: string): Promise<FileHandle> {
-  const escapes = new SwarmdError(
-    'INVALID_ARGUMENT',
-    `the subpath ${subpath} is a link that leaves its volume`,
-  );
+  const escapes = invalidArgument(`the subpath ${subpath} is a link that leaves its volume`);
   const root = await realpath(volume);
   const parts = relative(root, await realpath(join(root, subpath)).catch(() => '/')).split('/');
   if (parts[0] === '..') throw escapes;

@@ -8,7 +8,7 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Dockerode from 'dockerode';
-import { errorMessage, SwarmdError } from '../../../../base/errors.ts';
+import { errorMessage, failedPrecondition } from '../../../../base/errors.ts';
 import { isId, type TaskId } from '../../../../model/ids.ts';
 import { engineImage } from '../../../../model/images/reference.ts';
 import type { Task } from '../../../../model/objects.ts';
@@ -151,8 +151,7 @@ export class TaskStorage {
       if (place === undefined) continue;
       const found = await this.#inspect(volume, signal);
       if (!isPlain(found))
-        throw new SwarmdError(
-          'FAILED_PRECONDITION',
+        throw failedPrecondition(
           `volume ${volume} has a driver or options, so its subpath needs engine ${SUBPATH_MAJOR} or later`,
         );
       await mountSubpath(found.Mountpoint, subpath, place);
@@ -206,8 +205,7 @@ export class TaskStorage {
     const { source: Name = '', volume: { memory, labels } = {} } = mount;
     const isOwnMount = memory !== undefined && (mustLast || isShared) && (await this.#canMount(job));
     if (memory !== undefined && mustLast && !isOwnMount)
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `the volume in memory at ${mount.target} cannot be kept for init containers, subpaths or artifacts on this node: ${NEEDS_MOUNTS}`,
       );
     const body = {
@@ -266,18 +264,12 @@ export class TaskStorage {
 
   async #maskedPaths(job: HelperJob, isPrivileged: boolean): Promise<string[]> {
     if (!(await this.#canMount(job)))
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
-        `a subpath needs engine ${SUBPATH_MAJOR} or later, or ${NEEDS_MOUNTS}`,
-      );
+      throw failedPrecondition(`a subpath needs engine ${SUBPATH_MAJOR} or later, or ${NEEDS_MOUNTS}`);
     if (isPrivileged) return [MASKED_VOLUMES];
     const usual = await withHelper(job, [], (helper) => helper.maskedPaths());
     // A list of our own would leave the container less protected than others.
     if (usual.length === 0)
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
-        `a subpath needs engine ${SUBPATH_MAJOR} or later on this node`,
-      );
+      throw failedPrecondition(`a subpath needs engine ${SUBPATH_MAJOR} or later on this node`);
     return [...usual, MASKED_VOLUMES];
   }
 
@@ -310,8 +302,7 @@ export class TaskStorage {
       if (!Name.startsWith(TASK_VOLUME_PREFIX)) continue;
       const { Labels, Mountpoint } = await this.#inspect(Name, signal);
       if (Labels?.[MEMORY_LABEL] !== undefined && !(await hasOwnFileSystem(Mountpoint)))
-        throw new SwarmdError(
-          'FAILED_PRECONDITION',
+        throw failedPrecondition(
           `the volume in memory at ${Destination} was lost before its container started, as happens in a reboot`,
         );
     }

@@ -1,6 +1,6 @@
 /** Resolves the `user` and groups of a process task on the host. */
 import { readFile } from 'node:fs/promises';
-import { SwarmdError } from '../../../../base/errors.ts';
+import { invalidArgument } from '../../../../base/errors.ts';
 import { ok, type Result, refuse } from '../../../../base/result.ts';
 
 export interface ProcessUser {
@@ -37,11 +37,10 @@ export async function userOf(spec: string | undefined): Promise<ProcessUser | nu
   if (spec === undefined || spec === '') return null;
   const [passwd, group] = await Promise.all([textOf('/etc/passwd'), textOf('/etc/group')]);
   const user = resolveUser(spec, passwd, group);
-  if (!user.ok) throw new SwarmdError('INVALID_ARGUMENT', user.reason);
+  if (!user.ok) throw invalidArgument(user.reason);
   const own = process.getuid?.() ?? 0;
   if (own !== 0 && user.value.uid !== own) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `swarmd runs as user ${own} on this node and cannot run tasks as ${spec}; run it as root for that`,
     );
   }
@@ -56,7 +55,7 @@ export async function groupIds(names: readonly string[]): Promise<readonly numbe
   return names.map((name) => {
     const id = /^\d+$/.test(name) ? name : entries.find((fields) => fields[0] === name)?.[2];
     if (id !== undefined) return Number(id);
-    throw new SwarmdError('INVALID_ARGUMENT', `group ${name} is not in /etc/group of this node`);
+    throw invalidArgument(`group ${name} is not in /etc/group of this node`);
   });
 }
 

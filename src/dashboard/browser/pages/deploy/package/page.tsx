@@ -1,7 +1,12 @@
 /** `#/install` installs a package, and `#/install/STACK` changes the options of an installed one. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
+import {
+  failedPrecondition,
+  invalidArgument,
+  SwarmdError,
+  toSwarmdError,
+} from '../../../../../base/errors.ts';
 import { decodeText } from '../../../../../base/text-file.ts';
 import { PACKAGE_BYTES_MAX } from '../../../../../stacks/compose/package/package.ts';
 import { STACK_NAME_MAX } from '../../../../../stacks/compose/package/release.ts';
@@ -33,8 +38,7 @@ declare const CATALOGUE: Readonly<Record<string, string>>;
 
 async function fromFile(files: readonly File[]): Promise<PackageDraft> {
   const [one, other] = await readFiles(files, PACKAGE_BYTES_MAX);
-  if (one === undefined || other !== undefined)
-    throw new SwarmdError('INVALID_ARGUMENT', 'a package is one file');
+  if (one === undefined || other !== undefined) throw invalidArgument('a package is one file');
   return await fromText(one.file, decodeText(one.content));
 }
 
@@ -47,10 +51,7 @@ async function fromCluster(stack: string): Promise<PackageDraft> {
   const { revision, objects } = await call('stack.inspect', { stack });
   // The command line of 0.1.0 reads these configs, and only `package upgrade` keeps them up to date.
   if (objects.configs.some((name) => name.startsWith(`${stack}.revision.`)))
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      `swarmd 0.1.0 installed this package; use: swarmd package upgrade ${stack}`,
-    );
+    throw failedPrecondition(`swarmd 0.1.0 installed this package; use: swarmd package upgrade ${stack}`);
   const stored = (await call('stack.revision', { stack, revision })).definition.package;
   if (stored === undefined)
     throw new SwarmdError('NOT_FOUND', `revision ${revision} of ${stack} is not a package`);
