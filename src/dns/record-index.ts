@@ -1,33 +1,26 @@
 /** An incrementally updated multi-key index. A record's keys must depend only on the record. */
 import { changedKeys } from '../base/map-changes.ts';
-
-const NONE: ReadonlySet<never> = new Set();
+import { SetMap } from '../base/set-map.ts';
 
 /** A record may have several keys, and a key several records. */
 export class RecordIndex<Value> {
   readonly #keysOf: (value: Value) => readonly string[];
-  readonly #values = new Map<string, Set<Value>>();
+  readonly #values = new SetMap<Value>();
 
   constructor(keysOf: (value: Value) => readonly string[]) {
     this.#keysOf = keysOf;
   }
 
   get(key: string): ReadonlySet<Value> {
-    return this.#values.get(key) ?? NONE;
+    return this.#values.get(key);
   }
 
   add(value: Value): void {
-    for (const key of this.#keysOf(value)) {
-      this.#values.getOrInsertComputed(key, () => new Set()).add(value);
-    }
+    for (const key of this.#keysOf(value)) this.#values.set(key, value, true);
   }
 
   remove(value: Value): void {
-    for (const key of this.#keysOf(value)) {
-      const known = this.#values.get(key);
-      known?.delete(value);
-      if (known?.size === 0) this.#values.delete(key);
-    }
+    for (const key of this.#keysOf(value)) this.#values.set(key, value, false);
   }
 }
 

@@ -3,6 +3,7 @@ import type { Agent, ClientRequest, IncomingMessage, RequestOptions, request } f
 import type { Duplex } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { errorMessage, isErrorCode, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { readBounded } from '../base/read-bounded.ts';
 import { parseToken } from '../model/access/token.ts';
 import type { ApiMethod, ApiParams, ApiResult, TaskChannelParams, WatchingClient } from '../model/api.ts';
 import { type FrameworkEvent, SUBSCRIBE_METHOD, type SubscribeParams } from '../model/frameworks/api.ts';
@@ -314,15 +315,9 @@ function aborted(signal: AbortSignal): SwarmdError {
 }
 
 async function readJson(response: IncomingMessage, host: string, signal: AbortSignal): Promise<unknown> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of readChunks(response, host, signal)) {
-    bytes += chunk.length;
-    if (bytes > RESPONSE_BYTES_MAX)
-      throw new SwarmdError('RESOURCE_EXHAUSTED', "the daemon's response is too large");
-    chunks.push(chunk);
-  }
-  return parseJson(Buffer.concat(chunks).toString('utf8'), host);
+  const content = await readBounded(readChunks(response, host, signal), RESPONSE_BYTES_MAX);
+  if (content === null) throw new SwarmdError('RESOURCE_EXHAUSTED', "the daemon's response is too large");
+  return parseJson(content.toString('utf8'), host);
 }
 
 function parseJson(text: string, host: string): unknown {

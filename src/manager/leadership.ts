@@ -5,10 +5,8 @@
  * Nothing here outlives a term; the next leader rebuilds it from the state.
  */
 import { timeLimit } from '../base/abort.ts';
-import type { Clock, Timer } from '../base/clock.ts';
+import type { Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
-import type { Random } from '../base/random.ts';
 import { OWN_CALLER } from '../model/access/caller.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { RaftMember, RaftStatus } from '../raft/types.ts';
@@ -23,8 +21,7 @@ import { CertificateKeeper } from './controllers/certificates/keeper.ts';
 import { acmeOrdering } from './controllers/certificates/ordering.ts';
 import { ControlLoop } from './planning/control-loop.ts';
 import { managerNodes } from './cluster/dispatcher/core/manager-nodes.ts';
-import type { ListenProbe } from './cluster/dispatcher/manager-probes.ts';
-import { DispatcherServer } from './cluster/dispatcher/server.ts';
+import { type DispatcherDependencies, DispatcherServer } from './cluster/dispatcher/server.ts';
 import { Following } from './controllers/follow/following.ts';
 import type { Repositories } from './calls/repositories.ts';
 import { planners } from './planning/forecast/planner-chain.ts';
@@ -32,7 +29,7 @@ import { FrameworkLeader } from './controllers/frameworks/leader.ts';
 import { ImageKeeper } from './controllers/images/keeper.ts';
 import { finishRotation } from './api/root-rotation.ts';
 import { LevelRaiser } from './cluster/membership/feature-level-raiser.ts';
-import type { Proposer, Change } from './state/actions.ts';
+import type { Change } from './state/actions.ts';
 import { clusterLevel, reportedLevel } from './state/feature-levels.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 import { StackSupervisor } from './controllers/stacks/supervisor.ts';
@@ -51,9 +48,8 @@ export interface RaftCluster {
   transferLeadership(to: number | null, signal: AbortSignal): Promise<void>;
 }
 
-export interface LeadershipDependencies {
+export interface LeadershipDependencies extends Omit<DispatcherDependencies, 'store'> {
   readonly stateMachine: StoreStateMachine;
-  readonly proposer: Proposer;
   readonly raft: RaftCluster;
   readonly withLocks: StackContext['withLocks'];
   readonly alerts: SenderDependencies['alerts'];
@@ -61,16 +57,8 @@ export interface LeadershipDependencies {
   readonly ownNode: NodeId;
   /** Whether a member's removal is in progress. */
   isLeaving(raftId: number): boolean;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
   /** @see ControlLoopDependencies */
   readonly lastClockOffsetMs: number | null;
-  readonly heartbeatsPerSecond?: number;
-  /** @see DispatcherDependencies */
-  readonly isListening?: ListenProbe;
-  /** @see DispatcherDependencies */
-  readonly socketsMax?: number;
   readonly repositories?: Repositories;
 }
 

@@ -12,12 +12,8 @@ import { NO_ENTRIES } from '../base/map-changes.ts';
 import type { Logger } from '../base/log.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
-import type { CommandRunner } from './kernel/commands.ts';
-import type { KernelExecutor } from './kernel/executor.ts';
 import { type BatchOperation, entryId, type KernelEntry } from './plan/operations.ts';
-import { KernelRules } from './kernel/nft/rules.ts';
-import type { NftSession } from './kernel/nft/session.ts';
-import type { KernelView } from './kernel/view.ts';
+import { KernelRules, type KernelRulesDependencies } from './kernel/nft/rules.ts';
 import { LoopbackRoute } from './loopback-route.ts';
 import { NO_POLICIES, planPolicies, type PolicyPlan } from './plan/policy.ts';
 import { type RulePlan, RulePlanner } from './plan/rule-planner.ts';
@@ -27,11 +23,7 @@ import { Memo } from './plan/memo.ts';
 import { bridgeName } from './plan/family.ts';
 import { TrackedConnections } from './kernel/conntrack.ts';
 
-export interface ServiceRulesDependencies {
-  readonly nft: NftSession;
-  readonly commands: CommandRunner;
-  readonly executor: KernelExecutor;
-  readonly view: KernelView;
+export interface ServiceRulesDependencies extends KernelRulesDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
 }

@@ -7,31 +7,23 @@
  * - A connection to a node other than the expected one is never returned.
  */
 import { Backoff, CONNECT_BACKOFF_MAX_MS } from '../base/backoff.ts';
-import type { Clock } from '../base/clock.ts';
 import { invalidArgument, SwarmdError, toSwarmdError } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { parseAddress } from './address.ts';
-import { connect } from './client.ts';
+import { connect, type ConnectOptions } from './client.ts';
 import { createRpcCounters, type RpcCounters } from './counters.ts';
-import type { RpcLimits } from './limits.ts';
-import type { ClientCredentials, RpcConnection, RpcHandlers } from './types.ts';
+import type { ClientCredentials, RpcConnection } from './types.ts';
 import { limitReached, cancelled } from './wire-error.ts';
 
 /** Maximum number of addresses in a pool. Further ones fail with RESOURCE_EXHAUSTED. */
 export const pooledPeersMax = 256;
 
-export interface ConnectionPoolOptions {
+export interface ConnectionPoolOptions
+  extends Omit<ConnectOptions, 'host' | 'port' | 'credentials' | 'signal' | 'queueing'> {
   /** Read at each attempt, so that renewed certificates are used. */
   readonly credentials: () => Extract<ClientCredentials, { kind: 'node' }>;
-  readonly handlers: RpcHandlers;
-  readonly clock: Clock;
   /** For jitter. */
   readonly random: Random;
-  readonly log: Logger;
-  readonly connectTimeoutMs?: number;
-  readonly limits?: Partial<RpcLimits>;
-  readonly counters?: RpcCounters;
 }
 
 interface Waiter {

@@ -4,7 +4,7 @@
  * An open connection is symmetric: either side may call, open streams and send notifications. This layer only
  * authenticates the peer; authorization is up to the handlers.
  */
-import type { SwarmdError } from '../base/errors.ts';
+import type { Channel } from '../base/channel.ts';
 import type { PeerIdentity } from '../pki/node-certificate.ts';
 
 export type { PeerIdentity };
@@ -68,18 +68,12 @@ export interface KeepaliveConnection {
  * Iterate it once. Iteration finishes when the peer ends its side, and throws the peer's error, or UNAVAILABLE when the
  * connection is lost. Leaving the loop early destroys the stream.
  */
-export interface RpcStream extends AsyncIterable<unknown> {
+export interface RpcStream extends Channel<unknown, unknown> {
   /**
    * Sends one message, waiting for credit; rejects with the stream's error, or CANCELLED by `signal`. The message is
    * copied at once, so the caller may reuse its memory.
    */
   write(message: unknown, signal?: AbortSignal): Promise<void>;
-  /** Half-closes the stream; the peer's iteration finishes after the messages already written. */
-  end(): void;
-  /** Aborts both directions; the peer sees `error`, or CANCELLED without one. */
-  destroy(error?: SwarmdError): void;
-  /** Resolves once both sides ended or the stream was destroyed. Never rejects. */
-  readonly closed: Promise<void>;
 }
 
 /** The context of a request, passed to its handler. */

@@ -14,6 +14,7 @@ import { syncDirectory } from '../../base/durable-files.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { isNewerDataError, rejectNewerFormat } from '../../base/stored-format.ts';
+import type { ClusterSnapshot } from '../../model/api/views.ts';
 
 /** Later formats keep the magic, the header length and the header's `format` in place. */
 const FORMAT = 1;
@@ -28,12 +29,7 @@ export interface SnapshotHeader {
   readonly takenAt: number;
   /** Version of the swarmd that wrote it. */
   readonly version: string;
-  readonly members: readonly {
-    readonly id: number;
-    readonly nodeId: string;
-    readonly address: string;
-    readonly voter: boolean;
-  }[];
+  readonly members: ClusterSnapshot['members'];
 }
 
 /** A decoded snapshot file. */

@@ -12,6 +12,7 @@ import type { Duplex } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { errorMessage } from '../../base/errors.ts';
+import { readBounded } from '../../base/read-bounded.ts';
 import { parseTarget, type Target } from '../target.ts';
 import { DockerError } from './errors.ts';
 import { VERSION_MAX } from './request.ts';
@@ -112,14 +113,9 @@ export class EngineProxy {
     const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_TIMEOUT_MS)]);
     try {
       const response = await this.#send('GET', await this.#versioned(path, version), { signal: bounded });
-      const chunks: Buffer[] = [];
-      let bytes = 0;
-      for await (const chunk of response as AsyncIterable<Buffer>) {
-        bytes += chunk.length;
-        if (bytes > MERGE_BYTES_MAX) return null;
-        chunks.push(chunk);
-      }
-      return response.statusCode === 200 ? JSON.parse(Buffer.concat(chunks).toString('utf8')) : null;
+      const content = await readBounded(response as AsyncIterable<Buffer>, MERGE_BYTES_MAX);
+      if (content === null) return null;
+      return response.statusCode === 200 ? JSON.parse(content.toString('utf8')) : null;
     } catch {
       signal.throwIfAborted();
       return null;

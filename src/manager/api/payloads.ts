@@ -23,7 +23,7 @@ import type { StateView } from '../state/view.ts';
 import { commit, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { findConfig, findSecret, requireFreeName } from '../calls/lookup.ts';
-import type { Handlers } from './handler.ts';
+import type { Handler, Handlers } from './handler.ts';
 import { rejectIfInUse, ofStack } from './objects.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { routeFileIds } from '../../model/routes/files.ts';
@@ -38,13 +38,20 @@ interface Kind<T extends Secret | Config> {
   shown(object: T): T;
 }
 
-interface Methods<T> {
-  create(context: ApiContext, params: { readonly spec: unknown }, signal: AbortSignal): Promise<T>;
-  update(context: ApiContext, params: ApiParams<'secret.update'>, signal: AbortSignal): Promise<T>;
-  remove(context: ApiContext, params: { readonly ref: string }, signal: AbortSignal): Promise<null>;
+interface KindHandlers<T> {
+  readonly create: Handler<ApiParams<'secret.create'>, T>;
+  readonly inspect: Handler<ApiParams<'secret.inspect'>, T>;
+  readonly update: Handler<ApiParams<'secret.update'>, T>;
+  readonly remove: Handler<ApiParams<'secret.remove'>, null>;
 }
 
-function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, shown }: Kind<T>): Methods<T> {
+function handlersOf<T extends Secret | Config>({
+  table,
+  find,
+  parse,
+  isUsed,
+  shown,
+}: Kind<T>): KindHandlers<T> {
   /** Commits the object and returns it as stored. */
   const write = async (
     context: ApiContext,
@@ -56,42 +63,54 @@ function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, show
     await commit(context, [{ kind, table, object, ...expect } as Action], signal);
     return shown((context.view.get(table, object.id) as T | undefined) ?? object);
   };
-  return {
-    create: async (context, params, signal) => {
-      const spec = required(parse(params.spec));
-      requireFreeName(context.view, table, spec.name);
-      requireRoom(context.view, spec.data);
-      return await write(context, 'create', { id: newId(context.random), meta: NEW_META, spec } as T, signal);
-    },
-    update: async (context, { ref, version, data, labels }, signal) => {
-      const known = find(context.view, ref);
-      const { name } = known.spec;
-      // The payload is immutable, because running tasks already have it.
-      if (data !== null && !Buffer.from(data, 'base64').equals(Buffer.from(known.spec.data, 'base64'))) {
-        throw new SwarmdError(
-          'INVALID_ARGUMENT',
-          `only updates to Labels are allowed: the data of ${table} ${name} is immutable; create another ${table} and update the services that use it`,
-          { details: { reason: 'immutable' } },
-        );
-      }
-      if (known.meta.version !== version) throw outOfSequence(table, name, version, known.meta.version);
-      // Skip the write: every stack deploy calls this only to check that the payload is unchanged.
-      if (isDeepStrictEqual(labels, known.spec.labels)) return shown(known);
-      const spec = required(parse({ ...known.spec, labels }));
-      return await write(context, 'update', { ...known, spec }, signal);
-    },
-    remove: async (context, { ref }, signal) => {
-      const object = find(context.view, ref);
-      rejectIfInUse(
-        table,
-        object.spec.name,
-        context.view,
-        (service) => isUsed(object, service) || routeFileIds(service.spec).includes(object.id),
+  const create: KindHandlers<T>['create']['run'] = async (context, params, signal) => {
+    const spec = required(parse(params.spec));
+    requireFreeName(context.view, table, spec.name);
+    requireRoom(context.view, spec.data);
+    return await write(context, 'create', { id: newId(context.random), meta: NEW_META, spec } as T, signal);
+  };
+  const update: KindHandlers<T>['update']['run'] = async (
+    context,
+    { ref, version, data, labels },
+    signal,
+  ) => {
+    const known = find(context.view, ref);
+    const { name } = known.spec;
+    // The payload is immutable, because running tasks already have it.
+    if (data !== null && !Buffer.from(data, 'base64').equals(Buffer.from(known.spec.data, 'base64'))) {
+      throw new SwarmdError(
+        'INVALID_ARGUMENT',
+        `only updates to Labels are allowed: the data of ${table} ${name} is immutable; create another ${table} and update the services that use it`,
+        { details: { reason: 'immutable' } },
       );
-      const action = { kind: 'delete', table, id: object.id, expect: object.meta.version } as Action;
-      await commit(context, [action, ...retainPayload(context.view, object)], signal);
-      return null;
+    }
+    if (known.meta.version !== version) throw outOfSequence(table, name, version, known.meta.version);
+    // Skip the write: every stack deploy calls this only to check that the payload is unchanged.
+    if (isDeepStrictEqual(labels, known.spec.labels)) return shown(known);
+    const spec = required(parse({ ...known.spec, labels }));
+    return await write(context, 'update', { ...known, spec }, signal);
+  };
+  const remove: KindHandlers<T>['remove']['run'] = async (context, { ref }, signal) => {
+    const object = find(context.view, ref);
+    rejectIfInUse(
+      table,
+      object.spec.name,
+      context.view,
+      (service) => isUsed(object, service) || routeFileIds(service.spec).includes(object.id),
+    );
+    const action = { kind: 'delete', table, id: object.id, expect: object.meta.version } as Action;
+    await commit(context, [action, ...retainPayload(context.view, object)], signal);
+    return null;
+  };
+  const repeated = `${table}.inspect` as const;
+  return {
+    create: { run: create, visibility: { result: shownPayload }, repeated },
+    inspect: {
+      run: ({ view }, { ref }) => shown(find(view, ref)),
+      visibility: { params: seen(table), result: shownPayload },
     },
+    update: { run: update, visibility: { params: own(table), result: shownPayload }, repeated },
+    remove: { run: remove, visibility: { params: own(table) }, repeated: null },
   };
 }
 
@@ -109,7 +128,7 @@ export function withoutData<T extends Secret | Config>(object: T): T {
   return { ...object, spec: withheld(object.spec) };
 }
 
-const secretMethods = methodsOf<Secret>({
+const secretHandlers = handlersOf<Secret>({
   table: 'secret',
   find: findSecret,
   parse: parseSecretSpec,
@@ -117,7 +136,7 @@ const secretMethods = methodsOf<Secret>({
   shown: withoutData,
 });
 
-const configMethods = methodsOf<Config>({
+const configHandlers = handlersOf<Config>({
   table: 'config',
   find: findConfig,
   parse: parseConfigSpec,
@@ -126,30 +145,15 @@ const configMethods = methodsOf<Config>({
 });
 
 export const payloadHandlers = {
-  'secret.create': {
-    run: secretMethods.create,
-    visibility: { result: shownPayload },
-    repeated: 'secret.inspect',
-  },
+  'secret.create': secretHandlers.create,
   'secret.list': {
     run: (context, { stack }) => ofStack(context.view.all('secret'), stack).map(withoutData),
     visibility: { params: inScope, result: listOf((scope, one) => scope.sees('secret', one), shownPayload) },
   },
-  'secret.inspect': {
-    run: (context, { ref }) => withoutData(findSecret(context.view, ref)),
-    visibility: { params: seen('secret'), result: shownPayload },
-  },
-  'secret.update': {
-    run: secretMethods.update,
-    visibility: { params: own('secret'), result: shownPayload },
-    repeated: 'secret.inspect',
-  },
-  'secret.remove': { run: secretMethods.remove, visibility: { params: own('secret') }, repeated: null },
-  'config.create': {
-    run: configMethods.create,
-    visibility: { result: shownPayload },
-    repeated: 'config.inspect',
-  },
+  'secret.inspect': secretHandlers.inspect,
+  'secret.update': secretHandlers.update,
+  'secret.remove': secretHandlers.remove,
+  'config.create': configHandlers.create,
   'config.list': {
     run: (context, { stack, data = true }) => {
       const configs = ofStack(context.view.all('config'), stack);
@@ -157,14 +161,7 @@ export const payloadHandlers = {
     },
     visibility: { params: inScope, result: listOf((scope, one) => scope.sees('config', one), shownPayload) },
   },
-  'config.inspect': {
-    run: (context, { ref }) => findConfig(context.view, ref),
-    visibility: { params: seen('config'), result: shownPayload },
-  },
-  'config.update': {
-    run: configMethods.update,
-    visibility: { params: own('config'), result: shownPayload },
-    repeated: 'config.inspect',
-  },
-  'config.remove': { run: configMethods.remove, visibility: { params: own('config') }, repeated: null },
+  'config.inspect': configHandlers.inspect,
+  'config.update': configHandlers.update,
+  'config.remove': configHandlers.remove,
 } satisfies Handlers;

@@ -278,6 +278,11 @@ function requireVersion(service: Service, version: number): void {
   throw outOfSequence('service', service.spec.name, version, service.meta.version);
 }
 
+const serviceChange = {
+  visibility: { params: own('service'), result: shownService },
+  repeated: 'service.inspect',
+} as const;
+
 export const serviceHandlers = {
   'service.create': { run: createService, visibility: { result: shownService }, repeated: 'service.inspect' },
   'service.list': {
@@ -297,26 +302,10 @@ export const serviceHandlers = {
         ),
     },
   },
-  'service.update': {
-    run: updateService,
-    visibility: { params: own('service'), result: shownService },
-    repeated: 'service.inspect',
-  },
-  'service.rollback': {
-    run: rollbackService,
-    visibility: { params: own('service'), result: shownService },
-    repeated: 'service.inspect',
-  },
-  'service.promote': {
-    run: promoteService,
-    visibility: { params: own('service'), result: shownService },
-    repeated: 'service.inspect',
-  },
-  'service.run': {
-    run: runService,
-    visibility: { params: own('service'), result: shownService },
-    repeated: 'service.inspect',
-  },
+  'service.update': { run: updateService, ...serviceChange },
+  'service.rollback': { run: rollbackService, ...serviceChange },
+  'service.promote': { run: promoteService, ...serviceChange },
+  'service.run': { run: runService, ...serviceChange },
   'service.remove': { run: removeService, visibility: { params: own('service') }, repeated: null },
   'task.list': {
     run: (context, params) => listTasks(context.view, params),

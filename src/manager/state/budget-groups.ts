@@ -1,4 +1,5 @@
 /** An index of the services that share a disruption budget. */
+import { SetMap } from '../../base/set-map.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import type { Change } from './actions.ts';
@@ -12,32 +13,26 @@ export function budgetGroupOf({ spec, pendingDelete }: Service): string | undefi
 
 /** Obtain with `view.derived(budgetGroups)`. */
 export class BudgetGroups implements Follower {
-  readonly #members = new Map<string, Set<ServiceId>>();
+  readonly #members = new SetMap<ServiceId>();
 
   constructor(view: StateView) {
-    for (const service of view.all('service')) this.#add(service);
+    for (const service of view.all('service')) this.#put(service, true);
   }
 
   /** The services whose tasks count together with this one's, itself included. Empty if it is in no group. */
   membersWith(service: Service): Iterable<ServiceId> {
-    return this.#members.get(budgetGroupOf(service) ?? '') ?? [];
+    return this.#members.get(budgetGroupOf(service) ?? '');
   }
 
   changed(change: Change): void {
     if (change.table !== 'service') return;
-    if (change.before !== null) this.#remove(change.before);
-    if (change.after !== null) this.#add(change.after);
+    if (change.before !== null) this.#put(change.before, false);
+    if (change.after !== null) this.#put(change.after, true);
   }
 
-  #add(service: Service): void {
+  #put(service: Service, isMember: boolean): void {
     const key = budgetGroupOf(service);
-    if (key !== undefined) this.#members.set(key, (this.#members.get(key) ?? new Set()).add(service.id));
-  }
-
-  #remove(service: Service): void {
-    const key = budgetGroupOf(service) ?? '';
-    const members = this.#members.get(key);
-    if (members?.delete(service.id) === true && members.size === 0) this.#members.delete(key);
+    if (key !== undefined) this.#members.set(key, service.id, isMember);
   }
 }
 

@@ -1,4 +1,5 @@
 /** An incrementally maintained reverse index of the dependencies between services, and of the tasks that they hold. */
+import { SetMap } from '../../base/set-map.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { prerequisitesOf } from '../../model/stack/dependencies.ts';
@@ -8,35 +9,18 @@ import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 import { selectorsOfSpec } from './selector-index.ts';
 
-const NONE: ReadonlySet<never> = new Set();
-
-/** Sets of ids by key. */
-class Groups<T> {
-  readonly #groups = new Map<string, Set<T>>();
-
-  get(key: string): ReadonlySet<T> {
-    return this.#groups.get(key) ?? NONE;
-  }
-
-  set(key: string, id: T, isMember: boolean): void {
-    const group = this.#groups.get(key);
-    if (isMember) this.#groups.set(key, (group ?? new Set<T>()).add(id));
-    else if (group?.delete(id) === true && group.size === 0) this.#groups.delete(key);
-  }
-}
-
 /** Obtain with `view.derived(dependencyIndex)`. The keys are service names unless stated otherwise. */
 export class DependencyIndex implements Follower {
   /** The services that wait for this one, or restart after its updates. */
-  readonly watchers = new Groups<ServiceId>();
+  readonly watchers = new SetMap<ServiceId>();
   /** The services that need this one to complete. */
-  readonly needCompletion = new Groups<ServiceId>();
+  readonly needCompletion = new SetMap<ServiceId>();
   /** The dependants and sharers that are being removed. */
-  readonly removedDependants = new Groups<ServiceId>();
+  readonly removedDependants = new SetMap<ServiceId>();
   /** The services that had this name and are being removed. */
-  readonly removed = new Groups<ServiceId>();
+  readonly removed = new SetMap<ServiceId>();
   /** The held tasks, by service id. */
-  readonly heldTasks = new Groups<string>();
+  readonly heldTasks = new SetMap<string>();
 
   readonly #view: StateView;
 

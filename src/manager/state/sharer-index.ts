@@ -1,4 +1,5 @@
 /** An incrementally maintained index from each provider to the services that share with it. */
+import { SetMap } from '../../base/set-map.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
@@ -15,20 +16,20 @@ export function groupSpec(service: Service): TaskSpec {
 /** Obtain with `view.derived(sharerIndex)`. */
 export class SharerIndex implements Follower {
   readonly #view: StateView;
-  readonly #byProvider = new Map<string, Set<ServiceId>>();
+  readonly #byProvider = new SetMap<ServiceId>();
 
   constructor(view: StateView) {
     this.#view = view;
-    for (const service of view.all('service')) this.#add(service);
+    for (const service of view.all('service')) this.#put(service, true);
   }
 
   get isEmpty(): boolean {
-    return this.#byProvider.size === 0;
+    return this.#byProvider.isEmpty;
   }
 
   /** The services whose tasks may share with `provider`: by their spec, or by the one before an update. */
   sharersOf(provider: string): Service[] {
-    return [...(this.#byProvider.get(provider) ?? [])]
+    return [...this.#byProvider.get(provider)]
       .sort()
       .flatMap((id) => this.#view.get('service', id) ?? [])
       .filter(({ pendingDelete }) => !pendingDelete);
@@ -52,7 +53,7 @@ export class SharerIndex implements Follower {
   }
 
   #isProvider(name: string): boolean {
-    for (const id of this.#byProvider.get(name) ?? []) {
+    for (const id of this.#byProvider.get(name)) {
       const sharer = this.#view.get('service', id);
       if (sharer?.pendingDelete === false && providerNames(groupSpec(sharer)).includes(name)) return true;
     }
@@ -61,21 +62,12 @@ export class SharerIndex implements Follower {
 
   changed(change: Change): void {
     if (change.table !== 'service') return;
-    if (change.before !== null) this.#remove(change.before);
-    if (change.after !== null) this.#add(change.after);
+    if (change.before !== null) this.#put(change.before, false);
+    if (change.after !== null) this.#put(change.after, true);
   }
 
-  #add(service: Service): void {
-    for (const name of providersOf(service))
-      this.#byProvider.set(name, (this.#byProvider.get(name) ?? new Set()).add(service.id));
-  }
-
-  #remove(service: Service): void {
-    for (const name of providersOf(service)) {
-      const sharers = this.#byProvider.get(name);
-      sharers?.delete(service.id);
-      if (sharers?.size === 0) this.#byProvider.delete(name);
-    }
+  #put(service: Service, isMember: boolean): void {
+    for (const name of providersOf(service)) this.#byProvider.set(name, service.id, isMember);
   }
 }
 

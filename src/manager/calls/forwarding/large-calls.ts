@@ -1,5 +1,6 @@
 /** Forwards a call whose parameters or result may exceed the size of an RPC message, as JSON in pieces over a stream. */
 import { SwarmdError } from '../../../base/errors.ts';
+import { readBounded } from '../../../base/read-bounded.ts';
 import type { Caller } from '../../../model/access/caller.ts';
 import { STACK_REQUEST_BYTES_MAX } from '../../../model/stack/limits.ts';
 import type { RpcConnection, RpcStream } from '../../../rpc/types.ts';
@@ -26,18 +27,10 @@ async function send(stream: RpcStream, value: unknown): Promise<void> {
 }
 
 async function receive(stream: RpcStream): Promise<unknown> {
-  const pieces: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const piece of stream as AsyncIterable<Uint8Array>) {
-    bytes += piece.length;
-    if (bytes > MESSAGE_BYTES_MAX)
-      throw new SwarmdError(
-        'RESOURCE_EXHAUSTED',
-        `a forwarded call is larger than ${MESSAGE_BYTES_MAX} bytes`,
-      );
-    pieces.push(piece);
-  }
-  return JSON.parse(Buffer.concat(pieces).toString());
+  const content = await readBounded(stream as AsyncIterable<Uint8Array>, MESSAGE_BYTES_MAX);
+  if (content === null)
+    throw new SwarmdError('RESOURCE_EXHAUSTED', `a forwarded call is larger than ${MESSAGE_BYTES_MAX} bytes`);
+  return JSON.parse(content.toString());
 }
 
 export async function callLarge(

@@ -5,17 +5,15 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import type { Random } from '../../../base/random.ts';
 import { tally } from '../../../base/tally.ts';
-import type { Caller } from '../../../model/access/caller.ts';
 import type { FrameworkEvent } from '../../../model/frameworks/api.ts';
 import type { Framework } from '../../../model/frameworks/objects.ts';
 import { newId } from '../../../model/ids.ts';
 import type { MetricValues } from '../../../model/metrics.ts';
+import type { ApiContext } from '../../calls/context.ts';
 import { proposeAll } from '../../state/propose-all.ts';
 import { withAudit } from '../../records/audit/changes.ts';
-import type { Action, Change, Proposer } from '../../state/actions.ts';
-import type { StateView } from '../../state/view.ts';
+import type { Action, Change } from '../../state/actions.ts';
 import { Broker, type Time } from './core/broker.ts';
 import type { Session } from './core/session.ts';
 
@@ -27,14 +25,6 @@ export interface Subscription {
   close(hasLeft: boolean): void;
 }
 
-interface LeaderContext {
-  readonly caller: Caller;
-  readonly view: StateView;
-  readonly proposer: Proposer;
-  readonly random: Random;
-  nowMs(): number;
-}
-
 const WRITE_RETRY_MS = 100;
 
 export function leaderChanged(): SwarmdError {
@@ -42,7 +32,7 @@ export function leaderChanged(): SwarmdError {
 }
 
 export class FrameworkLeader {
-  readonly #context: LeaderContext;
+  readonly #context: ApiContext;
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #abort = new AbortController();
@@ -55,7 +45,7 @@ export class FrameworkLeader {
   #writing: Promise<void> | null = null;
   #retryAt = 0;
 
-  constructor(context: LeaderContext, { clock, log }: { readonly clock: Clock; readonly log: Logger }) {
+  constructor(context: ApiContext, { clock, log }: { readonly clock: Clock; readonly log: Logger }) {
     this.#context = context;
     this.#clock = clock;
     this.#log = log;

@@ -22,12 +22,17 @@ import {
 import { isLaunched } from './core/ledger.ts';
 import { requireRole } from './subscribe.ts';
 
+/** Each of these methods checks the caller's scope itself. */
+function handler<P, R>(run: (context: FrameworkContext, params: P, signal: AbortSignal) => R) {
+  return { run, visibility: 'self-filtered' } as const;
+}
+
 /** A call that changes only what the leader has in memory. */
 function streamCall<P extends StreamRef>(work: (stream: Stream, params: P) => void) {
-  return (context: FrameworkContext, params: P): null => {
+  return handler((context, params: P): null => {
     onStream(context, params, (stream) => work(stream, params));
     return null;
-  };
+  });
 }
 
 async function killTask(
@@ -110,63 +115,40 @@ async function setWeight(
 }
 
 export const frameworkHandlers = {
-  'framework.accept': { run: acceptOffers, visibility: 'self-filtered' },
-  'framework.decline': {
-    run: streamCall<ApiParams<'framework.decline'>>(({ broker, framework, now }, params) =>
-      broker.allocator.decline(
-        framework.id,
-        wordsOf('offerIds', params.offerIds),
-        now.monotonicMs,
-        refuseMsOf(params),
-      ),
+  'framework.accept': handler(acceptOffers),
+  'framework.decline': streamCall<ApiParams<'framework.decline'>>(({ broker, framework, now }, params) =>
+    broker.allocator.decline(
+      framework.id,
+      wordsOf('offerIds', params.offerIds),
+      now.monotonicMs,
+      refuseMsOf(params),
     ),
-    visibility: 'self-filtered',
-  },
-  'framework.suppress': {
-    run: streamCall(({ broker, framework }) => broker.allocator.suppress(framework.id)),
-    visibility: 'self-filtered',
-  },
-  'framework.revive': {
-    run: streamCall(({ broker, framework }) => broker.allocator.revive(framework.id)),
-    visibility: 'self-filtered',
-  },
-  'framework.kill': { run: killTask, visibility: 'self-filtered' },
-  'framework.acknowledge': {
-    run: streamCall<ApiParams<'framework.acknowledge'>>(({ broker, session, now }, { uuids }) =>
-      broker.acknowledge(session, wordsOf('uuids', uuids), now),
-    ),
-    visibility: 'self-filtered',
-  },
-  'framework.reconcile': {
-    run: streamCall<ApiParams<'framework.reconcile'>>(({ broker, framework }, { names = [] }) =>
-      broker.reconcile(framework.id, wordsOf('names', names)),
-    ),
-    visibility: 'self-filtered',
-  },
-  'framework.teardown': {
-    run: (context: FrameworkContext, params: StreamRef, signal: AbortSignal): Promise<null> =>
+  ),
+  'framework.suppress': streamCall(({ broker, framework }) => broker.allocator.suppress(framework.id)),
+  'framework.revive': streamCall(({ broker, framework }) => broker.allocator.revive(framework.id)),
+  'framework.kill': handler(killTask),
+  'framework.acknowledge': streamCall<ApiParams<'framework.acknowledge'>>(
+    ({ broker, session, now }, { uuids }) => broker.acknowledge(session, wordsOf('uuids', uuids), now),
+  ),
+  'framework.reconcile': streamCall<ApiParams<'framework.reconcile'>>(
+    ({ broker, framework }, { names = [] }) => broker.reconcile(framework.id, wordsOf('names', names)),
+  ),
+  'framework.teardown': handler(
+    (context, params: StreamRef, signal): Promise<null> =>
       onStream(context, params, ({ framework }) => remove(context, framework, signal)),
-    visibility: 'self-filtered',
-  },
-  'framework.list': {
-    run: (context: FrameworkContext): FrameworkView[] =>
-      visible(context).map((framework) => viewOf(context, framework)),
-    visibility: 'self-filtered',
-  },
-  'framework.inspect': {
-    run: (context: FrameworkContext, { ref }: ApiParams<'framework.inspect'>): FrameworkView =>
-      viewOf(context, find(context, ref)),
-    visibility: 'self-filtered',
-  },
+  ),
+  'framework.list': handler((context): FrameworkView[] =>
+    visible(context).map((framework) => viewOf(context, framework)),
+  ),
+  'framework.inspect': handler(
+    (context, { ref }: ApiParams<'framework.inspect'>): FrameworkView => viewOf(context, find(context, ref)),
+  ),
   'framework.remove': {
-    run: (
-      context: FrameworkContext,
-      { ref }: ApiParams<'framework.remove'>,
-      signal: AbortSignal,
-    ): Promise<null> => remove(context, find(context, ref), signal),
-    visibility: 'self-filtered',
+    ...handler((context, { ref }: ApiParams<'framework.remove'>, signal) =>
+      remove(context, find(context, ref), signal),
+    ),
     repeated: null,
   },
-  'framework.roles': { run: listRoles, visibility: 'self-filtered' },
+  'framework.roles': handler(listRoles),
   'framework.set-weight': { run: setWeight, visibility: 'closed' },
 } as const;

@@ -11,6 +11,7 @@ import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ServiceId } from '../../../model/ids.ts';
 import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
+import { isUpdating } from '../../../model/status/service-status.ts';
 import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isStopped } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
@@ -170,7 +171,7 @@ function byAge(a: Task, b: Task): number {
 /** Whether an update in progress derives its progress from the task. */
 function isCounted(service: Service, task: Task): boolean {
   const status = service.updateStatus;
-  if (status?.state !== 'updating' && status?.state !== 'rollback_started') return false;
+  if (status === undefined || !isUpdating(status)) return false;
   // Canaries may wait for days, so only the failures that can still stop the update are kept.
   const mayStop = task.update?.failedAt !== undefined && service.spec.update.failureAction !== 'continue';
   if (isCanary(service, task) && !mayStop) return false;

@@ -5,9 +5,10 @@
  */
 import { isRollback } from '../../../model/objects.ts';
 import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
-import { type Random, randomBase36 } from '../../../base/random.ts';
+import { randomBase36 } from '../../../base/random.ts';
 import { type Caller, clusterCaller, type OwnName } from '../../../model/access/caller.ts';
 import { AUDIT_NAME_MAX, type AuditEntry, auditCaller, clip } from '../../../model/audit/record.ts';
+import type { ApiContext } from '../../calls/context.ts';
 import type { Action, Proposer } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
@@ -16,14 +17,6 @@ import { recordAction } from './records.ts';
 
 /** An id need only be unique among the records that are kept. */
 const ID_LENGTH = 12;
-
-interface AuditedContext {
-  readonly caller: Caller;
-  readonly view: StateView;
-  readonly proposer: Proposer;
-  readonly random: Random;
-  nowMs(): number;
-}
 
 /** Whether the cluster's feature level has the audit log. */
 export function isAuditing(view: StateView): boolean {
@@ -39,11 +32,7 @@ export function nodeName(view: StateView, nodeId: string): string {
  * The context with a proposer that records each entry that changes what users set. A client's first entry is recorded
  * even if it sets nothing, as when a job is run.
  */
-export function withAudit<T extends AuditedContext>(
-  context: T,
-  operation: string,
-  caller = context.caller,
-): T {
+export function withAudit<T extends ApiContext>(context: T, operation: string, caller = context.caller): T {
   const { view } = context;
   let needsRecord = caller.via !== 'cluster';
   const proposer: Proposer = {
@@ -61,7 +50,7 @@ export function withAudit<T extends AuditedContext>(
 }
 
 /** {@link withAudit} for what a part of swarmd changes by itself. */
-export function withOwnAudit<T extends AuditedContext>(context: T, part: OwnName, operation: string): T {
+export function withOwnAudit<T extends ApiContext>(context: T, part: OwnName, operation: string): T {
   return withAudit(context, operation, clusterCaller(part));
 }
 
@@ -72,7 +61,7 @@ function setsSomething({ objects, truncated }: Difference): boolean {
 }
 
 function changeRecord(
-  { view, random, nowMs }: Pick<AuditedContext, 'view' | 'random' | 'nowMs'>,
+  { view, random, nowMs }: Pick<ApiContext, 'view' | 'random' | 'nowMs'>,
   caller: Caller,
   operation: string,
   difference: Difference,
@@ -92,7 +81,7 @@ function changeRecord(
 const UPDATER = clusterCaller('updater');
 
 /** The control loop's proposer. Its only changes of a spec are the rollbacks of failed updates. */
-export function recordingRollbacks(context: Omit<AuditedContext, 'caller'>): Proposer {
+export function recordingRollbacks(context: Omit<ApiContext, 'caller'>): Proposer {
   const { view, proposer } = context;
   const rollsBack = (action: Action): boolean =>
     action.kind === 'update' &&

@@ -20,7 +20,7 @@ import { promisify } from 'node:util';
 import { binarySearch } from '../../../base/order.ts';
 import { writeFileAtomically } from '../../../base/durable-files.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { ignoreMissing, systemErrorCode } from '../../../base/errors.ts';
+import { ignoreMissing } from '../../../base/errors.ts';
 import type { LogStream } from '../../../model/task-io.ts';
 
 export const logStreams: readonly LogStream[] = ['stdout', 'stderr'];
@@ -288,18 +288,10 @@ export async function lineStart(path: string, position: number): Promise<number>
 
 /** Reads up to `length` bytes from `position`; empty if the file does not exist. */
 export async function readChunk(path: string, position: number, length: number): Promise<Buffer> {
-  try {
-    const file = await open(path, 'r');
-    try {
-      // Allocate a new buffer each time: records keep references into it.
-      const buffer = Buffer.allocUnsafeSlow(length);
-      const { bytesRead } = await file.read(buffer, 0, length, position);
-      return buffer.subarray(0, bytesRead);
-    } finally {
-      await file.close();
-    }
-  } catch (error) {
-    if (systemErrorCode(error) === 'ENOENT') return Buffer.alloc(0);
-    throw error;
-  }
+  await using file = await open(path, 'r').catch(ignoreMissing);
+  if (file === undefined) return Buffer.alloc(0);
+  // Allocate a new buffer each time: records keep references into it.
+  const buffer = Buffer.allocUnsafeSlow(length);
+  const { bytesRead } = await file.read(buffer, 0, length, position);
+  return buffer.subarray(0, bytesRead);
 }

@@ -3,38 +3,16 @@
  * Invariant: a task has one exactly while it is assigned and has not ended, and its service has a policy or is a peer in
  * one. A cluster without policies sends none.
  */
-import { tally } from '../../../../base/tally.ts';
 import type { Service, Task } from '../../../../model/objects.ts';
 import type { AssignmentItem } from '../../../../model/session/messages.ts';
 import { holdsPlace } from '../../../../model/task-state.ts';
 import { peerServices } from '../../../../model/network/network-policy.ts';
 import type { Change } from '../../../state/actions.ts';
-import type { Follower, StateView } from '../../../state/view.ts';
+import { reverseIndex } from '../../../state/reverse-index.ts';
+import type { StateView } from '../../../state/view.ts';
 
-/** Counts, by the name of a service, the policies that it has or is a peer in. */
-class PolicyIndex implements Follower {
-  readonly counts = new Map<string, number>();
-
-  constructor(view: StateView) {
-    for (const service of view.all('service')) this.#add(service, 1);
-  }
-
-  changed({ table, before, after }: Change): void {
-    if (table !== 'service' || before?.spec === after?.spec) return;
-    this.#add(before, -1);
-    this.#add(after, 1);
-  }
-
-  #add(service: Service | null, step: number): void {
-    for (const name of concernedBy(service)) {
-      tally(this.counts, name, step);
-    }
-  }
-}
-
-function policyIndex(view: StateView): PolicyIndex {
-  return new PolicyIndex(view);
-}
+/** By the name of a service, the services whose policies concern it. */
+const policyIndex = reverseIndex('service', concernedBy, ['spec']);
 
 function concernedBy(service: Service | null): Set<string> {
   if (service?.spec.networkPolicy === undefined) return new Set();
@@ -49,7 +27,7 @@ export function memberOf(view: StateView, task: Task | null): AssignmentItem | n
     nodeId,
     serviceAnnotations: { name: service },
   } = task;
-  if (!view.derived(policyIndex).counts.has(service)) return null;
+  if (!view.derived(policyIndex).ids.has(service)) return null;
   const networks = task.networks.map(({ networkId, address, address6 }) => ({
     networkId,
     address,

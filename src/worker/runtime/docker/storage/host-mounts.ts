@@ -61,16 +61,12 @@ export async function mountMemory(path: string, options: string): Promise<void> 
 
 /** Mounts `subpath` of the directory `volume` at `place`. Links are followed only while they stay inside. */
 export async function mountSubpath(volume: string, subpath: string, place: string): Promise<void> {
-  const source = await openBeneath(volume, subpath);
-  try {
-    await removePlace(place);
-    await createDirectory(dirname(place));
-    if ((await source.stat()).isDirectory()) await mkdir(place);
-    else await writeFile(place, '');
-    await mount(['--no-canonicalize', '--bind', '/proc/self/fd/3', place], source.fd);
-  } finally {
-    await source.close();
-  }
+  await using source = await openBeneath(volume, subpath);
+  await removePlace(place);
+  await createDirectory(dirname(place));
+  if ((await source.stat()).isDirectory()) await mkdir(place);
+  else await writeFile(place, '');
+  await mount(['--no-canonicalize', '--bind', '/proc/self/fd/3', place], source.fd);
 }
 
 export async function openBeneath(volume: string, subpath: string): Promise<FileHandle> {

@@ -1,0 +1,33 @@
+/** Incrementally maintained indexes from keys to the ids of the objects that have them. */
+import { SetMap } from '../../base/set-map.ts';
+import type { TableName, Tables } from '../../model/objects.ts';
+import type { Change } from './actions.ts';
+import type { Follower, StateView } from './view.ts';
+
+export interface ReverseIndex<T extends TableName> extends Follower {
+  readonly ids: SetMap<Tables[T]['id']>;
+}
+
+/** A factory for `view.derived`. If the keys depend only on some `members`, other changes are skipped. */
+export function reverseIndex<T extends TableName>(
+  table: T,
+  keysOf: (object: Tables[T]) => Iterable<string>,
+  members?: readonly (keyof Tables[T])[],
+): (view: StateView) => ReverseIndex<T> {
+  return (view) => {
+    const ids = new SetMap<Tables[T]['id']>();
+    const put = (object: Tables[T] | null, isMember: boolean): void => {
+      if (object !== null) for (const key of keysOf(object)) ids.set(key, object.id, isMember);
+    };
+    const changed = (change: Change): void => {
+      if (change.table !== table) return;
+      const before = change.before as Tables[T] | null;
+      const after = change.after as Tables[T] | null;
+      if (members?.every((member) => before?.[member] === after?.[member]) === true) return;
+      put(before, false);
+      put(after, true);
+    };
+    for (const object of view.all(table)) put(object, true);
+    return { ids, changed };
+  };
+}
