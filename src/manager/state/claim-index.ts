@@ -1,4 +1,5 @@
 /** An index of the tasks that may hold a claim, by what they claim. ../replacement/claims.ts has the rules. */
+import { SetMap } from '../../base/set-map.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { writtenVolumes } from '../../model/placement/local-volumes.ts';
@@ -35,7 +36,7 @@ const NOBODY: ReadonlyMap<ServiceId, ReadonlyMap<TaskId, Task>> = new Map();
 /** Obtain with `view.derived(claimIndex)`. */
 export class ClaimIndex implements Follower {
   readonly #holders = new Map<string, Map<ServiceId, Map<TaskId, Task>>>();
-  readonly #removed = new Map<string, Set<ServiceId>>();
+  readonly #removed = new SetMap<ServiceId>();
   /** The number of stopping tasks, exclusive or not, by service name and id. On a lost node they outlast their service. */
   readonly #stopping = new Map<string, Map<ServiceId, number>>();
 
@@ -50,12 +51,12 @@ export class ClaimIndex implements Follower {
 
   /** The removed services of the same name whose tasks may still run. */
   removedNamesakes({ id, spec: { name } }: Service): ServiceId[] {
-    const ids = new Set([...(this.#removed.get(name) ?? []), ...(this.#stopping.get(name)?.keys() ?? [])]);
+    const ids = new Set([...this.#removed.get(name), ...(this.#stopping.get(name)?.keys() ?? [])]);
     return [...ids].filter((other) => other !== id);
   }
 
   addService({ id, spec, pendingDelete }: Service): void {
-    if (pendingDelete) this.#removed.getOrInsert(spec.name, new Set()).add(id);
+    if (pendingDelete) this.#removed.set(spec.name, id, true);
   }
 
   add(task: Task): void {
@@ -66,17 +67,12 @@ export class ClaimIndex implements Follower {
 
   changed({ table, before, after }: Change): void {
     if (table === 'service') {
-      if (before !== null) this.#removeService(before);
+      if (before !== null) this.#removed.set(before.spec.name, before.id, false);
       if (after !== null) this.addService(after);
     }
     if (table !== 'task') return;
     if (before !== null) this.#remove(before);
     if (after !== null) this.add(after);
-  }
-
-  #removeService({ id, spec: { name } }: Service): void {
-    const ids = this.#removed.get(name);
-    if (ids?.delete(id) === true && ids.size === 0) this.#removed.delete(name);
   }
 
   #countStopping({ serviceId, serviceAnnotations: { name } }: Task, step: number): void {

@@ -23,7 +23,7 @@ export type CanaryStatus = {
   | { readonly state: 'abandoned'; readonly lastVersion: number; readonly reason?: string }
 );
 
-interface WithCanaries {
+export interface WithCanaries {
   readonly spec: ServiceSpec;
   readonly specVersion: number;
   readonly previousSpec?: ServiceSpec;

@@ -1,7 +1,7 @@
 /** What the managers store about a service that has dependencies, and the spec that its tasks get meanwhile. */
-import type { ServiceSpec, TaskSpec } from '../spec.ts';
+import type { TaskSpec } from '../spec.ts';
 import { type TaskEndpointSpec, taskEndpointSpec } from '../routes/task-ports.ts';
-import { type CanaryStatus, stableService } from '../canary/status.ts';
+import { stableService, type WithCanaries } from '../canary/status.ts';
 import { taskSpecOf } from '../workload/identity.ts';
 
 /** The parts of one version of a service's spec that its tasks carry. */
@@ -44,11 +44,7 @@ export interface DependencyStatus {
   readonly restartVersion?: number;
 }
 
-interface Versioned {
-  readonly spec: ServiceSpec;
-  readonly specVersion: number;
-  readonly previousSpec?: ServiceSpec;
-  readonly canaryStatus?: CanaryStatus;
+interface Versioned extends WithCanaries {
   readonly dependencyStatus?: DependencyStatus;
 }
 

@@ -16,7 +16,7 @@ const networkEcho = struct('echo', {
 const nodeEcho = struct('echo', { Name: text });
 
 /** The fields common to all objects. */
-function commonFields(id: string, meta: Meta): object {
+export function commonFields(id: string, meta: Meta): object {
   return {
     ID: id,
     Version: { Index: meta.version },

@@ -5,6 +5,7 @@ import type { ClusterView } from '../../../model/api.ts';
 import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
 import { echoOf, withEcho } from '../convert/echo.ts';
+import { commonFields } from '../convert/objects.ts';
 import { DockerError, managerError } from '../errors.ts';
 import {
   type DockerResponse,
@@ -16,14 +17,7 @@ import {
 } from '../request.ts';
 import { type DockerSwarmSpec, swarmSpec, unlockRequest } from '../schema.ts';
 import { trustOf } from '../convert/trust.ts';
-import {
-  compact,
-  omitEmptyObject,
-  omitZero,
-  milliseconds,
-  nanoseconds,
-  timestamp,
-} from '../convert/values.ts';
+import { compact, omitEmptyObject, omitZero, milliseconds, nanoseconds } from '../convert/values.ts';
 
 /** Docker's default Raft settings, reported as constants; swarmd's are not configurable. */
 const raftSettings = {
@@ -122,10 +116,7 @@ export function clusterToDocker(cluster: ClusterView): object {
   const { meta, spec } = cluster;
   const isDefaultPool = spec.defaultAddressPool.join() === defaultClusterSpec.defaultAddressPool.join();
   return {
-    ID: cluster.id,
-    Version: { Index: meta.version },
-    CreatedAt: timestamp(meta.createdAt),
-    UpdatedAt: timestamp(meta.updatedAt),
+    ...commonFields(cluster.id, meta),
     Spec: clusterSpecToDocker(spec),
     TLSInfo: trustOf(cluster),
     RootRotationInProgress: cluster.rootRotation !== undefined,

@@ -39,7 +39,6 @@ const REFUSALS_PER_NODE_MAX = 8;
 export interface AllocatorOptions {
   /** Begins every offer's id. It must differ between leaderships, so that an offer of a former leader is unknown. */
   readonly idPrefix: string;
-  readonly offerTimeoutMs?: number;
 }
 
 export type { Amount, Offer };
@@ -77,7 +76,6 @@ export type AcceptResult =
 
 export class OfferAllocator {
   readonly #idPrefix: string;
-  readonly #timeoutMs: number;
   readonly #nodes = new Map<string, NodeEntry>();
   readonly #frameworks = new Map<string, FrameworkEntry>();
   readonly #roles = new Map<string, Role>();
@@ -100,7 +98,6 @@ export class OfferAllocator {
 
   constructor(options: AllocatorOptions) {
     this.#idPrefix = options.idPrefix;
-    this.#timeoutMs = options.offerTimeoutMs ?? OFFER_TIMEOUT_MS;
   }
 
   /** Adds or updates a node that can take tasks. `free` is what no task reserves; offers are not subtracted from it. */
@@ -366,7 +363,7 @@ export class OfferAllocator {
       role: account.role.name,
       nodeId: node.id,
       resources,
-      expiresAt: now + this.#timeoutMs,
+      expiresAt: now + OFFER_TIMEOUT_MS,
     };
     const outstanding = { offer, node, account, framework };
     node.offers.add(outstanding);
@@ -392,7 +389,7 @@ export class OfferAllocator {
     this.#refuse(outstanding, { resources: node.total, until: now, turn: ++this.#turns });
     if (framework.paused) return;
     framework.paused = true;
-    framework.pauseMs = Math.min(Math.max(2 * framework.pauseMs, this.#timeoutMs), HOARDING_PAUSE_MAX_MS);
+    framework.pauseMs = Math.min(Math.max(2 * framework.pauseMs, OFFER_TIMEOUT_MS), HOARDING_PAUSE_MAX_MS);
     this.#pauseEnds.set(framework, now + framework.pauseMs);
     this.#updateWanting(framework);
   }
