@@ -127,11 +127,11 @@ export class SwarmdCommand extends Command {
     return this.passThroughOptions();
   }
 
-  /** Sets the command's handler, whose result becomes the exit code. */
-  run(run: Run, handler: (args: readonly string[], command: SwarmdCommand) => Promise<number>): this {
+  /** Sets the command's handler, whose result becomes the exit code: 0 if it has none. */
+  run(run: Run, handler: (args: readonly string[], command: SwarmdCommand) => Promise<number | void>): this {
     this.action(async () => {
       try {
-        run.exitCode = await handler(this.args, this);
+        run.exitCode = (await handler(this.args, this)) ?? 0;
       } catch (error) {
         throw await this.#withFlagNames(error);
       }

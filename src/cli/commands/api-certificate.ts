@@ -56,7 +56,6 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
           `\nThis daemon does not serve the API over TCP yet: start it with --api-addr 0.0.0.0:${API_PORT}.`,
         );
       }
-      return 0;
     });
   });
 }

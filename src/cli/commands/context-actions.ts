@@ -19,14 +19,14 @@ import type { CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 import { selectionOf } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
-import { type Column, printError, printInspect, printLine, printList } from '../output/format.ts';
+import { columnsOf, printError, printInspect, printLine, printList } from '../output/format.ts';
 import { naturalCompare } from '../../presentation/format.ts';
 
-const columns: readonly Column[] = [
+const columns = columnsOf(
   ['NAME', 'Name', ({ Name, Current }) => (Current === true ? `${Name} *` : String(Name))],
-  ['DESCRIPTION', 'Description'],
-  ['HOST', 'Host'],
-];
+  'Description',
+  'Host',
+);
 
 interface Fields {
   readonly host?: string;
@@ -48,7 +48,7 @@ export async function create(
   cli: CliEnv,
   command: SwarmdCommand,
   [name = '']: readonly string[],
-): Promise<number> {
+): Promise<void> {
   const { from, ...fields } = await fieldsOf(cli, command);
   requireContextName(name);
   const store = readContexts(cli);
@@ -64,14 +64,13 @@ export async function create(
   const context = withChanges(cli, { ...base, name }, fields);
   writeContexts(cli, { ...store, contexts: [...store.contexts, context] });
   printLine(cli, name);
-  return 0;
 }
 
 export async function update(
   cli: CliEnv,
   command: SwarmdCommand,
   [name = '']: readonly string[],
-): Promise<number> {
+): Promise<void> {
   rejectDefault(name, 'changed');
   const fields = await fieldsOf(cli, command);
   if ((fields.host ?? fields.certPath ?? fields.token ?? fields.description) === undefined)
@@ -85,10 +84,9 @@ export async function update(
   const contexts = store.contexts.map((context) => (context.name === name ? changed : context));
   writeContexts(cli, { ...store, contexts });
   printLine(cli, name);
-  return 0;
 }
 
-export function list(cli: CliEnv, command: SwarmdCommand): number {
+export function list(cli: CliEnv, command: SwarmdCommand): void {
   const current = nameInEffect(cli, command);
   const stored = readContexts(cli).contexts.toSorted((a, b) => naturalCompare(a.name, b.name));
   const rows = [contextNamed(cli, command, DEFAULT_CONTEXT), ...stored].map(
@@ -101,22 +99,19 @@ export function list(cli: CliEnv, command: SwarmdCommand): number {
   );
   printList(cli, rows, columns, command.opts(), 'Name');
   warnIfOverridden(cli, command);
-  return 0;
 }
 
-export function use(cli: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
+export function use(cli: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): void {
   const store = readContexts(cli);
   if (name !== DEFAULT_CONTEXT) findContext(store, name);
   writeContexts(cli, { ...store, current: name });
   printLine(cli, name);
   printError(cli, `Current context is now "${name}"`);
   warnIfOverridden(cli, command);
-  return 0;
 }
 
-export function show(cli: CliEnv, command: SwarmdCommand): number {
+export function show(cli: CliEnv, command: SwarmdCommand): void {
   printLine(cli, nameInEffect(cli, command));
-  return 0;
 }
 
 export async function inspect(

@@ -43,7 +43,6 @@ export function registerCopy(program: SwarmdCommand, run: Run): void {
         ? copyIn(run.cli, api, from.path, to.ref as string, to.path)
         : copyOut(run.cli, api, from.ref, from.path, to.path),
     );
-    return 0;
   });
 }
 

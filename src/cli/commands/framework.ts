@@ -5,7 +5,7 @@ import { type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
 import {
-  type Column,
+  columnsOf,
   type ListOptions,
   printInspect,
   printLine,
@@ -15,23 +15,9 @@ import {
 import { humanDuration, naturalCompare, shortId } from '../../presentation/format.ts';
 import { runForEach, runWithApi } from '../connection/run.ts';
 
-const columns: readonly Column[] = [
-  ['ID', 'ID'],
-  ['NAME', 'Name'],
-  ['ROLES', 'Roles'],
-  ['STATUS', 'Status'],
-  ['TASKS', 'Tasks'],
-  ['CPUS', 'CPUs'],
-  ['MEMORY', 'Memory'],
-  ['SHARE', 'Share'],
-  ['OFFERS', 'Offers'],
-];
+const columns = columnsOf('ID', 'Name', 'Roles', 'Status', 'Tasks', 'CPUs', 'Memory', 'Share', 'Offers');
 
-const roleColumns: readonly Column[] = [
-  ['ROLE', 'Role'],
-  ['WEIGHT', 'Weight'],
-  ['FRAMEWORKS', 'Frameworks'],
-];
+const roleColumns = columnsOf('Role', 'Weight', 'Frameworks');
 
 export function registerFramework(program: SwarmdCommand, run: Run): void {
   const framework = program.sub('framework', 'manage outside schedulers');
@@ -116,7 +102,6 @@ function registerWeight(parent: SwarmdCommand, run: Run): void {
     return withApi(self, cli, async (api) => {
       await api.call('framework.set-weight', { role, weight });
       printLine(cli, role);
-      return 0;
     });
   });
 }

@@ -10,21 +10,16 @@ import { parseDurationMs } from '../../model/quantities.ts';
 import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { labelsText, naturalCompare, shortId } from '../../presentation/format.ts';
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { endpointOf, withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef, withNearestName } from '../connection/lookup.ts';
 import { taskName } from '../output/rows.ts';
-import { printInspect, printLine, printList, type Column } from '../output/format.ts';
+import { columnsOf, printInspect, printLine, printList } from '../output/format.ts';
 import { withListFlags } from './service/list.ts';
 import { runForEach, runWithApi } from '../connection/run.ts';
+import { compact } from '../../base/compact.ts';
 
-const columns: readonly Column[] = [
-  ['NETWORK ID', 'ID'],
-  ['NAME', 'Name'],
-  ['DRIVER', 'Driver'],
-  ['SCOPE', 'Scope'],
-];
+const columns = columnsOf(['NETWORK ID', 'ID'], 'Name', 'Driver', 'Scope');
 
 export function registerNetwork(program: SwarmdCommand, run: Run): void {
   const network = program.sub('network', 'manage networks');
@@ -69,7 +64,6 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
     return withApi(self, cli, async (api) => {
       const network = await api.call('network.create', { spec });
       printLine(cli, network.id);
-      return 0;
     });
   });
 }

@@ -34,7 +34,6 @@ function registerList(parent: SwarmdCommand, run: Run): void {
       const routes = await api.call('route.list', { stack: null, service: null });
       const rows = routes.filter(matches).map((route) => routeRow(route, cli.clock.nowMs()));
       printList(cli, rows, routeColumns, options, 'URL');
-      return 0;
     });
   });
 }

@@ -12,7 +12,7 @@ import type { ApiConnection, CliEnv } from '../context.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef, listConfigs } from '../connection/lookup.ts';
-import { printInspect, printLine, printList, type Column } from '../output/format.ts';
+import { columnsOf, printInspect, printLine, printList } from '../output/format.ts';
 import { fileProblem } from './stack/compose-files.ts';
 import { withListFlags } from './service/list.ts';
 import { humanDuration, labelsText, naturalCompare } from '../../presentation/format.ts';
@@ -20,12 +20,7 @@ import { runForEach, runWithApi } from '../connection/run.ts';
 
 type Kind = 'secret' | 'config';
 
-const columns: readonly Column[] = [
-  ['ID', 'ID'],
-  ['NAME', 'Name'],
-  ['CREATED', 'CreatedAt'],
-  ['UPDATED', 'UpdatedAt'],
-];
+const columns = columnsOf('ID', 'Name', ['CREATED', 'CreatedAt'], ['UPDATED', 'UpdatedAt']);
 
 /** The `secret` or `config` commands. */
 export function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind): void {
@@ -84,7 +79,6 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
     return withApi(self, cli, async (api) => {
       const created = await api.call(`${kind}.create`, { spec });
       printLine(cli, created.id);
-      return 0;
     });
   });
 }

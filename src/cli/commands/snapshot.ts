@@ -107,7 +107,6 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
     );
     printWarnings(cli, recoveryWarnings(restored.services, 'the snapshot'));
     printLine(cli, `Run it with: swarmd daemon --data-dir ${options.dataDir}`);
-    return 0;
   });
 }
 

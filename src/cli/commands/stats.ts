@@ -4,7 +4,7 @@ import type { TaskStatsView } from '../../model/api.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
-import { type Column, printError, printList, printRaw, type Row } from '../output/format.ts';
+import { columnsOf, printError, printList, printRaw, type Row } from '../output/format.ts';
 import { formatBytes } from '../../model/quantities.ts';
 import { shortId } from '../../presentation/format.ts';
 
@@ -19,15 +19,15 @@ export const STATS_INTERVAL_MS = 2_000;
 /** ANSI sequences: move home and clear the screen; clear from the cursor on. */
 const [HOME, CLEAR_REST] = ['\u001b[H\u001b[2J', '\u001b[J'];
 
-const COLUMNS: readonly Column[] = [
-  ['NAME', 'Name'],
-  ['NODE', 'Node'],
+const COLUMNS = columnsOf(
+  'Name',
+  'Node',
   ['CPU %', 'CPUPerc'],
   ['MEM USAGE / LIMIT', 'MemUsage'],
   ['NET I/O', 'NetIO'],
   ['BLOCK I/O', 'BlockIO'],
-  ['PIDS', 'PIDs'],
-];
+  'PIDs',
+);
 
 export function registerStats(program: SwarmdCommand, run: Run): void {
   const command = program

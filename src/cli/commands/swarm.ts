@@ -4,7 +4,6 @@
  */
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
@@ -19,6 +18,7 @@ import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';
 import { registerInit, registerJoin, registerJoinToken, registerLeave } from './cluster.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
 import { runWithApi } from '../connection/run.ts';
+import { compact } from '../../base/compact.ts';
 
 export function registerSwarm(program: SwarmdCommand, run: Run): void {
   const swarm = program.sub('swarm', 'manage the cluster');

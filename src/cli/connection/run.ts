@@ -14,10 +14,7 @@ export function runWithApi(
   work: Work<readonly string[], number | void>,
 ): void {
   if (!command.options.some(({ long }) => long === '--context')) withConnectionFlags(command);
-  command.run(
-    run,
-    async (args) => (await withApiAt(command, run.cli, (api, cli) => work(api, cli, args))) ?? 0,
-  );
+  command.run(run, (args) => withApiAt(command, run.cli, (api, cli) => work(api, cli, args)));
 }
 
 /** Like {@link runWithApi}, for each operand in turn. One that fails does not stop the others. */

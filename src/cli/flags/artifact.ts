@@ -30,9 +30,7 @@ export function changedArtifacts(
   flags: FlagReader,
   before: readonly Artifact[] | undefined,
 ): readonly Artifact[] | undefined {
-  const removed = new Set(flags.list('artifact-rm'));
-  const added = flags.added('artifact', parseArtifact);
-  const kept = (before ?? []).filter(({ source }) => !removed.has(source));
-  const all = [...kept, ...added];
+  const kept = flags.kept('artifact', before ?? [], ({ source }) => source);
+  const all = [...kept, ...flags.added('artifact', parseArtifact)];
   return all.length === 0 ? undefined : all;
 }

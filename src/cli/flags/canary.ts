@@ -1,8 +1,9 @@
 /** Parses `--update-canary`, `--canary-weight` and `--canary-analysis`. */
-import { type CanaryAnalysis, type CanaryConfig, defaultCanaryAnalysis } from '../../model/canary/config.ts';
-import { parseDurationMs } from '../../model/quantities.ts';
+import type { CanaryConfig } from '../../model/canary/config.ts';
 import { UsageError } from '../command.ts';
-import { type FlagReader, unwrap } from './values.ts';
+import type { FlagReader } from './values.ts';
+import { changedSetting } from './settings.ts';
+import { canaryAnalysis } from '../../model/settings/update.ts';
 
 const ANALYSIS = 'canary-analysis';
 
@@ -11,7 +12,7 @@ export function canaryOf(flags: FlagReader, current: CanaryConfig | undefined): 
   const replicas = replicasOf(flags.text('update-canary'), current?.replicas);
   const before = replicas === undefined ? undefined : current;
   const weight = weightOf(flags.text('canary-weight'), before?.weight);
-  const analysis = analysisOf(flags.text(ANALYSIS), before?.analysis);
+  const analysis = changedSetting(flags, ANALYSIS, canaryAnalysis, before?.analysis);
   if (replicas !== undefined)
     return { replicas, ...(weight !== undefined && { weight }), ...(analysis && { analysis }) };
   if ((weight ?? analysis) === undefined) return undefined;
@@ -37,37 +38,4 @@ function weightOf(given: string | undefined, current: number | undefined): numbe
   throw new UsageError(
     `--canary-weight: invalid value "${given}": must be a whole number from 0 to 100, or off`,
   );
-}
-
-function analysisOf(
-  given: string | undefined,
-  current: CanaryAnalysis | undefined,
-): CanaryAnalysis | undefined {
-  if (given === undefined) return current;
-  if (given === 'off') return undefined;
-  let config = current ?? defaultCanaryAnalysis;
-  if (given !== 'on') for (const part of given.split(',')) config = { ...config, ...changeOf(part) };
-  return config;
-}
-
-function changeOf(part: string): Partial<CanaryAnalysis> {
-  const [key = '', value = ''] = part.split('=');
-  const number = (text: string): number => {
-    if (/^[0-9]{1,9}(?:\.[0-9]{1,6})?$/.test(text)) return Number(text);
-    throw new UsageError(`--${ANALYSIS}: "${part}" needs a number`);
-  };
-  switch (key.trim()) {
-    case 'period':
-      return { periodMs: unwrap(ANALYSIS, parseDurationMs(value)) };
-    case 'min-requests':
-      return { requestsMin: number(value) };
-    case 'error-margin':
-      return { errorMarginPercent: number(value.replace(/%$/, '')) };
-    case 'latency-ratio':
-      return { latencyRatioMax: number(value) };
-    default:
-      throw new UsageError(
-        `--${ANALYSIS}: invalid option "${part}": must be one of on, off, period=DURATION, min-requests=N, error-margin=PERCENT, latency-ratio=N`,
-      );
-  }
 }

@@ -9,7 +9,6 @@ import { parseGenericResources } from '../../model/placement/generic-resources.t
 import type { ClusterSpec } from '../../model/spec.ts';
 import type { NodeOptions } from '../../daemon/types.ts';
 import { formatAddress, parseEndpoint } from '../../rpc/address.ts';
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { UsageError, fullName, SwarmdCommand } from '../command.ts';
 import { withConfigFlag } from '../daemon/config-file.ts';
 import { type ConfigKey, configKeysOf, flagValueOf } from '../daemon/config-file-values.ts';
@@ -18,6 +17,7 @@ import { FlagReader, keyValues, unwrap } from './values.ts';
 import { configEntriesOf, dataDirOf } from '../daemon/data-dir.ts';
 import { dashboardAddressOf, isKnownDashboard, withDashboardFlags } from '../daemon/dashboard-flags.ts';
 import { readSavedOptions, type SavedOptions, savedDefaults } from '../daemon/saved-options.ts';
+import { compact } from '../../base/compact.ts';
 
 /** Default port for node-to-node traffic. */
 export const CLUSTER_PORT = 2377;

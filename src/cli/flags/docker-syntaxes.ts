@@ -7,12 +7,12 @@ import type {
   NetworkAttachmentConfig,
   ResourceRequirements,
 } from '../../model/spec.ts';
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import { notFound, SwarmdError } from '../../base/errors.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
 import { UsageError } from '../command.ts';
-import { commaPairs, keyValues, parseGenericResource, unwrap, type FlagReader } from './values.ts';
+import { commaPairs, keyValues, parseGenericResource, type FlagReader } from './values.ts';
+import { compact } from '../../base/compact.ts';
 
 /** Applies `--credential-spec` (`config://NAME`, `file://NAME` or `registry://KEY`) to the privileges. */
 export function privilegesOf(
@@ -152,8 +152,9 @@ export function fileReference<Id extends SecretId | ConfigId>(
   const mode = pairs.get('mode') ?? '0444';
   if (!/^[0-7]{1,5}$/.test(mode))
     throw new UsageError(`--${flag}: mode must be octal such as 0444, not "${mode}"`);
+  if (name === '') throw new UsageError(`--${kind}: source is missing`);
   return {
-    id: unwrapId(kind, ids, name),
+    id: idOf(kind, ids, name),
     name,
     file: {
       name: pairs.get('target') ?? name,
@@ -163,12 +164,4 @@ export function fileReference<Id extends SecretId | ConfigId>(
     },
     ...compact({ directory: pairs.get('directory') }),
   };
-}
-
-function unwrapId<Id extends string>(kind: string, ids: ReadonlyMap<string, Id>, name: string): Id {
-  return idOf(
-    kind,
-    ids,
-    unwrap(kind, name === '' ? { ok: false, reason: 'source is missing' } : { ok: true, value: name }),
-  );
 }

@@ -1,9 +1,9 @@
 /** `--allow-from`, `--allow-to` and `--network-policy-optional`. */
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { NetworkPolicy, PolicyRule } from '../../model/network/network-policy.ts';
 import { ANY_RULE, NO_RULE, parsePolicyRule } from '../../model/network/policy-syntax.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
+import { compact } from '../../base/compact.ts';
 
 export function addPolicyFlags(command: SwarmdCommand, update: boolean): void {
   const rest = update

@@ -1,5 +1,4 @@
 /** The flags for taints, tolerations, limits by attribute and alternative constraints. */
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { Placement } from '../../model/spec.ts';
 import type { ReplicaLimit, SpreadLimit } from '../../model/placement/spread.ts';
 import {
@@ -11,6 +10,7 @@ import {
 } from '../../model/placement/taints.ts';
 import { UsageError } from '../command.ts';
 import { commaPairs, type FlagReader } from './values.ts';
+import { compact } from '../../base/compact.ts';
 
 function parseToleration(flag: string, text: string): Toleration {
   const [, key, value, written, exclusive] =
@@ -80,7 +80,7 @@ interface ListFlag<T> {
 function changed<T>(flags: FlagReader, list: ListFlag<T>, before: readonly T[] = []): T[] | undefined {
   const { name, parse, idOf, removedId = (text) => idOf(parse(`${name}-rm`, text)) } = list;
   const entries = new Set(flags.list(`${name}-rm`).map(removedId));
-  const added = [name, `${name}-add`].flatMap((flag) => flags.list(flag).map((text) => parse(flag, text)));
+  const added = flags.added(name, parse);
   for (const entry of added) entries.add(idOf(entry));
   const all = [...before.filter((entry) => !entries.has(idOf(entry))), ...added];
   return all.length === 0 ? undefined : all;

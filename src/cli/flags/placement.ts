@@ -1,19 +1,15 @@
 /** Placement flags that Docker lacks: preferred constraints and affinities. */
 import type { AffinityTerm, Placement } from '../../model/spec.ts';
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { UsageError } from '../command.ts';
 import { commaPairs, type FlagReader } from './values.ts';
 import { changeRules } from './placement-rules.ts';
+import { changedList } from './settings.ts';
+import { compact } from '../../base/compact.ts';
 
 /** Applies the placement flags of `create` or `update` to `before`. */
 export function changePreferences(flags: FlagReader, before: Placement): Placement {
   const { affinities = [], preferredConstraints = [], ...rest } = changeRules(flags, before);
-  const removed = new Set(flags.list('prefer-rm'));
-  const constraints = [
-    ...preferredConstraints.filter((text) => !removed.has(text)),
-    ...flags.list('prefer'),
-    ...flags.list('prefer-add'),
-  ];
+  const constraints = changedList(flags, 'prefer', preferredConstraints);
   const terms = [...withoutRemoved(flags, affinities), ...termsOf(flags, ''), ...termsOf(flags, '-add')];
   return {
     ...rest,

@@ -1,8 +1,8 @@
 /** The flags of `swarm update` for the HTTP router and for ACME. */
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { AcmeConfig, RouterConfig } from '../../model/routes/settings.ts';
 import { UsageError, type SwarmdCommand } from '../command.ts';
 import type { FlagReader } from './values.ts';
+import { compact } from '../../base/compact.ts';
 
 const LETS_ENCRYPT_DIRECTORY = 'https://acme-v02.api.letsencrypt.org/directory';
 

@@ -1,10 +1,10 @@
 /** The flags of selector services, and of the ports that services expose to them. */
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { parseExposedPort, parseSelectorLabels, parseSelectorPort } from '../../model/network/port-syntax.ts';
 import type { ExposedPort, Selector } from '../../model/network/selector.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
+import { compact } from '../../base/compact.ts';
 
 const SOURCES = ['selector', 'external-name', 'external-address'];
 const OPTIONS = ['port-map', 'port-map-add', 'port-map-rm', 'selector-ordinal', 'include-unready'];

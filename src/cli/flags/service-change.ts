@@ -10,11 +10,10 @@ import type {
 } from '../../model/spec.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import { mergeHostIps } from '../../stacks/compose/service/ports.ts';
-import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import { changeCapabilities } from '../../stacks/compose/service/capabilities.ts';
 import { changedArtifacts } from './artifact.ts';
-import { autoscaleOf, withinAutoscale } from './autoscale.ts';
+import { withinBounds } from '../../model/autoscale.ts';
 import { UsageError } from '../command.ts';
 import {
   keyValues,
@@ -26,8 +25,8 @@ import {
   type FlagReader,
 } from './values.ts';
 import { changePreferences } from './placement.ts';
-import { withVariableFlags } from './container/variables.ts';
-import { probesOf } from './container/probe.ts';
+import { withVariableFlags } from './variables.ts';
+import { probesOf } from './probe.ts';
 import { policyOf } from './network-policy.ts';
 import { routesOf } from './routes.ts';
 import { JOB_FLAGS, jobModeOf, scheduleOf } from './schedule.ts';
@@ -43,6 +42,7 @@ import { canaryOf } from './canary.ts';
 import { withSelectorFlags } from './selector.ts';
 import { runtimeOf } from '../../stacks/compose/service/engine.ts';
 import { changedList, withPlainFlags } from './settings.ts';
+import { compact } from '../../base/compact.ts';
 
 export interface ChangeInput {
   readonly flags: FlagReader;
@@ -66,7 +66,6 @@ export function changeSpec(input: ChangeInput): ServiceSpec {
 export function withSharedFlags(input: ChangeInput): ServiceSpec {
   const { flags, ids } = input;
   const spec = withPlainFlags(flags, input.spec);
-  const autoscale = autoscaleOf(flags, spec.autoscale);
   return compact({
     ...spec,
     canary: canaryOf(flags, spec.canary),
@@ -74,11 +73,19 @@ export function withSharedFlags(input: ChangeInput): ServiceSpec {
     networkPolicy: policyOf(flags, spec.networkPolicy),
     routes: routesOf(flags, spec.routes, ids),
     schedule: scheduleOf(flags, spec.schedule),
-    autoscale,
-    mode: withinAutoscale(flags, spec.mode, autoscale, spec.autoscale),
+    mode: withinAutoscale(input, spec.autoscale),
     endpoint: { ...spec.endpoint, ports: changePorts(flags, spec.endpoint.ports) },
     task: withVariableFlags(flags, ids, changeTask({ ...input, spec })),
   });
+}
+
+/** Clamps the replica count to the autoscaling limits, unless `--replicas` sets it. */
+function withinAutoscale({ flags, spec }: ChangeInput, config: ServiceSpec['autoscale']): ServiceMode {
+  const { mode, autoscale: before } = spec;
+  if (mode.kind !== 'replicated' || flags.has('replicas')) return mode;
+  // Without autoscaling, no request would start a service that happens to be idle.
+  if (config === undefined) return before?.min === 0 && mode.replicas === 0 ? { ...mode, replicas: 1 } : mode;
+  return { ...mode, replicas: withinBounds(config, mode.replicas) };
 }
 
 function preemptionOf(given = 'lower'): ServiceSpec['preemption'] {
@@ -180,12 +187,7 @@ function changeContainer(input: ChangeInput): ContainerSpec {
   const { flags, spec, ids, environment } = input;
   const { container } = spec.task;
   const addedEnv = flags.added('env', (_flag, text) => text);
-  const removedEnv = new Set(flags.list('env-rm'));
-  const removedTargets = new Set(flags.list('mount-rm'));
-  const removedSecrets = new Set(flags.list('secret-rm'));
-  const removedConfigs = new Set(flags.list('config-rm'));
   const addedMounts = flags.added('mount', parseMount);
-  for (const mount of addedMounts) removedTargets.add(mount.target);
   return compact({
     ...container,
     ...privilegesOf(flags, container.privileges, ids),
@@ -195,17 +197,17 @@ function changeContainer(input: ChangeInput): ContainerSpec {
     healthCheck: healthOf(flags, container.healthCheck),
     ...changeContainerLists(flags, container),
     env: envLines(
-      [...container.env.filter((line) => !removedEnv.has(line.split('=', 1)[0] ?? '')), ...addedEnv],
+      [...flags.kept('env', container.env, (line) => line.split('=', 1)[0] ?? ''), ...addedEnv],
       // Only added names are looked up in the environment; stored lines stay as they are.
       (name) => (addedEnv.includes(name) ? environment(name) : undefined),
     ),
-    mounts: [...container.mounts.filter((mount) => !removedTargets.has(mount.target)), ...addedMounts],
+    mounts: [...flags.kept('mount', container.mounts, ({ target }) => target, addedMounts), ...addedMounts],
     secrets: [
-      ...container.secrets.filter((use) => !removedSecrets.has(use.name)),
+      ...flags.kept('secret', container.secrets, ({ name }) => name),
       ...flags.added('secret', (flag, text) => fileReference<SecretId>(flag, text, ids.secrets)),
     ],
     configs: [
-      ...container.configs.filter((use) => !removedConfigs.has(use.name)),
+      ...flags.kept('config', container.configs, ({ name }) => name),
       ...flags.added('config', (flag, text) => fileReference<ConfigId>(flag, text, ids.configs)),
     ],
   });
@@ -227,11 +229,9 @@ function changeContainerLists(flags: FlagReader, container: ContainerSpec): Part
     ),
     ...flags.added('host', parseHostLine),
   ];
-  const removedLimits = new Set(flags.list('ulimit-rm'));
   const addedLimits = flags.added('ulimit', parseUlimit);
-  for (const limit of addedLimits) removedLimits.add(limit.name);
   const ulimits = [
-    ...(container.ulimits ?? []).filter((limit) => !removedLimits.has(limit.name)),
+    ...flags.kept('ulimit', container.ulimits ?? [], ({ name }) => name, addedLimits),
     ...addedLimits,
   ];
   return {

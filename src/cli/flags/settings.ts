@@ -11,6 +11,7 @@ import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import { parseTaskCount } from '../../model/workload/rollout-limits.ts';
 import { UsageError } from '../command.ts';
 import { type FlagReader, keyValues, unwrap } from './values.ts';
+import { compact } from '../../base/compact.ts';
 
 export function withPlainFlags(flags: FlagReader, before: ServiceSpec): ServiceSpec {
   let spec = before;
@@ -25,6 +26,11 @@ export function withPlainFlags(flags: FlagReader, before: ServiceSpec): ServiceS
     );
   }
   return spec;
+}
+
+/** Applies a flag to the `current` value of a type. */
+export function changedSetting<V>(flags: FlagReader, flag: string, type: ValueType<V>, current?: V) {
+  return changedValue(flags, flag, type, current) as V | undefined;
 }
 
 function changedValue(flags: FlagReader, flag: string, type: ValueType, current: unknown): unknown {
@@ -53,44 +59,56 @@ function changedValue(flags: FlagReader, flag: string, type: ValueType, current:
 }
 
 export function changedList(flags: FlagReader, name: string, before: readonly string[] = []): string[] {
-  const removed = new Set(flags.list(`${name}-rm`));
-  const kept = before.filter((entry) => !removed.has(entry));
+  const kept = flags.kept(name, before, String);
   return [...new Set([...kept, ...flags.list(`${name}-add`)]), ...flags.list(name)];
 }
 
 function changedMap(flags: FlagReader, name: string, before: Labels = {}): Labels {
-  const removed = new Set(flags.list(`${name}-rm`));
   const added = flags.added(name, (flag, text) => Object.entries(keyValues(flag, [text]))).flat();
-  return Object.fromEntries([...Object.entries(before).filter(([key]) => !removed.has(key)), ...added]);
+  return Object.fromEntries([...flags.kept(name, Object.entries(before), ([key]) => key), ...added]);
 }
 
 /** `off`, or a list of `key=value`, `on` and bare values of the short member. */
 function changedOptions(flag: string, given: string, type: Options, current: object | undefined): unknown {
   if (given === 'off') return undefined;
   const { defaults, short = 'boolean', replaces } = type;
-  const members = Object.entries(type.members).map(([field, { key, value }]) => ({
-    field,
-    name: key.replaceAll('_', '-'),
-    value,
-  }));
-  const usage = type.usage ?? {
-    invalid: 'option',
-    mustBe: `one of off, ${members.map(({ name }) => `${name}=VALUE`).join(', ')}`,
-  };
+  const members = Object.entries(type.members).map(([field, member]) => {
+    const name = member.key.replaceAll('_', '-');
+    return { ...member, field, name, usage: `${name}=${placeholder(member.value)}` };
+  });
+  const missingIn = (values: object) => members.find(({ field, needed }) => needed && !(field in values));
+  const hasOn = short === 'boolean' && !replaces && missingIn(defaults) === undefined;
+  const forms = [hasOn ? 'on, off' : 'off', ...members.map(({ usage }) => usage)].join(', ');
   const result: Record<string, unknown> = { ...(replaces ? defaults : (current ?? defaults)) };
   for (const part of given.split(',')) {
+    if (hasOn && /^on(=true)?$/.test(part.trim())) continue;
     const [first = '', ...rest] = part.split('=');
-    const word = first.trim();
-    if (/^on(=true)?$/.test(part.trim()) && short === 'boolean' && !replaces) continue;
-    const named = members.find(({ name }) => name === word);
+    const named = members.find(({ name }) => name === first.trim());
     const member = named ?? members.find(({ field }) => field === short);
-    const value = member && parseScalar(flag, named ? rest.join('=') : word, member.value);
-    if (member !== undefined && value !== undefined) result[member.field] = value;
-    else if (usage.invalid === 'option' && member?.value.kind === 'integer')
+    const text = named ? rest.join('=') : first.trim();
+    const isOff = member?.off === true && text === 'off';
+    const value = member && !isOff ? parseScalar(flag, text, member.value) : undefined;
+    if (member !== undefined && (isOff || value !== undefined)) result[member.field] = value;
+    else if (member?.value.kind === 'integer')
       throw new UsageError(`--${flag}: "${part}" needs a whole number of ${member.value.min} or more`);
-    else invalid(flag, usage.invalid, usage.invalid === 'option' ? part : given, usage.mustBe);
+    else invalid(flag, 'option', part, `one of ${forms}`);
   }
-  return result;
+  const missing = missingIn(result);
+  if (missing === undefined) return compact(result);
+  // The example is in the syntax of compose files.
+  throw new UsageError(`--${flag} needs ${missing.usage}, ${missing.needed?.split(', such as')[0]}`);
+}
+
+const PLACEHOLDERS: Partial<Record<Scalar['kind'], string>> = {
+  duration: 'DURATION',
+  percentage: 'PERCENT',
+  'task count': 'COUNT',
+  'non-empty text': 'NAME',
+};
+
+function placeholder(type: Scalar): string {
+  if (type.kind === 'target') return type.of === 'cpus' ? '70%' : '300M';
+  return type.kind === 'choice' ? type.choices.join('|') : (PLACEHOLDERS[type.kind] ?? 'N');
 }
 
 /** Undefined if the text is invalid, unless the type has a more precise error to throw. */
@@ -106,6 +124,8 @@ function parseScalar(flag: string, text: string, type: Scalar): unknown {
     case 'number':
     case 'ratio':
       return /^\d{1,9}(\.\d{1,6})?$/.test(text) ? Number(text) : undefined;
+    case 'percentage':
+      return parseScalar(flag, text.replace(/%$/, ''), { kind: 'ratio' });
     case 'choice':
       return type.choices.find((choice) => choice === text);
     case 'duration':

@@ -31,6 +31,17 @@ export class FlagReader {
     return [name, `${name}-add`].flatMap((flag) => this.list(flag).map((text) => parse(flag, text)));
   }
 
+  /** The items that neither `--NAME-rm` names nor one of `replacements` replaces. */
+  kept<T>(
+    name: string,
+    items: readonly T[],
+    idOf: (item: T) => string,
+    replacements: readonly T[] = [],
+  ): T[] {
+    const removed = new Set([...this.list(`${name}-rm`), ...replacements.map(idOf)]);
+    return items.filter((item) => !removed.has(idOf(item)));
+  }
+
   /** Whether a list flag adds or removes anything. */
   changes(name: string): boolean {
     return [name, `${name}-add`, `${name}-rm`].some((flag) => this.list(flag).length > 0);

@@ -1,16 +1,10 @@
 /** Prints dry runs: the tasks that a change would create, move, remove or leave pending. */
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { CliEnv } from '../context.ts';
-import { printLine, printList, type Column, type Row } from './format.ts';
+import { columnsOf, printLine, printList, type Row } from './format.ts';
 import { forecastNotes } from '../../presentation/forecast.ts';
 
-const moveColumns: readonly Column[] = [
-  ['ACTION', 'Action'],
-  ['TASK', 'Task'],
-  ['FROM', 'From'],
-  ['TO', 'To'],
-  ['REASON', 'Reason'],
-];
+const moveColumns = columnsOf('Action', 'Task', 'From', 'To', 'Reason');
 
 function moveRow({ kind, service, name, from, to, reason }: ForecastMove): Row {
   return { Action: kind, Service: service, Task: name, From: from, To: to, Reason: reason };

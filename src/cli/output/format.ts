@@ -10,6 +10,13 @@ export type Row = Readonly<Record<string, string | boolean>>;
 /** A column: its header, the row's field, and optionally a function that renders the cell. */
 export type Column = readonly [header: string, field: string, cell?: (row: Row) => string];
 
+const headerOf = (field: string): string => field.replace(/([a-z])([A-Z])/g, '$1 $2').toUpperCase();
+
+/** A field alone has its name as the header: `LastAttempt` is under `LAST ATTEMPT`. */
+export function columnsOf(...columns: readonly (string | Column)[]): readonly Column[] {
+  return columns.map((column) => (typeof column === 'string' ? [headerOf(column), column] : column));
+}
+
 /** The output flags of a listing. */
 export interface ListOptions {
   readonly format?: string | undefined;
@@ -128,7 +135,7 @@ function printTemplateTable(
   const headers = Object.fromEntries(
     templateFields(template).map((field) => {
       const column = columns.find(([, name]) => name.toLowerCase() === field.toLowerCase());
-      return [field, column?.[0] ?? field.replace(/([a-z])([A-Z])/g, '$1 $2').toUpperCase()];
+      return [field, column?.[0] ?? headerOf(field)];
     }),
   );
   const cells = (row: Row): string[] => renderRow(template, row).split('\t');

@@ -4,17 +4,17 @@ import { humanDuration } from '../../presentation/format.ts';
 import { routeOptionsText } from '../../stacks/compose/export/routes.ts';
 import type { RouteView } from '../../model/routes/api.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
-import { type Column, printError, type Row, printWarnings } from './format.ts';
+import { columnsOf, printError, printWarnings, type Row } from './format.ts';
 
-export const routeColumns: readonly Column[] = [
+export const routeColumns = columnsOf(
   ['ROUTE', 'URL'],
-  ['SERVICE', 'Service'],
-  ['PORT', 'Port'],
+  'Service',
+  'Port',
   ['READY', 'Ready', ({ Ready, Maintenance }) => `${Ready}${Maintenance === true ? ' (maintenance)' : ''}`],
-  ['CERTIFICATE', 'Certificate'],
-  ['EXPIRES', 'Expires'],
-  ['ERROR', 'Error'],
-];
+  'Certificate',
+  'Expires',
+  'Error',
+);
 
 /** Nodes named for one problem. The rest are not counted, because the managers list only some. */
 const NODES_SHOWN_MAX = 3;

@@ -8,51 +8,41 @@ import { hostAndPort } from '../../model/network/port-addresses.ts';
 import { hasEnded } from '../../model/task-state.ts';
 import { conditionsOf, findCondition, type TaskView, waitingFor } from '../../model/status/conditions.ts';
 import { autoscaleText } from '../../presentation/autoscale.ts';
-import type { Column, Row } from './format.ts';
+import { columnsOf, type Row } from './format.ts';
 import { lastRunText, nextRunText } from '../../presentation/schedule.ts';
 import { isRoutedOnly } from '../../model/routes/task-ports.ts';
 import { portsText, serviceWorkOf, workOf } from '../../model/summary/texts.ts';
 
-export const serviceColumns: readonly Column[] = [
-  ['ID', 'ID'],
-  ['NAME', 'Name'],
-  ['MODE', 'Mode'],
-  ['REPLICAS', 'Replicas'],
-  ['IMAGE', 'Image'],
-  ['PORTS', 'Ports'],
-];
+export const serviceColumns = columnsOf('ID', 'Name', 'Mode', 'Replicas', 'Image', 'Ports');
 
 /** Shown if any listed service has a route. */
-export const serviceRouteColumns: readonly Column[] = [['ROUTES', 'Routes']];
+export const serviceRouteColumns = columnsOf('Routes');
 
 /** Shown if any listed service has a schedule. */
-export const scheduleColumns: readonly Column[] = [
-  ['LAST RUN', 'LastRun'],
-  ['NEXT RUN', 'NextRun'],
-];
+export const scheduleColumns = columnsOf('LastRun', 'NextRun');
 
 /** Shown if any listed service is autoscaled. */
-export const autoscaleColumns: readonly Column[] = [['AUTOSCALE', 'Autoscale']];
+export const autoscaleColumns = columnsOf('Autoscale');
 
-export const taskColumns: readonly Column[] = [
-  ['ID', 'ID'],
-  ['NAME', 'Name'],
-  ['IMAGE', 'Image'],
-  ['NODE', 'Node'],
-  ['DESIRED STATE', 'DesiredState'],
-  ['CURRENT STATE', 'CurrentState'],
-  ['ERROR', 'Error'],
-  ['PORTS', 'Ports'],
-];
+export const taskColumns = columnsOf(
+  'ID',
+  'Name',
+  'Image',
+  'Node',
+  'DesiredState',
+  'CurrentState',
+  'Error',
+  'Ports',
+);
 
-export const nodeColumns: readonly Column[] = [
+export const nodeColumns = columnsOf(
   ['ID', 'ID', ({ ID, Self }) => (Self === true ? `${ID} *` : String(ID))],
-  ['HOSTNAME', 'Hostname'],
-  ['STATUS', 'Status'],
-  ['AVAILABILITY', 'Availability'],
-  ['MANAGER STATUS', 'ManagerStatus'],
-  ['ENGINE VERSION', 'EngineVersion'],
-];
+  'Hostname',
+  'Status',
+  'Availability',
+  'ManagerStatus',
+  'EngineVersion',
+);
 
 /** A service as a row of `service ls`. */
 export function serviceRow(service: ScaledView, nowMs: number): Row {

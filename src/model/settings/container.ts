@@ -1,7 +1,7 @@
 /** The settings of a container: the main one, an init container or a sidecar. */
 import { CONTAINER_SETTINGS_LEVEL, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { ContainerSpec } from '../spec.ts';
-import { flag, type Settings } from './setting.ts';
+import { flag, safeInDocker, type Settings } from './setting.ts';
 import {
   boolean,
   bytes,
@@ -103,138 +103,118 @@ export const containerSettings = {
     since: { level: WORKLOADS_LEVEL, name: 'a domain name', workers: true },
     access: 'safe',
   },
-  user: {
-    value: text,
-    flag: flag('containers', '-u, --user <user>', 'user (and group) to run as'),
-    key: 'user',
-    line: { label: 'User', group: 'Container' },
-    access: 'safe',
-    docker: true,
-  },
-  groups: {
-    value: textList,
-    flag: flag('containers', '--group <group>', 'additional group', 'add-rm'),
-    key: 'group_add',
-    line: { label: 'Groups', group: 'Container' },
-    access: 'safe',
-    docker: true,
-  },
-  dir: {
-    value: text,
-    flag: flag('containers', '-w, --workdir <path>', 'working directory inside the task'),
-    key: 'working_dir',
-    line: { label: 'Directory', group: 'Container' },
-    access: 'safe',
-    docker: true,
-  },
-  tty: {
-    value: boolean,
-    flag: flag('containers', '-t, --tty', 'allocate a pseudo-terminal'),
-    key: 'tty',
-    access: 'safe',
-    docker: true,
-  },
-  openStdin: { value: boolean, key: 'stdin_open', access: 'safe', docker: true },
-  readOnly: {
-    value: boolean,
-    flag: flag('containers', '--read-only', 'mount the root file system read-only'),
-    key: 'read_only',
-    line: { label: 'Read-only root', group: 'Container' },
-    access: 'safe',
-    docker: true,
-  },
-  init: {
-    value: boolean,
-    flag: flag('containers', '--init', 'run an init inside each container'),
-    key: 'init',
-    line: { label: 'Init', group: 'Container' },
-    access: 'safe',
-    docker: true,
-  },
-  stopSignal: {
-    value: text,
-    flag: flag('containers', '--stop-signal <signal>', 'signal that stops a task'),
-    key: 'stop_signal',
-    access: 'safe',
-    docker: true,
-  },
-  stopGraceMs: {
-    value: duration(),
-    flag: flag(
-      'containers',
-      '--stop-grace-period <duration>',
-      'time between that signal and SIGKILL (default: 10s)',
-    ),
-    key: 'stop_grace_period',
-    access: 'safe',
-    docker: true,
-  },
-  healthCheck: {
-    key: 'healthcheck',
-    line: { label: 'Health check', group: 'Health checks' },
-    access: 'safe',
-    docker: true,
-    parts: {
-      test: {
-        flag: flag('health', '--health-cmd <command>', 'health check command'),
-        otherFlags: [flag('health', '--no-healthcheck', "disable the image's health check")],
-        key: 'healthcheck.test',
-      },
-      intervalMs: {
-        flag: flag('health', '--health-interval <duration>', 'time between checks'),
-        key: 'healthcheck.interval',
-      },
-      timeoutMs: {
-        flag: flag('health', '--health-timeout <duration>', 'timeout of one check'),
-        key: 'healthcheck.timeout',
-      },
-      startPeriodMs: {
-        flag: flag(
-          'health',
-          '--health-start-period <duration>',
-          'startup period in which failures are ignored',
-        ),
-        key: 'healthcheck.start_period',
-      },
-      startIntervalMs: {
-        flag: flag('health', '--health-start-interval <duration>', 'time between checks in that period'),
-        key: 'healthcheck.start_interval',
-      },
-      retries: {
-        flag: flag('health', '--health-retries <count>', 'consecutive failures before a task is unhealthy'),
-        key: 'healthcheck.retries',
+  ...safeInDocker({
+    user: {
+      value: text,
+      flag: flag('containers', '-u, --user <user>', 'user (and group) to run as'),
+      key: 'user',
+      line: { label: 'User', group: 'Container' },
+    },
+    groups: {
+      value: textList,
+      flag: flag('containers', '--group <group>', 'additional group', 'add-rm'),
+      key: 'group_add',
+      line: { label: 'Groups', group: 'Container' },
+    },
+    dir: {
+      value: text,
+      flag: flag('containers', '-w, --workdir <path>', 'working directory inside the task'),
+      key: 'working_dir',
+      line: { label: 'Directory', group: 'Container' },
+    },
+    tty: {
+      value: boolean,
+      flag: flag('containers', '-t, --tty', 'allocate a pseudo-terminal'),
+      key: 'tty',
+    },
+    openStdin: { value: boolean, key: 'stdin_open' },
+    readOnly: {
+      value: boolean,
+      flag: flag('containers', '--read-only', 'mount the root file system read-only'),
+      key: 'read_only',
+      line: { label: 'Read-only root', group: 'Container' },
+    },
+    init: {
+      value: boolean,
+      flag: flag('containers', '--init', 'run an init inside each container'),
+      key: 'init',
+      line: { label: 'Init', group: 'Container' },
+    },
+    stopSignal: {
+      value: text,
+      flag: flag('containers', '--stop-signal <signal>', 'signal that stops a task'),
+      key: 'stop_signal',
+    },
+    stopGraceMs: {
+      value: duration(),
+      flag: flag(
+        'containers',
+        '--stop-grace-period <duration>',
+        'time between that signal and SIGKILL (default: 10s)',
+      ),
+      key: 'stop_grace_period',
+    },
+    healthCheck: {
+      key: 'healthcheck',
+      line: { label: 'Health check', group: 'Health checks' },
+      parts: {
+        test: {
+          flag: flag('health', '--health-cmd <command>', 'health check command'),
+          otherFlags: [flag('health', '--no-healthcheck', "disable the image's health check")],
+          key: 'healthcheck.test',
+        },
+        intervalMs: {
+          flag: flag('health', '--health-interval <duration>', 'time between checks'),
+          key: 'healthcheck.interval',
+        },
+        timeoutMs: {
+          flag: flag('health', '--health-timeout <duration>', 'timeout of one check'),
+          key: 'healthcheck.timeout',
+        },
+        startPeriodMs: {
+          flag: flag(
+            'health',
+            '--health-start-period <duration>',
+            'startup period in which failures are ignored',
+          ),
+          key: 'healthcheck.start_period',
+        },
+        startIntervalMs: {
+          flag: flag('health', '--health-start-interval <duration>', 'time between checks in that period'),
+          key: 'healthcheck.start_interval',
+        },
+        retries: {
+          flag: flag('health', '--health-retries <count>', 'consecutive failures before a task is unhealthy'),
+          key: 'healthcheck.retries',
+        },
       },
     },
-  },
-  hosts: {
-    value: textList,
-    flag: flag('network', '--host <host:address>', '/etc/hosts entry', 'add-rm'),
-    key: 'extra_hosts',
-    irregular: ['flag', 'key'],
-    line: { label: 'Hosts', group: 'Network' },
-    access: 'safe',
-    docker: true,
-  },
-  dns: {
-    key: 'dns',
-    access: 'safe',
-    docker: true,
-    parts: {
-      nameservers: {
-        flag: flag('network', '--dns <address>', 'name server', 'add-rm'),
-        key: 'dns',
-        line: { label: 'DNS servers', group: 'Network' },
-      },
-      search: {
-        flag: flag('network', '--dns-search <domain>', 'search domain', 'add-rm'),
-        key: 'dns_search',
-      },
-      options: {
-        flag: flag('network', '--dns-option <option>', 'resolver option', 'add-rm'),
-        key: 'dns_opt',
+    hosts: {
+      value: textList,
+      flag: flag('network', '--host <host:address>', '/etc/hosts entry', 'add-rm'),
+      key: 'extra_hosts',
+      irregular: ['flag', 'key'],
+      line: { label: 'Hosts', group: 'Network' },
+    },
+    dns: {
+      key: 'dns',
+      parts: {
+        nameservers: {
+          flag: flag('network', '--dns <address>', 'name server', 'add-rm'),
+          key: 'dns',
+          line: { label: 'DNS servers', group: 'Network' },
+        },
+        search: {
+          flag: flag('network', '--dns-search <domain>', 'search domain', 'add-rm'),
+          key: 'dns_search',
+        },
+        options: {
+          flag: flag('network', '--dns-option <option>', 'resolver option', 'add-rm'),
+          key: 'dns_opt',
+        },
       },
     },
-  },
+  }),
   mounts: {
     flag: flag('common', '--mount <mount>', 'type=bind|volume|tmpfs,source=…,target=…', 'add-rm'),
     key: 'volumes',

@@ -1,49 +1,45 @@
 /** The settings that choose the node of a task, and its resources there. */
 import { WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { Placement, ResourceAmount, ResourceRequirements } from '../spec.ts';
-import { flag, type Settings } from './setting.ts';
+import { flag, safeInDocker, type Settings } from './setting.ts';
 import { bytes, choice, cpus, integer, textList } from './values.ts';
 
 export const placementSettings = {
-  constraints: {
-    value: textList,
-    flag: flag(
-      'placement',
-      '--constraint <expression>',
-      'placement constraint: node.role==worker, "node.labels.zone in (a, b)"',
-      'add-rm',
-    ),
-    key: 'deploy.placement.constraints',
-    irregular: ['key'],
-    line: { label: 'Placement', group: 'Placement' },
-    access: 'safe',
-    docker: true,
-  },
-  preferences: {
-    flag: flag(
-      'placement',
-      '--placement-pref <spread=key>',
-      'spread tasks over the values of a label',
-      'add-rm',
-    ),
-    key: 'deploy.placement.preferences',
-    line: { label: 'Preferences', group: 'Placement' },
-    access: 'safe',
-    docker: true,
-  },
-  maxReplicasPerNode: {
-    value: integer(0),
-    flag: flag(
-      'placement',
-      '--replicas-max-per-node <count>',
-      'maximum number of tasks per node (0: no limit)',
-    ),
-    key: 'deploy.placement.max_replicas_per_node',
-    line: { label: 'Max per node', group: 'Placement' },
-    access: 'safe',
-    docker: true,
-  },
-  platforms: { key: 'platform', access: 'safe', docker: true },
+  ...safeInDocker({
+    constraints: {
+      value: textList,
+      flag: flag(
+        'placement',
+        '--constraint <expression>',
+        'placement constraint: node.role==worker, "node.labels.zone in (a, b)"',
+        'add-rm',
+      ),
+      key: 'deploy.placement.constraints',
+      irregular: ['key'],
+      line: { label: 'Placement', group: 'Placement' },
+    },
+    preferences: {
+      flag: flag(
+        'placement',
+        '--placement-pref <spread=key>',
+        'spread tasks over the values of a label',
+        'add-rm',
+      ),
+      key: 'deploy.placement.preferences',
+      line: { label: 'Preferences', group: 'Placement' },
+    },
+    maxReplicasPerNode: {
+      value: integer(0),
+      flag: flag(
+        'placement',
+        '--replicas-max-per-node <count>',
+        'maximum number of tasks per node (0: no limit)',
+      ),
+      key: 'deploy.placement.max_replicas_per_node',
+      line: { label: 'Max per node', group: 'Placement' },
+    },
+    platforms: { key: 'platform' },
+  }),
   affinities: {
     flag: flag(
       'placement',
@@ -141,30 +137,24 @@ export const placementSettings = {
 } satisfies Settings<Placement>;
 
 /** They are safe because quotas bound them. Reservations have the same schema. */
-export const limitSettings = {
+export const limitSettings = safeInDocker({
   nanoCpus: {
     value: cpus,
     flag: flag('resources', '--limit-cpu <count>', 'CPU limit per task'),
     key: 'deploy.resources.limits.cpus',
     irregular: ['key'],
-    access: 'safe',
-    docker: true,
   },
   memoryBytes: {
     value: bytes,
     flag: flag('resources', '--limit-memory <bytes>', 'memory limit per task'),
     key: 'deploy.resources.limits.memory',
     irregular: ['key'],
-    access: 'safe',
-    docker: true,
   },
   pids: {
     value: integer(-1),
     flag: flag('resources', '--limit-pids <count>', 'process limit per task'),
     key: 'deploy.resources.limits.pids',
     irregular: ['key'],
-    access: 'safe',
-    docker: true,
   },
   swapBytes: {
     value: integer(-1),
@@ -175,36 +165,28 @@ export const limitSettings = {
     ),
     key: 'memswap_limit',
     irregular: ['flag', 'key'],
-    access: 'safe',
-    docker: true,
   },
   swappiness: {
     value: integer(0, 100),
     flag: flag('resources', '--memory-swappiness <count>', "swappiness, 0 to 100 (-1: the node's default)"),
     key: 'mem_swappiness',
     irregular: ['flag', 'key'],
-    access: 'safe',
-    docker: true,
   },
-  generic: { access: 'safe', docker: true },
-} satisfies Settings<ResourceAmount>;
+  generic: {},
+}) satisfies Settings<ResourceAmount>;
 
-const reservationSettings = {
+const reservationSettings = safeInDocker({
   nanoCpus: {
     value: cpus,
     flag: flag('resources', '--reserve-cpu <count>', 'CPUs reserved per task'),
     key: 'deploy.resources.reservations.cpus',
     irregular: ['key'],
-    access: 'safe',
-    docker: true,
   },
   memoryBytes: {
     value: bytes,
     flag: flag('resources', '--reserve-memory <bytes>', 'memory reserved per task'),
     key: 'deploy.resources.reservations.memory',
     irregular: ['key'],
-    access: 'safe',
-    docker: true,
   },
   // Safe, because the task gets only their names, in a variable.
   generic: {
@@ -215,10 +197,8 @@ const reservationSettings = {
       'add-rm',
     ),
     key: 'deploy.resources.reservations.generic_resources',
-    access: 'safe',
-    docker: true,
   },
-} satisfies Settings<Omit<ResourceAmount, 'pids' | 'swapBytes' | 'swappiness'>>;
+}) satisfies Settings<Omit<ResourceAmount, 'pids' | 'swapBytes' | 'swappiness'>>;
 
 export const resourceSettings = {
   limits: { fields: limitSettings, line: { label: 'Limits', group: 'Resources' } },

@@ -173,7 +173,6 @@ export const serviceSettings = {
         cooldownMs: { key: 'cooldown', value: duration() },
       },
       defaults: defaultRebalanceConfig,
-      usage: { invalid: 'option', mustBe: 'one of on, off, max-moves=N, margin=N, cooldown=DURATION' },
     }),
     flag: flag(
       'placement',
@@ -191,7 +190,6 @@ export const serviceSettings = {
       },
       defaults: { intervalMs: AUTO_UPDATE_INTERVAL_MS },
       short: 'boolean',
-      usage: { invalid: 'option', mustBe: 'one of on, off, interval=DURATION' },
     }),
     flag: flag(
       'placement',
@@ -235,13 +233,13 @@ export const serviceSettings = {
           value: integer(1, REPLICAS_MAX),
           needed: 'the maximum number of tasks, such as max: 10',
         },
-        cpu: { key: 'cpu', value: target('cpus') },
-        memory: { key: 'memory', value: target('bytes') },
-        rps: { key: 'rps', value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX) },
-        concurrency: { key: 'concurrency', value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX) },
+        cpu: { key: 'cpu', value: target('cpus'), off: true },
+        memory: { key: 'memory', value: target('bytes'), off: true },
+        rps: { key: 'rps', value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX), off: true },
+        concurrency: { key: 'concurrency', value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX), off: true },
         idleAfterMs: { key: 'idle_after', value: duration(IDLE_AFTER_MS_MIN, IDLE_AFTER_MS_MAX) },
-        growMax: { key: 'grow_max', value: integer(1, REPLICAS_MAX) },
-        shrinkMax: { key: 'shrink_max', value: integer(1, REPLICAS_MAX) },
+        growMax: { key: 'grow_max', value: integer(1, REPLICAS_MAX), off: true },
+        shrinkMax: { key: 'shrink_max', value: integer(1, REPLICAS_MAX), off: true },
         shrinkAfterMs: { key: 'shrink_after', value: duration(SHRINK_AFTER_MS_MIN, SHRINK_AFTER_MS_MAX) },
       },
       defaults: defaultAutoscaleConfig,
@@ -252,7 +250,6 @@ export const serviceSettings = {
       'scale by usage or traffic: off, or min=2,max=10,cpu=70%,rps=100',
     ),
     key: 'deploy.x-autoscale',
-    irregular: ['flag'],
     access: 'safe',
   },
   dependsOn: {
@@ -292,10 +289,6 @@ export const serviceSettings = {
       defaults: { start: 'ordered' },
       short: 'start',
       exportsDefaults: true,
-      usage: {
-        invalid: 'value',
-        mustBe: 'off, or a list of ordered, parallel, first-ordinal=N and partition=N',
-      },
     }),
     flag: flag(
       'placement',
@@ -316,10 +309,6 @@ export const serviceSettings = {
       },
       defaults: {},
       replaces: true,
-      usage: {
-        invalid: 'value',
-        mustBe: 'off, or a list of min-available=COUNT, max-unavailable=COUNT and group=NAME',
-      },
     }),
     flag: flag(
       'placement',

@@ -87,6 +87,14 @@ export interface Setting<V = unknown> extends Names {
   readonly parts?: Readonly<Record<string, Names>>;
 }
 
+const SAFE_IN_DOCKER = { access: 'safe', docker: true } as const;
+
+/** Declares settings that Docker's API has, and that are all `safe`. */
+export function safeInDocker<T extends Record<string, Omit<Setting, 'access'>>>(settings: T) {
+  const entries = Object.entries(settings).map(([field, one]) => [field, { ...one, ...SAFE_IN_DOCKER }]);
+  return Object.fromEntries(entries) as { [K in keyof T]: T[K] & typeof SAFE_IN_DOCKER };
+}
+
 /** A field that only holds other settings. */
 export interface Section extends Names {
   readonly fields: Table;

@@ -4,38 +4,32 @@ import type { RestartPolicy, TaskSpec } from '../spec.ts';
 import { defaultRestartBackoff, type RestartBackoff } from '../workload/rollout.ts';
 import { containerSettings } from './container.ts';
 import { placementSettings, resourceSettings } from './placement.ts';
-import { flag, type Settings } from './setting.ts';
+import { flag, safeInDocker, type Settings } from './setting.ts';
 import { boolean, choice, duration, integer, number, options, text } from './values.ts';
 
 export const restartSettings = {
-  condition: {
-    value: choice('none', 'on-failure', 'any'),
-    flag: flag('updates', '--restart-condition <condition>', 'none, on-failure or any'),
-    key: 'deploy.restart_policy.condition',
-    access: 'safe',
-    docker: true,
-  },
-  delayMs: {
-    value: duration(),
-    flag: flag('updates', '--restart-delay <duration>', 'delay before a restart (default: 5s)'),
-    key: 'deploy.restart_policy.delay',
-    access: 'safe',
-    docker: true,
-  },
-  maxAttempts: {
-    value: integer(0),
-    flag: flag('updates', '--restart-max-attempts <count>', 'restarts before giving up (0: no limit)'),
-    key: 'deploy.restart_policy.max_attempts',
-    access: 'safe',
-    docker: true,
-  },
-  windowMs: {
-    value: duration(),
-    flag: flag('updates', '--restart-window <duration>', 'window in which restarts are counted'),
-    key: 'deploy.restart_policy.window',
-    access: 'safe',
-    docker: true,
-  },
+  ...safeInDocker({
+    condition: {
+      value: choice('none', 'on-failure', 'any'),
+      flag: flag('updates', '--restart-condition <condition>', 'none, on-failure or any'),
+      key: 'deploy.restart_policy.condition',
+    },
+    delayMs: {
+      value: duration(),
+      flag: flag('updates', '--restart-delay <duration>', 'delay before a restart (default: 5s)'),
+      key: 'deploy.restart_policy.delay',
+    },
+    maxAttempts: {
+      value: integer(0),
+      flag: flag('updates', '--restart-max-attempts <count>', 'restarts before giving up (0: no limit)'),
+      key: 'deploy.restart_policy.max_attempts',
+    },
+    windowMs: {
+      value: duration(),
+      flag: flag('updates', '--restart-window <duration>', 'window in which restarts are counted'),
+      key: 'deploy.restart_policy.window',
+    },
+  }),
   backoff: {
     value: options<RestartBackoff>({
       members: {
@@ -46,10 +40,6 @@ export const restartSettings = {
       defaults: defaultRestartBackoff,
       short: 'boolean',
       exportsDefaults: true,
-      usage: {
-        invalid: 'value',
-        mustBe: 'on, off, or a list of factor=N, max-delay=DURATION and reset-after=DURATION',
-      },
     }),
     flag: flag(
       'updates',

@@ -6,7 +6,8 @@ interface Range {
 }
 
 export type Scalar =
-  | { readonly kind: 'boolean' | 'text' | 'non-empty text' | 'bytes' | 'cpus' | 'ratio' | 'task count' }
+  | { readonly kind: 'boolean' | 'text' | 'non-empty text' | 'bytes' | 'cpus' | 'task count' }
+  | { readonly kind: 'ratio' | 'percentage' }
   | ({ readonly kind: 'integer' | 'number' | 'duration' } & Range)
   | { readonly kind: 'choice'; readonly choices: readonly string[] }
   /** A percentage, or an amount. */
@@ -18,6 +19,8 @@ export interface Member<V = unknown> {
   readonly value: Scalar & Holds<V>;
   /** Makes it required in the API, and completes the error "KEY needs …". */
   readonly needed?: string;
+  /** In a flag, `KEY=off` removes it. */
+  readonly off?: true;
 }
 
 /** A few named scalars: `--flag a=1,b=2` or `--flag off`, and a mapping in a compose file. */
@@ -31,8 +34,6 @@ export interface Options<T = Readonly<Record<string, unknown>>> {
   readonly exportsDefaults?: true;
   /** The flag starts from the defaults instead of the current value, because the members exclude each other. */
   readonly replaces?: true;
-  /** The flag's error: `invalid option "PART": must be …`, or `invalid value "WHOLE": must be …`. */
-  readonly usage?: { readonly invalid: 'option' | 'value'; readonly mustBe: string };
 }
 
 /** Ties a value type to the type of its field. The member never exists. */
@@ -49,6 +50,7 @@ export const nonEmptyText: ScalarOf<string> = { kind: 'non-empty text' };
 export const bytes: ScalarOf<number> = { kind: 'bytes' };
 export const cpus: ScalarOf<number> = { kind: 'cpus' };
 export const ratio: ScalarOf<number> = { kind: 'ratio' };
+export const percentage: ScalarOf<number> = { kind: 'percentage' };
 export const taskCount: ScalarOf<number | `${number}%`> = { kind: 'task count' };
 export const textList: ValueType<readonly string[]> = { kind: 'list' };
 export const textMap: ValueType<Readonly<Record<string, string>>> = { kind: 'map' };

@@ -17,11 +17,10 @@ import type {
   ProbeAction,
   Probes,
 } from '../spec.ts';
-import { integer, list, nonEmptyText, number, object, record, text, variants } from './schema.ts';
+import { integer, list, nonEmptyText, number, object, portNumber, record, text, variants } from './schema.ts';
 import { containerSettings } from '../settings/container.ts';
 import { settingsSchema } from './settings-schema.ts';
 
-const PORT_MAX = 65_535;
 const ID_MAX = 2 ** 32 - 2;
 
 const texts = list(text);
@@ -98,19 +97,19 @@ const ulimit = object<NonNullable<ContainerSpec['ulimits']>[number]>({
 
 const probeActions = {
   http: {
-    port: integer(1, PORT_MAX),
+    port: portNumber,
     path: nonEmptyText.optional(),
     scheme: z.enum(['http', 'https']).optional(),
     headers: labels.optional(),
     statusMin: integer(100, 599).optional(),
     statusMax: integer(100, 599).optional(),
   },
-  tcp: { port: integer(1, PORT_MAX) },
+  tcp: { port: portNumber },
   exec: { command: texts },
 };
 const probeAction = variants<ProbeAction>({
   ...probeActions,
-  grpc: { port: integer(1, PORT_MAX), service: text.optional() },
+  grpc: { port: portNumber, service: text.optional() },
 });
 const hookAction = variants<HookAction>({ ...probeActions, sleep: { durationMs } });
 

@@ -9,7 +9,7 @@ import type {
   OverlayProbe,
   VxlanMeasurement,
 } from '../doctor.ts';
-import { integer, list, openObject, parse, record, text } from './schema.ts';
+import { integer, list, openObject, parse, PORT_MAX, record, text } from './schema.ts';
 
 function throwing<T>(schema: z.ZodType<T>): (value: unknown) => T {
   return (value) => {
@@ -45,7 +45,7 @@ export const readExamination: (value: unknown) => NodeExamination = throwing(
         nodeId: text,
         purpose: z.enum(['cluster', 'consensus']),
         host: text,
-        port: integer(0, 65_535),
+        port: integer(0, PORT_MAX),
         outcome: z.enum(['connected', 'unreachable', 'rejected']),
         error: text,
       }),

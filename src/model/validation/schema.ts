@@ -205,3 +205,6 @@ function inReleasedForm(node: unknown): unknown {
   // An optional reference: leaving it out means the same as null.
   return first?.$ref === undefined ? { ...rest, anyOf } : first;
 }
+
+export const PORT_MAX = 65_535;
+export const portNumber = integer(1, PORT_MAX);

@@ -13,7 +13,17 @@ import {
 } from '../defaults.ts';
 import { dependencySchema } from './dependencies.ts';
 import { routeSchema } from './routes/schema.ts';
-import { integer, list, nonEmptyText, object, record, text, variants } from './schema.ts';
+import {
+  integer,
+  list,
+  nonEmptyText,
+  object,
+  PORT_MAX,
+  portNumber,
+  record,
+  text,
+  variants,
+} from './schema.ts';
 import type { NetworkId } from '../ids.ts';
 import type {
   AffinityTerm,
@@ -41,8 +51,6 @@ import { endpointSettings, serviceSettings } from '../settings/service.ts';
 import { restartSettings, taskSettings } from '../settings/task.ts';
 import { updateSettings } from '../settings/update.ts';
 import { settingsSchema, valueSchema } from './settings-schema.ts';
-
-const PORT_MAX = 65_535;
 
 const texts = list(text);
 const labels = record(text);
@@ -135,7 +143,7 @@ const task = settingsSchema<TaskSpec, typeof taskSettings>(taskSettings, default
 const port = object<PortConfig>({
   name: text.optional(),
   protocol: z.enum(['tcp', 'udp', 'sctp']).default('tcp'),
-  targetPort: integer(1, PORT_MAX),
+  targetPort: portNumber,
   publishedPort: integer(0, PORT_MAX).default(0),
   publishMode: z.enum(['ingress', 'host']).default('ingress'),
   hostIps: list(text).optional(),

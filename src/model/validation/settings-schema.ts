@@ -52,6 +52,8 @@ function schemaOf(type: ValueType): z.ZodType {
       return number(type.min, type.max);
     case 'ratio':
       return number(0, 1);
+    case 'percentage':
+      return number(0, 100);
     case 'choice':
       return z.enum(type.choices);
     case 'task count':

@@ -1,7 +1,18 @@
 /** Schemas of requests for a task's logs, channels and stats. */
 import * as z from 'zod';
 import type { Result } from '../../base/result.ts';
-import { integer, list, nonEmptyText, number, object, parse, record, text, variants } from './schema.ts';
+import {
+  integer,
+  list,
+  nonEmptyText,
+  number,
+  object,
+  parse,
+  portNumber,
+  record,
+  text,
+  variants,
+} from './schema.ts';
 import { isId, type TaskId } from '../ids.ts';
 import type { ServiceLogsParams, TaskChannelParams } from '../api.ts';
 import { TERMINAL_SIZE_MAX } from '../task-io.ts';
@@ -64,7 +75,7 @@ const purpose = variants<ChannelPurpose>({
   attach: { stdin: z.boolean().default(false) },
   'copy-out': { path: nonEmptyText },
   'copy-in': { path: nonEmptyText },
-  dial: { port: integer(1, 65_535) },
+  dial: { port: portNumber },
 });
 const taskIds = list(taskId);
 

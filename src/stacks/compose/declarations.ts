@@ -11,18 +11,19 @@ import {
   bool,
   checkKeys,
   choice,
-  compact,
   get,
   integer,
-  mapping,
-  optional,
   itemsOf,
+  mapping,
+  mappingWith,
+  optional,
   text,
   textMap,
   warn,
 } from './yaml/reader.ts';
 import { ipamConfigKeys, ipamKeys, networkKeys, payloadKeys, volumeKeys } from './service/keys.ts';
 import type { MappingNode, Mark, YamlNode } from './yaml/tree.ts';
+import { compact } from '../../base/compact.ts';
 
 /** A declared network: its name in the cluster and, unless external, what to create. */
 export interface DeclaredNetwork extends NamedObject {
@@ -135,8 +136,7 @@ type Addressing = Pick<NetworkSpec, 'subnet' | 'gateway' | 'ipRange' | 'subnet6'
 
 /** Reads `ipam`: at most one subnet per IP version. */
 function readAddressing(node: YamlNode, path: string, context: LoadContext): Addressing {
-  const ipam = mapping(node, path);
-  checkKeys(ipam, path, ipamKeys, context.warnings);
+  const ipam = mappingWith(node, path, ipamKeys, context.warnings);
   const driver = get(ipam, 'driver');
   if (driver !== undefined && text(driver, `${path}.driver`) !== 'default')
     warn(context.warnings, driver.mark, `${path}.driver`, 'ignored: the cluster allocates addresses');
@@ -144,8 +144,7 @@ function readAddressing(node: YamlNode, path: string, context: LoadContext): Add
   if (config === undefined) return {};
   let addressing: Addressing = {};
   for (const [item, at] of itemsOf(config, `${path}.config`)) {
-    const range = mapping(item, at);
-    checkKeys(range, at, ipamConfigKeys, context.warnings);
+    const range = mappingWith(item, at, ipamConfigKeys, context.warnings);
     const subnet = optional(range, at, 'subnet', text);
     const isIpv6 = subnet?.includes(':') === true;
     if ((isIpv6 ? addressing.subnet6 : addressing.subnet) !== undefined) {

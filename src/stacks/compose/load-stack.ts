@@ -53,7 +53,7 @@ import { readService } from './service/service.ts';
 import { rootKeys } from './service/keys.ts';
 import type { Lookup } from './substitute.ts';
 import type { MappingNode, YamlNode } from './yaml/tree.ts';
-import { readClassicPlacement } from './service/placement/classic.ts';
+import { readClassicPlacement } from './service/classic-placement.ts';
 import { linkSharingServices, type ReadService, withNamesAtOwners } from './service/sharing.ts';
 import { withSelectedPorts } from './service/selector.ts';
 

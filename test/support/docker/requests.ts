@@ -21,7 +21,7 @@ import type {
   ServiceSpec,
   UpdateConfig,
 } from '../../../src/model/spec.ts';
-import { compact } from '../../../src/stacks/compose/yaml/reader.ts';
+import { compact } from '../../../src/base/compact.ts';
 
 /** Parsed JSON of a request, read with unchecked members: the vectors are known to be well formed. */
 // oxlint-disable-next-line typescript/no-explicit-any

@@ -1,7 +1,7 @@
 /** Probes in compose files and flags yield the same spec, and invalid ones are rejected. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseProbe } from '../../../src/cli/flags/container/probe.ts';
+import { parseProbe } from '../../../src/cli/flags/probe.ts';
 import type { Probe, Probes } from '../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
 import { TestCli } from '../../support/cli.ts';

@@ -3,14 +3,11 @@ import { type GrantKind, grantKinds, type GrantResult, grantUsage } from '../../
 import { type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
-import { type Column, type ListOptions, printLine, printList, printWarnings } from '../../output/format.ts';
+import { columnsOf, type ListOptions, printLine, printList, printWarnings } from '../../output/format.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
 import { runWithApi } from '../../connection/run.ts';
 
-const columns: readonly Column[] = [
-  ['STACKS', 'Pattern'],
-  ['GRANT', 'Grant'],
-];
+const columns = columnsOf(['STACKS', 'Pattern'], 'Grant');
 
 const KINDS_HELP = `
 Grants:

@@ -5,11 +5,11 @@ import { withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { FlagReader, keyValues } from '../../flags/values.ts';
 import { printFailure } from '../../output/errors.ts';
-import { type Column, type ListOptions, printLine, printList } from '../../output/format.ts';
+import { columnsOf, type ListOptions, printLine, printList } from '../../output/format.ts';
 import { lifetimeOf } from './token-terms.ts';
 import { humanDuration, labelsText, naturalCompare } from '../../../presentation/format.ts';
 
-export function createJoinToken(cli: CliEnv, command: SwarmdCommand, role: string): Promise<number> {
+export function createJoinToken(cli: CliEnv, command: SwarmdCommand, role: string): Promise<void> {
   if (role !== 'worker' && role !== 'manager')
     throw new UsageError(`invalid role "${role}": must be worker or manager`, fullName(command), 1);
   const flags = new FlagReader(command.opts());
@@ -31,18 +31,10 @@ export function createJoinToken(cli: CliEnv, command: SwarmdCommand, role: strin
       printLine(cli, `To add a ${role} to this cluster, run on the other machine:\n`);
       printLine(cli, `    swarmd join --token ${token} ${advertiseAddress}`);
     }
-    return 0;
   });
 }
 
-const columns: readonly Column[] = [
-  ['NAME', 'Name'],
-  ['ROLE', 'Role'],
-  ['STATE', 'State'],
-  ['USES', 'Uses'],
-  ['EXPIRES', 'Expires'],
-  ['LABELS', 'Labels'],
-];
+const columns = columnsOf('Name', 'Role', 'State', 'Uses', 'Expires', 'Labels');
 
 function expiryText(expiresAt: number | null, nowMs: number): string {
   if (expiresAt === null) return 'never';
@@ -51,7 +43,7 @@ function expiryText(expiresAt: number | null, nowMs: number): string {
     : `${humanDuration(nowMs - expiresAt)} ago`;
 }
 
-export function listJoinTokens(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+export function listJoinTokens(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   return withApi(command, cli, async (api) => {
     const tokens = await api.call('join-token.list', {});
     const rows = tokens
@@ -66,7 +58,6 @@ export function listJoinTokens(cli: CliEnv, command: SwarmdCommand): Promise<num
         Labels: labelsText(labels),
       }));
     printList(cli, rows, columns, command.opts<ListOptions>(), 'Name');
-    return 0;
   });
 }
 

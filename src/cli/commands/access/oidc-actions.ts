@@ -29,7 +29,7 @@ export function readFlagFile(cli: CliEnv, flag: string, path: string): string {
   }
 }
 
-export async function setProvider(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+export async function setProvider(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   const flags = new FlagReader(command.opts());
   const [issuer, clientId] = [flags.text('issuer'), flags.text('client-id')];
   const groups = flags.list('group').map(parseGroupMapping);
@@ -53,17 +53,15 @@ export async function setProvider(cli: CliEnv, command: SwarmdCommand): Promise<
     printProvider(cli, provider, await api.call('info', {}));
     if (provider.endedSignIns > 0)
       printLine(cli, `\nSign-ins ended because these settings do not support them: ${provider.endedSignIns}`);
-    return 0;
   });
 }
 
-export function showProvider(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+export function showProvider(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   const { format } = command.opts<{ format?: string }>();
   return withApi(command, cli, async (api) => {
     const provider = await api.call('oidc.inspect', {});
     if (format === undefined) printProvider(cli, provider, await api.call('info', {}));
     else printInspect(cli, [provider], format);
-    return 0;
   });
 }
 
@@ -84,10 +82,9 @@ function printProvider(cli: CliEnv, provider: OidcView, { apiAddress, advertiseA
   printLine(cli, `    swarmd login tcp://${reachable} --ca-digest ${provider.rootDigest}`);
 }
 
-export function removeProvider(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+export function removeProvider(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   return withApi(command, cli, async (api) => {
     const { endedSignIns } = await api.call('oidc.unset', {});
     printLine(cli, `Removed the identity provider. Sign-ins ended: ${endedSignIns}`);
-    return 0;
   });
 }

@@ -1,6 +1,5 @@
 /** The `quota` commands. */
 import { naturalCompare } from '../../../presentation/format.ts';
-import { compact } from '../../../stacks/compose/yaml/reader.ts';
 import {
   amountText,
   type QuotaResource,
@@ -11,7 +10,7 @@ import { type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { FlagReader } from '../../flags/values.ts';
 import {
-  type Column,
+  columnsOf,
   type ListOptions,
   printError,
   printLine,
@@ -19,14 +18,9 @@ import {
   type Row,
 } from '../../output/format.ts';
 import { runForEach, runWithApi } from '../../connection/run.ts';
+import { compact } from '../../../base/compact.ts';
 
-const columns: readonly Column[] = [
-  ['STACKS', 'Pattern'],
-  ['TASKS', 'Tasks'],
-  ['CPUS', 'CPUs'],
-  ['MEMORY', 'Memory'],
-  ['NOTE', 'Note'],
-];
+const columns = columnsOf(['STACKS', 'Pattern'], 'Tasks', 'CPUs', 'Memory', 'Note');
 
 export function registerQuota(program: SwarmdCommand, run: Run): void {
   const quota = program.sub('quota', 'limit the tasks, CPUs and memory of stacks');
@@ -57,7 +51,6 @@ function registerSet(parent: SwarmdCommand, run: Run): void {
       const note = noteOf(quota);
       if (note !== '')
         printError(cli, `warning: quota ${quota.id}: ${note}; what runs keeps running, but cannot grow`);
-      return 0;
     });
   });
 }

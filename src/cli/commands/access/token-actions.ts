@@ -11,11 +11,11 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { type Column, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
+import { columnsOf, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
 import { grantText, termsOf } from './token-terms.ts';
 import { humanDuration, naturalCompare } from '../../../presentation/format.ts';
 
-export function create(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+export function create(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   const { name, quiet } = command.opts<{ name?: string; quiet?: boolean }>();
   const { role, ...terms } = termsOf(command, cli.clock.nowMs());
   if (name === undefined || role === undefined)
@@ -38,7 +38,6 @@ export function create(cli: CliEnv, command: SwarmdCommand): Promise<number> {
       printLine(cli, `Token ${name} ${grantText(identity)}. It is shown only once.\n`);
       printLine(cli, `    export SWARMD_TOKEN=${token}`);
     }
-    return 0;
   });
 }
 
@@ -57,11 +56,7 @@ async function createToken(
   }
 }
 
-const termColumns: readonly Column[] = [
-  ['ROLE', 'Role'],
-  ['STACKS', 'Stacks'],
-  ['EXPIRES', 'Expires'],
-];
+const termColumns = columnsOf('Role', 'Stacks', 'Expires');
 
 function termFields(cli: CliEnv, { role, stacks }: Authority, expiresAt: number | null) {
   const leftMs = (expiresAt ?? 0) - cli.clock.nowMs();
@@ -74,7 +69,7 @@ function termFields(cli: CliEnv, { role, stacks }: Authority, expiresAt: number 
   };
 }
 
-export function list(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+export function list(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   return withApi(command, cli, async (api) => {
     const identities = await api.call('identity.list', {});
     const rows = identities
@@ -87,26 +82,18 @@ export function list(cli: CliEnv, command: SwarmdCommand): Promise<number> {
         Status: identity.status,
         CreatedAt: new Date(identity.meta.createdAt).toISOString(),
       }));
-    const columns: Column[] = [
-      ['ID', 'ID'],
-      ['NAME', 'Name'],
-      ['KIND', 'Kind'],
-      ...termColumns,
-      ['STATUS', 'Status'],
-    ];
+    const columns = columnsOf('ID', 'Name', 'Kind', ...termColumns, 'Status');
     printList(cli, rows, columns, command.opts<ListOptions>());
-    return 0;
   });
 }
 
-export function whoami(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+export function whoami(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   return withApi(command, cli, async (api) => {
     const caller = await api.call('whoami', {});
     const terms = termFields(cli, caller, caller.expiresAt ?? null);
     const row = { Name: caller.name, ...terms, Via: caller.via, From: caller.from };
-    const columns: Column[] = [['NAME', 'Name'], ...termColumns, ['VIA', 'Via'], ['FROM', 'From']];
+    const columns = columnsOf('Name', ...termColumns, 'Via', 'From');
     printList(cli, [row], columns, command.opts<ListOptions>());
-    return 0;
   });
 }
 

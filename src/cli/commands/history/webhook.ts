@@ -4,7 +4,7 @@ import { alertKinds, type WebhookView } from '../../../model/history/webhook.ts'
 import { type Run, type SwarmdCommand } from '../../command.ts';
 import { FlagReader } from '../../flags/values.ts';
 import {
-  type Column,
+  columnsOf,
   type ListOptions,
   printError,
   printLine,
@@ -14,15 +14,7 @@ import {
 import { humanDuration, naturalCompare } from '../../../presentation/format.ts';
 import { runForEach, runWithApi } from '../../connection/run.ts';
 
-const columns: readonly Column[] = [
-  ['NAME', 'Name'],
-  ['ORIGIN', 'Origin'],
-  ['ALERTS', 'Alerts'],
-  ['STACKS', 'Stacks'],
-  ['PENDING', 'Pending'],
-  ['DROPPED', 'Dropped'],
-  ['LAST ATTEMPT', 'LastAttempt'],
-];
+const columns = columnsOf('Name', 'Origin', 'Alerts', 'Stacks', 'Pending', 'Dropped', 'LastAttempt');
 
 export function registerWebhook(program: SwarmdCommand, run: Run): void {
   const webhook = program.sub('webhook', 'post alerts to a URL');

@@ -10,7 +10,7 @@ import { platformProblem } from '../../../model/placement/platform.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { type Column, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
+import { columnsOf, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
 import { requireClusterImages } from './build.ts';
 import { postToEngine, withEngineSocket } from './engine-socket.ts';
 import { formatBytes } from '../../../model/quantities.ts';
@@ -80,15 +80,7 @@ async function upload(cli: CliEnv, command: SwarmdCommand, images: readonly stri
   });
 }
 
-const columns: readonly Column[] = [
-  ['NAME', 'Name'],
-  ['ID', 'ID'],
-  ['PLATFORM', 'Platform'],
-  ['SIZE', 'Size'],
-  ['CREATED', 'CreatedAt'],
-  ['NODES', 'Nodes'],
-  ['USED BY', 'UsedBy'],
-];
+const columns = columnsOf('Name', 'ID', 'Platform', 'Size', ['CREATED', 'CreatedAt'], 'Nodes', 'UsedBy');
 
 export function listImages(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   return withApi(command, cli, async (api) => {

@@ -21,7 +21,14 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withApi } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
-import { formatTable, printError, printLine, printList, printWarnings } from '../../output/format.ts';
+import {
+  columnsOf,
+  formatTable,
+  printError,
+  printLine,
+  printList,
+  printWarnings,
+} from '../../output/format.ts';
 import { checkRepositoryFlags, withCatalogue } from './catalogue.ts';
 import { asConfigRevision, copyToConfig } from '../../../compat/cli/config-revisions.ts';
 import {
@@ -185,12 +192,7 @@ export const rollback: Action = (cli, command, [stack = '', number]) =>
     return await deploy(cli, command, api, found, release);
   });
 
-const COLUMNS = [
-  ['REVISION', 'Revision'],
-  ['PACKAGE', 'Package'],
-  ['VERSION', 'Version'],
-  ['DEPLOYED', 'Deployed'],
-] as const;
+const COLUMNS = columnsOf('Revision', 'Package', 'Version', 'Deployed');
 
 function rowOf({ clock }: CliEnv, { stack, number, name, version, at }: Revision): Record<string, string> {
   return {

@@ -84,7 +84,6 @@ export function registerWhatIf(program: SwarmdCommand, run: Run): void {
     return withApi(self, cli, async (api) => {
       const found = await api.call('node.forecast', { lose, drain });
       printForecast(cli, found, format);
-      return 0;
     });
   });
 }

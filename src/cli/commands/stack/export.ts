@@ -33,7 +33,6 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
       );
       printWarnings(cli, warnings);
       printRaw(cli, text);
-      return 0;
     });
   });
 }

@@ -4,20 +4,14 @@ import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError, printLine, printList } from '../../output/format.ts';
+import { columnsOf, printError, printLine, printList } from '../../output/format.ts';
 import { deployOptionsOf, PLAN_FLAG, withApplyFlags } from './deploy-options.ts';
 import { applyTarget } from './deployment.ts';
 import { requireStacks } from './managers.ts';
 import { waitForStack } from './wait.ts';
 import { humanDuration } from '../../../presentation/format.ts';
 
-const COLUMNS = [
-  ['REVISION', 'Revision'],
-  ['DEPLOYED', 'Deployed'],
-  ['CAUSE', 'Cause'],
-  ['SERVICES', 'Services'],
-  ['NOTE', 'Note'],
-] as const;
+const COLUMNS = columnsOf('Revision', 'Deployed', 'Cause', 'Services', 'Note');
 
 export function registerStackHistory(parent: SwarmdCommand, run: Run): void {
   const history = parent

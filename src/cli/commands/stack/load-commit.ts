@@ -15,6 +15,5 @@ export function registerLoadCommit(program: SwarmdCommand, run: Run): void {
       const thread = startThread('daemon/follow/load-thread', { workerData, resourceLimits });
       const [result] = (await once(thread, 'message')) as [string];
       run.cli.openStdio().output.write(result);
-      return 0;
     });
 }

@@ -7,7 +7,7 @@ import { withAutoscaling } from '../../../presentation/autoscale.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection } from '../../context.ts';
 import { withAtFlag } from '../../connection/past.ts';
-import { printError, printList } from '../../output/format.ts';
+import { columnsOf, printError, printList } from '../../output/format.ts';
 import { printServices, printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { registerStackConfig } from './config.ts';
 import { registerStackDeploy } from './deploy.ts';
@@ -50,10 +50,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     const rows = counts.flatMap(([name, count]) =>
       count === 0 ? [] : { Name: name, Services: String(count) },
     );
-    const columns = [
-      ['NAME', 'Name'],
-      ['SERVICES', 'Services'],
-    ] as const;
+    const columns = columnsOf('Name', 'Services');
     printList(cli, rows, columns, { format }, 'Name');
     for (const [name, count] of counts)
       if (count === 0 && format === 'table')

@@ -3,10 +3,8 @@ import * as z from 'zod';
 import type { ConfigId, SecretId } from '../../ids.ts';
 import type { CertificateSource, RateLimit, RouteConfig, RouteFile } from '../../routes/route.ts';
 import type { AcmeConfig, RouterConfig } from '../../routes/settings.ts';
-import { integer, list, number, object, text, variants } from '../schema.ts';
+import { integer, list, number, object, portNumber as port, text, variants } from '../schema.ts';
 import { ROUTE_DURATION_MS_MAX } from '../../routes/limits.ts';
-
-const port = integer(1, 65_535);
 
 function duration(minMs: number): z.ZodNumber {
   return number(minMs, ROUTE_DURATION_MS_MAX);

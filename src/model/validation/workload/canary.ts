@@ -1,20 +1,15 @@
 /** The schema and the validation rules of canaries. */
 import * as z from 'zod';
-import { type CanaryAnalysis, type CanaryConfig, defaultCanaryAnalysis } from '../../canary/config.ts';
+import type { CanaryConfig } from '../../canary/config.ts';
 import type { ServiceSpec } from '../../spec.ts';
-import { integer, number, object, type Problems } from '../schema.ts';
-
-const analysis = object<CanaryAnalysis>({
-  periodMs: number(0).default(defaultCanaryAnalysis.periodMs),
-  requestsMin: integer(1).default(defaultCanaryAnalysis.requestsMin),
-  errorMarginPercent: number(0, 100).default(defaultCanaryAnalysis.errorMarginPercent),
-  latencyRatioMax: number(1, 1000).default(defaultCanaryAnalysis.latencyRatioMax),
-});
+import { integer, object, type Problems } from '../schema.ts';
+import { valueSchema } from '../settings-schema.ts';
+import { canaryAnalysis } from '../../settings/update.ts';
 
 export const canarySchema = object<CanaryConfig>({
   replicas: z.union([integer(1), z.literal('all')], 'must be all, or a whole number of 1 or more'),
   weight: integer(0, 100).optional(),
-  analysis: analysis.optional(),
+  analysis: valueSchema(canaryAnalysis).optional(),
 });
 
 export function checkCanary({ canary, mode, task, routes = [] }: ServiceSpec, problems: Problems): void {

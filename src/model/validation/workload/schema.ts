@@ -4,9 +4,8 @@ import type { NetworkPolicy, PolicyPeer, PolicyPort, PolicyRule } from '../../ne
 import type { ExposedPort, Selector, SelectorPort } from '../../network/selector.ts';
 import type { ReplicaLimit, SpreadLimit } from '../../placement/spread.ts';
 import type { Taint, Toleration } from '../../placement/taints.ts';
-import { integer, list, nonEmptyText, object, record, text } from '../schema.ts';
+import { integer, list, nonEmptyText, object, portNumber as port, record, text } from '../schema.ts';
 
-const port = integer(1, 65_535);
 const protocol = z.enum(['tcp', 'udp', 'sctp']).default('tcp');
 
 export const selectorSchema = object<Selector>({

@@ -3,9 +3,10 @@ import { initialReplicas, isAsleep } from '../../../model/autoscale.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../../model/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { deviceRequests } from './container.ts';
-import { bytes, changed, cpus, duration, type Keys, section, some, unless, without } from './values.ts';
-import { type CanaryConfig, defaultCanaryAnalysis } from '../../../model/canary/config.ts';
-import { ordered, plainKeys } from './settings.ts';
+import { bytes, changed, cpus, type Keys, section, some, unless, without } from './values.ts';
+import type { CanaryConfig } from '../../../model/canary/config.ts';
+import { ordered, plainKeys, written } from './settings.ts';
+import { canaryAnalysis } from '../../../model/settings/update.ts';
 
 const DEPLOY_ORDER = `
   mode replicas labels endpoint_mode resources restart_policy update_config rollback_config placement
@@ -70,17 +71,10 @@ function resourceKeys({
 }
 
 function canaryKeys({ replicas, weight, analysis }: CanaryConfig): Keys {
-  const given = analysis && changed(analysis, defaultCanaryAnalysis);
-  const limits = section({
-    period: duration(given?.periodMs),
-    min_requests: given?.requestsMin,
-    error_margin: given?.errorMarginPercent,
-    latency_ratio: given?.latencyRatioMax,
-  });
   return {
     'x-canary': replicas,
     'x-canary-weight': weight,
-    'x-canary-analysis': analysis && (limits ?? true),
+    'x-canary-analysis': written(canaryAnalysis, analysis),
   };
 }
 

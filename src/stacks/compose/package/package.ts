@@ -11,16 +11,17 @@ import {
   bool,
   checkKeys,
   choice,
-  compact,
   get,
   integer,
   itemsOf,
   mapping,
+  mappingWith,
   optional,
   text,
   writtenText,
 } from '../yaml/reader.ts';
 import { type MappingNode, parseYaml, type YamlNode } from '../yaml/tree.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** Maximum size of a package, which the cluster stores in a config for each revision. */
 export const PACKAGE_BYTES_MAX = 256 * 1024;
@@ -81,8 +82,7 @@ export function readPackage(file: string, content: string): Package {
       `${file} is not a package: it has no \`${ROOT}\`; deploy a plain compose file with swarmd stack deploy`,
     );
   }
-  const head = mapping(node, ROOT);
-  checkKeys(head, ROOT, { known: ['name', 'version', 'description', 'notes', 'options'] }, []);
+  const head = mappingWith(node, ROOT, { known: ['name', 'version', 'description', 'notes', 'options'] }, []);
   const options = new Map<string, PackageOption>();
   for (const [name, { value, mark }] of optional(head, ROOT, 'options', mapping)?.entries ?? []) {
     const path = `${ROOT}.options.${name}`;

@@ -10,10 +10,10 @@ import {
   bool,
   bytes,
   checkKeys,
-  compact,
   get,
   itemsOf,
   mapping,
+  mappingWith,
   nullableMap,
   optional,
   text,
@@ -23,6 +23,7 @@ import {
 } from '../yaml/reader.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import type { KeyTable } from './keys.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** A secret that `RUN --mount=type=secret` reads: from an absolute path, or from a variable's value. */
 export type BuildSecret = { readonly id: string } & ({ readonly file: string } | { readonly value: string });
@@ -184,8 +185,7 @@ function readRecipe(
   root: MappingNode,
   context: LoadContext,
 ): BuildRecipe {
-  const build = mapping(longBuild(node), path);
-  checkKeys(build, path, buildKeys, context.warnings);
+  const build = mappingWith(longBuild(node), path, buildKeys, context.warnings);
   const read = <T>(key: string, reader: (value: YamlNode, at: string) => T): T | undefined =>
     optional(build, path, key, reader);
   const located = (place: string): string => (isRemoteContext(place) ? place : absolutePath(context, place));

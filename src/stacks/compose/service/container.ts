@@ -17,14 +17,14 @@ import {
   bool,
   checkKeys,
   command,
-  compact,
   durationMs,
   fileMode,
   get,
   integer,
-  mapping,
-  optional,
   itemsOf,
+  mapping,
+  mappingWith,
+  optional,
   text,
   textList,
   textOrList,
@@ -35,6 +35,7 @@ import { fileReferenceKeys, healthKeys, ulimitKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { containerEntries } from '../../../model/settings/entries.ts';
 import { readSettings } from './settings.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** Mode of a secret or config file when none is given. */
 const FILE_MODE = 0o444;
@@ -107,8 +108,7 @@ function readImage(service: MappingNode, path: string, runtime: RuntimeKind): st
 }
 
 function readHealthCheck(node: YamlNode, path: string, context: LoadContext): HealthCheck {
-  const check = mapping(node, path);
-  checkKeys(check, path, healthKeys, context.warnings);
+  const check = mappingWith(node, path, healthKeys, context.warnings);
   const disable = optional(check, path, 'disable', bool) ?? false;
   const test = optional(check, path, 'test', readHealthTest);
   if (disable) {

@@ -7,18 +7,7 @@ import { cycleText, findCycle } from '../../../model/stack/dependency-cycle.ts';
 import { containsError } from '../collect-errors.ts';
 import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
-import {
-  bool,
-  checkKeys,
-  choice,
-  get,
-  itemsOf,
-  mapping,
-  optional,
-  text,
-  warn,
-  wrongKind,
-} from '../yaml/reader.ts';
+import { bool, choice, get, itemsOf, mappingWith, optional, text, warn, wrongKind } from '../yaml/reader.ts';
 import type { MappingEntry, MappingNode, Mark, YamlNode } from '../yaml/tree.ts';
 import type { ReadService } from './sharing.ts';
 
@@ -95,8 +84,12 @@ function readDependsOn(service: MappingNode, servicePath: string, context: LoadC
     }));
   return Array.from(node.entries, ([name, { value, mark }]) => {
     const at = `${path}.${name}`;
-    const settings = mapping(value, at);
-    checkKeys(settings, at, { known: ['condition', 'required', 'restart'] }, context.warnings);
+    const settings = mappingWith(
+      value,
+      at,
+      { known: ['condition', 'required', 'restart'] },
+      context.warnings,
+    );
     return {
       service: name,
       condition: CONDITIONS[optional(settings, at, 'condition', readCondition) ?? 'service_started'],

@@ -15,13 +15,14 @@ import {
   bytes,
   checkKeys,
   choice,
-  compact,
+  fields,
   get,
   integer,
+  itemsOf,
   mapping,
+  mappingWith,
   nanoCpus,
   optional,
-  itemsOf,
   text,
   warn,
   wrongKind,
@@ -30,7 +31,6 @@ import { readSwap } from './engine.ts';
 import {
   deployKeys,
   limitsKeys,
-  affinityKeys,
   placementKeys,
   reservationsKeys,
   resourcesKeys,
@@ -39,7 +39,8 @@ import {
   updateKeys,
 } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
-import { readPlacementRules } from './placement/rules.ts';
+import { readPlacementRules } from './placement-rules.ts';
+import { compact } from '../../../base/compact.ts';
 
 const PLAIN_SECTIONS = {
   restart_policy: restartKeys,
@@ -51,12 +52,9 @@ const PLAIN_SECTIONS = {
 export function deploySection(service: MappingNode, path: string, context: LoadContext): MappingNode {
   const node = service.entries.get('deploy');
   if (node === undefined) return { kind: 'mapping', entries: new Map(), mark: service.mark, tag: '' };
-  const deploy = mapping(node.value, `${path}.deploy`);
-  checkKeys(deploy, `${path}.deploy`, deployKeys, context.warnings);
+  const deploy = mappingWith(node.value, `${path}.deploy`, deployKeys, context.warnings);
   for (const [key, table] of Object.entries(PLAIN_SECTIONS))
-    optional(deploy, `${path}.deploy`, key, (one, at) =>
-      checkKeys(mapping(one, at), at, table, context.warnings),
-    );
+    optional(deploy, `${path}.deploy`, key, (one, at) => mappingWith(one, at, table, context.warnings));
   return deploy;
 }
 
@@ -144,8 +142,12 @@ export function readResources(
   context: LoadContext,
 ): ResourceRequirements {
   const at = `${path}.deploy.resources`;
-  const resources = mapping(get(deploy, 'resources') ?? emptyOf(deploy), at);
-  checkKeys(resources, at, resourcesKeys, context.warnings);
+  const resources = mappingWith(
+    get(deploy, 'resources') ?? emptyOf(deploy),
+    at,
+    resourcesKeys,
+    context.warnings,
+  );
   const limitsNode = mapping(get(resources, 'limits') ?? emptyOf(resources), `${at}.limits`);
   const reservedNode = mapping(get(resources, 'reservations') ?? emptyOf(resources), `${at}.reservations`);
   checkKeys(limitsNode, `${at}.limits`, limitsKeys, context.warnings);
@@ -208,8 +210,12 @@ export function readPlacement(
   context: LoadContext,
 ): Placement {
   const at = `${path}.deploy.placement`;
-  const placement = mapping(get(deploy, 'placement') ?? emptyOf(deploy), at);
-  checkKeys(placement, at, placementKeys, context.warnings);
+  const placement = mappingWith(
+    get(deploy, 'placement') ?? emptyOf(deploy),
+    at,
+    placementKeys,
+    context.warnings,
+  );
   return {
     ...plain,
     ...compact({
@@ -235,27 +241,15 @@ export function readPlacement(
 
 /** A service of this stack is referenced by its key, any other by its full name. */
 function readAffinities(node: YamlNode, path: string, context: LoadContext): AffinityTerm[] {
+  const kinds = choice(['affinity', 'anti-affinity']);
+  const readers = { kind: kinds, service: text, label: text, topology: text, required: bool };
   return itemsOf(node, path).map(([item, at]) => {
-    const term = mapping(item, at);
-    checkKeys(term, at, affinityKeys, context.warnings);
-    const service = optional(term, at, 'service', text);
-    const label = optional(term, at, 'label', text);
+    const { kind = 'affinity', required = true, ...term } = fields(context.warnings, readers)(item, at);
+    const { service, label } = term;
     if ((service === undefined) === (label === undefined))
       throw composeError(item.mark, `${at} needs either a \`service\` or a \`label\``);
-    return {
-      kind: optional(term, at, 'kind', choice(['affinity', 'anti-affinity'])) ?? 'affinity',
-      ...compact({
-        service:
-          service === undefined
-            ? undefined
-            : context.services.has(service)
-              ? `${context.stack}_${service}`
-              : service,
-        label,
-        topology: optional(term, at, 'topology', text),
-      }),
-      required: optional(term, at, 'required', bool) ?? true,
-    };
+    const isOwn = service !== undefined && context.services.has(service);
+    return { kind, ...term, ...(isOwn && { service: `${context.stack}_${service}` }), required };
   });
 }
 

@@ -15,12 +15,12 @@ import { absolutePath } from '../paths.ts';
 import {
   bytes,
   checkKeys,
-  compact,
   get,
   integer,
-  mapping,
-  optional,
   itemsOf,
+  mapping,
+  mappingWith,
+  optional,
   text,
   textList,
   textMap,
@@ -29,6 +29,7 @@ import {
 } from '../yaml/reader.ts';
 import { credentialSpecKeys, deviceKeys, deviceRequestKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+import { compact } from '../../../base/compact.ts';
 
 export function readEngineSettings(
   service: MappingNode,
@@ -165,8 +166,7 @@ function readRequest(
   always: readonly string[],
   context: LoadContext,
 ): DeviceRequest {
-  const request = mapping(node, path);
-  checkKeys(request, path, deviceRequestKeys, context.warnings);
+  const request = mappingWith(node, path, deviceRequestKeys, context.warnings);
   const given = optional(request, path, 'capabilities', textList) ?? [];
   const capabilities = [...new Set([...given, ...always])];
   if (capabilities.length === 0)
@@ -202,8 +202,7 @@ function readPrivileges(
   const credentials = get(service, 'credential_spec');
   if (credentials !== undefined) {
     const at = `${path}.credential_spec`;
-    const spec = mapping(credentials, at);
-    checkKeys(spec, at, credentialSpecKeys, context.warnings);
+    const spec = mappingWith(credentials, at, credentialSpecKeys, context.warnings);
     const given = compact({
       config: optional(spec, at, 'config', (node, place) => {
         const name = text(node, place);

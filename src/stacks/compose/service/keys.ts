@@ -1,4 +1,5 @@
 /** The keys of each mapping in a compose file: supported, ignored with a warning, or rejected. */
+import { allEntries } from '../../../model/settings/entries.ts';
 
 /** The keys of a mapping: `known` ones are read, and `ignored` ones produce a warning with the given reason. */
 export interface KeyTable {
@@ -178,14 +179,16 @@ export const deployKeys: KeyTable = {
   ],
 };
 
-export const updateKeys: KeyTable = {
-  known: ['parallelism', 'delay', 'failure_action', 'monitor', 'max_failure_ratio', 'order'],
-};
+/** The standard keys of a section that holds only settings. */
+function declaredKeys(section: string): KeyTable {
+  const keys = allEntries.flatMap(({ key }) => (key?.startsWith(section) ? key.slice(section.length) : []));
+  return { known: keys.filter((key) => !key.startsWith('x-')) };
+}
 
-/** The same keys in a table of their own, because only `update_config` has canaries. */
-export const rollbackKeys: KeyTable = { ...updateKeys };
-
-export const restartKeys: KeyTable = { known: ['condition', 'delay', 'max_attempts', 'window'] };
+export const updateKeys = declaredKeys('deploy.update_config.');
+export const rollbackKeys = declaredKeys('deploy.rollback_config.');
+export const restartKeys = declaredKeys('deploy.restart_policy.');
+export const placementKeys = declaredKeys('deploy.placement.');
 
 export const resourcesKeys: KeyTable = { known: ['limits', 'reservations'] };
 export const limitsKeys: KeyTable = {
@@ -202,36 +205,9 @@ export const reservationsKeys: KeyTable = {
   },
 };
 
-export const placementKeys: KeyTable = { known: ['constraints', 'preferences', 'max_replicas_per_node'] };
-
-/** Keys of an entry of `deploy.placement.x-affinities`. */
-export const affinityKeys: KeyTable = { known: ['kind', 'service', 'label', 'topology', 'required'] };
-
 export const healthKeys: KeyTable = {
   known: ['test', 'interval', 'timeout', 'retries', 'start_period', 'start_interval', 'disable'],
 };
-
-/** Keys of an entry of the extension `x-artifacts`. */
-export const artifactKeys: KeyTable = { known: ['source', 'target', 'sha256', 'unpack', 'executable'] };
-/** Keys of the extension `x-probes`. */
-export const probesKeys: KeyTable = { known: ['startup', 'readiness', 'liveness'] };
-export const probeKeys: KeyTable = {
-  known: [
-    'http',
-    'tcp',
-    'grpc',
-    'exec',
-    'initial_delay',
-    'interval',
-    'timeout',
-    'failure_threshold',
-    'success_threshold',
-  ],
-};
-export const grpcProbeKeys: KeyTable = { known: ['port', 'service'] };
-export const hooksKeys: KeyTable = { known: ['post_start', 'pre_stop'] };
-export const hookKeys: KeyTable = { known: ['http', 'tcp', 'exec', 'sleep'] };
-export const httpProbeKeys: KeyTable = { known: ['port', 'path', 'scheme', 'headers', 'status'] };
 
 export const portKeys: KeyTable = {
   known: ['name', 'target', 'published', 'host_ip', 'protocol', 'mode'],

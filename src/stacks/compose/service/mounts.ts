@@ -11,14 +11,14 @@ import {
   bytes,
   checkKeys,
   choice,
-  compact,
-  get,
   fileMode,
+  get,
   integer,
+  itemsOf,
   mapping,
+  mappingWith,
   optional,
   parsed,
-  itemsOf,
   text,
   textMap,
   textOrList,
@@ -27,6 +27,7 @@ import {
 import { bindKeys, imageMountKeys, tmpfsKeys, volumeMountKeys, volumeOptionKeys } from './keys.ts';
 import { isHostPath, parseVolumeShort, PROPAGATIONS } from './volume-syntax.ts';
 import type { MappingNode, Mark, YamlNode } from '../yaml/tree.ts';
+import { compact } from '../../../base/compact.ts';
 
 export function readMounts(
   service: MappingNode,
@@ -193,7 +194,7 @@ function readLong(node: MappingNode, path: string, context: LoadContext, declare
     case 'image': {
       const options = get(node, 'image');
       if (options !== undefined) {
-        checkKeys(mapping(options, `${path}.image`), `${path}.image`, imageMountKeys, context.warnings);
+        mappingWith(options, `${path}.image`, imageMountKeys, context.warnings);
       }
       if (source === undefined) throw composeError(node.mark, `${path}: an image mount needs a \`source\``);
       return { type: 'image', source, ...base };
@@ -239,8 +240,7 @@ function readBind(
   const value = get(node, 'bind');
   if (value === undefined) return {};
   const at = `${path}.bind`;
-  const options = mapping(value, at);
-  checkKeys(options, at, bindKeys, context.warnings);
+  const options = mappingWith(value, at, bindKeys, context.warnings);
   const words = Object.keys(RECURSION) as (keyof typeof RECURSION)[];
   const bind = {
     ...(optional(options, at, 'create_host_path', bool) === true ? { createMountpoint: true } : {}),
@@ -254,8 +254,7 @@ function readBind(
 
 function readTmpfs(node: MappingNode, path: string, context: LoadContext): Mount['tmpfs'] {
   return optional(node, path, 'tmpfs', (value: YamlNode, at: string) => {
-    const tmpfs = mapping(value, at);
-    checkKeys(tmpfs, at, tmpfsKeys, context.warnings);
+    const tmpfs = mappingWith(value, at, tmpfsKeys, context.warnings);
     return compact({
       sizeBytes: optional(tmpfs, at, 'size', bytes),
       mode: optional(tmpfs, at, 'mode', fileMode),
@@ -272,8 +271,7 @@ function readMemory(node: YamlNode, path: string): VolumeOptions['memory'] {
 function readVolumeOptions(node: MappingNode, path: string, context: LoadContext): VolumeOptions {
   return (
     optional(node, path, 'volume', (value: YamlNode, at: string) => {
-      const volume = mapping(value, at);
-      checkKeys(volume, at, volumeOptionKeys, context.warnings);
+      const volume = mappingWith(value, at, volumeOptionKeys, context.warnings);
       return compact({
         noCopy: optional(volume, at, 'nocopy', bool),
         labels: optional(volume, at, 'labels', textMap),

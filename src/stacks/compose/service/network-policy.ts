@@ -11,9 +11,9 @@ import type { LoadContext } from '../load-context.ts';
 import {
   bool,
   checkKeys,
-  compact,
   itemsOf,
   mapping,
+  mappingWith,
   optional,
   parsed,
   text,
@@ -21,6 +21,7 @@ import {
   warn,
 } from '../yaml/reader.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+import { compact } from '../../../base/compact.ts';
 
 export function readNetworkPolicy(
   service: MappingNode,
@@ -28,8 +29,7 @@ export function readNetworkPolicy(
   context: LoadContext,
 ): NetworkPolicy | undefined {
   const policy = optional(service, path, 'x-network-policy', (value, at) => {
-    const node = mapping(value, at);
-    checkKeys(node, at, { known: ['ingress', 'egress', 'optional'] }, context.warnings);
+    const node = mappingWith(value, at, { known: ['ingress', 'egress', 'optional'] }, context.warnings);
     const rules = (direction: string, key: string): PolicyRule[] | undefined =>
       optional(node, at, direction, itemsOf)?.map(([item, place]) =>
         readRule(mapping(item, place), place, key, context),

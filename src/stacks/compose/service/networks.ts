@@ -6,22 +6,11 @@ import { predefinedNetwork } from '../../../model/network/predefined-networks.ts
 import type { NetworkAttachmentConfig, PortConfig, RuntimeKind } from '../../../model/spec.ts';
 import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
-import {
-  bool,
-  checkKeys,
-  compact,
-  get,
-  isNull,
-  mapping,
-  optional,
-  text,
-  textList,
-  textMap,
-  warn,
-} from '../yaml/reader.ts';
+import { bool, get, isNull, mappingWith, optional, text, textList, textMap, warn } from '../yaml/reader.ts';
 import { serviceNetworkKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { isSharedMode } from './sharing.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** The attachments to `networks`, or else to the stack's default network. */
 export function readServiceNetworks(
@@ -86,8 +75,7 @@ function readAttachment(
   path: string,
   context: LoadContext,
 ): Omit<NetworkAttachmentConfig, 'target'> {
-  const options = mapping(node, path);
-  checkKeys(options, path, serviceNetworkKeys, context.warnings);
+  const options = mappingWith(node, path, serviceNetworkKeys, context.warnings);
   return {
     aliases: optional(options, path, 'aliases', textList) ?? [],
     ...compact({

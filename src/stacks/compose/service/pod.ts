@@ -1,12 +1,13 @@
 /** Reads `x-init-containers` and `x-sidecars`: mappings from a container's name to service-style container keys. */
 import type { PodContainer, RuntimeKind, TaskSpec } from '../../../model/spec.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
-import { bool, checkKeys, compact, mapping, optional } from '../yaml/reader.ts';
+import { bool, checkKeys, mapping, optional } from '../yaml/reader.ts';
 import { readContainer, warnOfProcessLimits } from './container.ts';
 import { deploySection, readResources } from './deploy.ts';
 import { readEngineSettings } from './engine.ts';
 import { podContainerKeys, podKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** The init containers and sidecars of a service, in file order. */
 export function readPod(

@@ -6,130 +6,90 @@ import type { Declared, LoadContext } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
 import {
   bool,
-  checkKeys,
   choice,
   command,
-  compact,
   durationMs,
-  get,
+  fields,
   integer,
-  mapping,
-  optional,
   itemsOf,
+  optional,
+  type Reader,
   text,
   textMap,
+  type Warnings,
 } from '../yaml/reader.ts';
-import {
-  artifactKeys,
-  grpcProbeKeys,
-  hookKeys,
-  hooksKeys,
-  httpProbeKeys,
-  probeKeys,
-  probesKeys,
-} from './keys.ts';
 import type { MappingNode, Mark, YamlNode } from '../yaml/tree.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** The probes of a service; undefined where it has none. */
 export function readProbes(service: MappingNode, path: string, context: LoadContext): Probes | undefined {
-  const at = `${path}.x-probes`;
-  const node = get(service, 'x-probes');
-  if (node === undefined) return undefined;
-  const probes = mapping(node, at);
-  checkKeys(probes, at, probesKeys, context.warnings);
-  const read = (kind: string): Probe | undefined =>
-    optional(probes, at, kind, (probe, probePath) => readProbe(probe, probePath, context));
-  return compact({ startup: read('startup'), readiness: read('readiness'), liveness: read('liveness') });
+  const probe: Reader<Probe> = (node, at) => readProbe(node, at, context.warnings);
+  const read = fields(context.warnings, { startup: probe, readiness: probe, liveness: probe });
+  return optional(service, path, 'x-probes', read);
 }
 
-function readProbe(node: YamlNode, path: string, context: LoadContext): Probe {
-  const probe = mapping(node, path);
-  checkKeys(probe, path, probeKeys, context.warnings);
-  const actions: readonly (ProbeAction | undefined)[] = [
-    ...commonActions(probe, path, context),
-    optional(probe, path, 'grpc', (value, at) => readGrpc(value, at, context)),
-  ];
-  const [action, ...others] = actions.filter((candidate) => candidate !== undefined);
-  if (action === undefined || others.length > 0) {
-    throw composeError(probe.mark, `${path} needs one of \`http\`, \`tcp\`, \`grpc\` and \`exec\``);
-  }
-  return {
-    action,
-    ...compact({
-      initialDelayMs: optional(probe, path, 'initial_delay', durationMs),
-      intervalMs: optional(probe, path, 'interval', durationMs),
-      timeoutMs: optional(probe, path, 'timeout', durationMs),
-      failureThreshold: optional(probe, path, 'failure_threshold', integer(1)),
-      successThreshold: optional(probe, path, 'success_threshold', integer(1)),
-    }),
-  };
+function readProbe(node: YamlNode, path: string, warnings: Warnings): Probe {
+  const { http, tcp, grpc, exec, initialDelay, interval, timeout, ...thresholds } = fields(warnings, {
+    http: httpAction(warnings),
+    tcp: tcpAction,
+    grpc: grpcAction(warnings),
+    exec: execAction,
+    initialDelay: durationMs,
+    interval: durationMs,
+    timeout: durationMs,
+    failureThreshold: integer(1),
+    successThreshold: integer(1),
+  })(node, path);
+  const [action, ...others] = [http, tcp, grpc, exec].filter((one) => one !== undefined);
+  if (action === undefined || others.length > 0)
+    throw composeError(node.mark, `${path} needs one of \`http\`, \`tcp\`, \`grpc\` and \`exec\``);
+  const times = compact({ initialDelayMs: initialDelay, intervalMs: interval, timeoutMs: timeout });
+  return { action, ...times, ...thresholds };
 }
 
 /** The hooks of a service; undefined where it has none. */
-export function readHooks(service: MappingNode, path: string, context: LoadContext): Hooks | undefined {
-  const readHook = (node: YamlNode, at: string): HookAction => {
-    const hook = mapping(node, at);
-    checkKeys(hook, at, hookKeys, context.warnings);
-    const sleep = optional(
-      hook,
-      at,
-      'sleep',
-      (...value) => ({ kind: 'sleep', durationMs: durationMs(...value) }) as const,
-    );
-    const [action, ...others] = [...commonActions(hook, at, context), sleep].filter(
-      (one) => one !== undefined,
-    );
+export function readHooks(service: MappingNode, path: string, { warnings }: LoadContext): Hooks | undefined {
+  const actions = { http: httpAction(warnings), tcp: tcpAction, exec: execAction, sleep: sleepAction };
+  const hook: Reader<HookAction> = (node, at) => {
+    const [action, ...others] = Object.values(fields(warnings, actions)(node, at));
     if (action !== undefined && others.length === 0) return action;
-    throw composeError(hook.mark, `${at} needs one of \`http\`, \`tcp\`, \`exec\` and \`sleep\``);
+    throw composeError(node.mark, `${at} needs one of \`http\`, \`tcp\`, \`exec\` and \`sleep\``);
   };
-  return optional(service, path, 'x-hooks', (node, at) => {
-    const hooks = mapping(node, at);
-    checkKeys(hooks, at, hooksKeys, context.warnings);
-    return compact({
-      postStart: optional(hooks, at, 'post_start', readHook),
-      preStop: optional(hooks, at, 'pre_stop', readHook),
-    });
-  });
+  return optional(service, path, 'x-hooks', fields(warnings, { postStart: hook, preStop: hook }));
 }
 
 /** What both a probe and a hook can do. */
 type CommonAction = ProbeAction & HookAction;
 
-function commonActions(node: MappingNode, path: string, context: LoadContext): (CommonAction | undefined)[] {
-  return [
-    optional(node, path, 'http', (value, at) => readHttp(value, at, context)),
-    optional(node, path, 'tcp', (value, at) => ({ kind: 'tcp', port: integer(1)(value, at) }) as const),
-    optional(node, path, 'exec', (value, at) => ({ kind: 'exec', command: command(value, at) }) as const),
-  ];
+const tcpAction: Reader<CommonAction> = (node, at) => ({ kind: 'tcp', port: integer(1)(node, at) });
+const execAction: Reader<CommonAction> = (node, at) => ({ kind: 'exec', command: command(node, at) });
+const sleepAction: Reader<HookAction> = (node, at) => ({ kind: 'sleep', durationMs: durationMs(node, at) });
+
+/** A port alone, or a mapping. */
+function grpcAction(warnings: Warnings): Reader<ProbeAction> {
+  return (node, path) => {
+    if (node.kind === 'scalar') return { kind: 'grpc', port: integer(1)(node, path) };
+    const { port, ...rest } = fields(warnings, { port: integer(1), service: text })(node, path);
+    if (port === undefined) throw composeError(node.mark, `${path} needs a \`port\``);
+    return { kind: 'grpc', port, ...rest };
+  };
 }
 
 /** A port alone, or a mapping. */
-function readGrpc(node: YamlNode, path: string, context: LoadContext): ProbeAction {
-  if (node.kind === 'scalar') return { kind: 'grpc', port: integer(1)(node, path) };
-  const grpc = mapping(node, path);
-  checkKeys(grpc, path, grpcProbeKeys, context.warnings);
-  const port = optional(grpc, path, 'port', integer(1));
-  if (port === undefined) throw composeError(grpc.mark, `${path} needs a \`port\``);
-  return { kind: 'grpc', port, ...compact({ service: optional(grpc, path, 'service', text) }) };
-}
-
-/** A port alone, or a mapping. */
-function readHttp(node: YamlNode, path: string, context: LoadContext): CommonAction {
-  if (node.kind === 'scalar') return { kind: 'http', port: integer(1)(node, path) };
-  const http = mapping(node, path);
-  checkKeys(http, path, httpProbeKeys, context.warnings);
-  const port = optional(http, path, 'port', integer(1));
-  if (port === undefined) throw composeError(http.mark, `${path} needs a \`port\``);
-  const status = optional(http, path, 'status', readStatus);
-  return {
-    kind: 'http',
-    port,
-    ...compact({
-      path: optional(http, path, 'path', text),
-      scheme: optional(http, path, 'scheme', choice(['http', 'https'])),
-      headers: optional(http, path, 'headers', textMap),
-    }),
-    ...status,
+function httpAction(warnings: Warnings): Reader<CommonAction> {
+  const scheme = choice(['http', 'https']);
+  const read = fields(warnings, {
+    port: integer(1),
+    path: text,
+    scheme,
+    headers: textMap,
+    status: readStatus,
+  });
+  return (node, path) => {
+    if (node.kind === 'scalar') return { kind: 'http', port: integer(1)(node, path) };
+    const { port, status, ...rest } = read(node, path);
+    if (port === undefined) throw composeError(node.mark, `${path} needs a \`port\``);
+    return { kind: 'http', port, ...rest, ...status };
   };
 }
 
@@ -150,25 +110,12 @@ export function readArtifacts(
   context: LoadContext,
   declared: Declared,
 ): readonly Artifact[] | undefined {
-  const at = `${path}.x-artifacts`;
-  const node = get(service, 'x-artifacts');
-  if (node === undefined) return undefined;
-  return itemsOf(node, at).map(([item, itemPath]) => {
-    if (item.kind === 'scalar')
-      return { source: sourceOf(text(item, itemPath), item.mark, itemPath, context, declared) };
-    const artifact = mapping(item, itemPath);
-    checkKeys(artifact, itemPath, artifactKeys, context.warnings);
-    const source = optional(artifact, itemPath, 'source', text);
-    if (source === undefined) throw composeError(artifact.mark, `${itemPath} needs a \`source\``);
-    return {
-      source: sourceOf(source, artifact.mark, itemPath, context, declared),
-      ...compact({
-        target: optional(artifact, itemPath, 'target', text),
-        sha256: optional(artifact, itemPath, 'sha256', text),
-        unpack: optional(artifact, itemPath, 'unpack', bool),
-        executable: optional(artifact, itemPath, 'executable', bool),
-      }),
-    };
+  const readers = { source: text, target: text, sha256: text, unpack: bool, executable: bool };
+  return optional(service, path, 'x-artifacts', itemsOf)?.map(([item, at]) => {
+    const { source, ...rest } =
+      item.kind === 'scalar' ? { source: text(item, at) } : fields(context.warnings, readers)(item, at);
+    if (source === undefined) throw composeError(item.mark, `${at} needs a \`source\``);
+    return { source: sourceOf(source, item.mark, at, context, declared), ...rest };
   });
 }
 

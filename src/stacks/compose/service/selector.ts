@@ -20,12 +20,10 @@ import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
 import {
   bool,
-  checkKeys,
-  compact,
   get,
   integer,
   itemsOf,
-  mapping,
+  mappingWith,
   optional,
   parsed,
   text,
@@ -35,6 +33,7 @@ import {
 } from '../yaml/reader.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { serviceKeys } from './keys.ts';
+import { compact } from '../../../base/compact.ts';
 
 const KEY = 'x-selector';
 const selectorKeys = {
@@ -55,8 +54,7 @@ export function readSelector(service: MappingNode, path: string, context: LoadCo
   }
   const at = `${path}.${KEY}`;
   if (node.kind === 'scalar') return { labels: readLabels(node, at), ports: [] };
-  const keys = mapping(node, at);
-  checkKeys(keys, at, selectorKeys, context.warnings);
+  const keys = mappingWith(node, at, selectorKeys, context.warnings);
   return {
     labels: optional(keys, at, 'labels', readLabels) ?? {},
     ports: (optional(keys, at, 'ports', itemsOf) ?? []).map(([item, itemAt]) =>

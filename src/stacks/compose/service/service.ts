@@ -20,13 +20,12 @@ import {
   bool,
   checkKeys,
   choice,
-  compact,
   get,
   integer,
-  mapping,
+  itemsOf,
+  mappingWith,
   optional,
   parsed,
-  itemsOf,
   text,
   textMap,
   warn,
@@ -46,6 +45,7 @@ import { readCanary } from './canary.ts';
 import { readExposed, readSelector } from './selector.ts';
 import { serviceEntries } from '../../../model/settings/entries.ts';
 import { readSettings } from './settings.ts';
+import { compact } from '../../../base/compact.ts';
 
 export function readService(
   name: string,
@@ -126,8 +126,7 @@ function readLogging(
   path: string,
   context: LoadContext,
 ): { name: string; options: Record<string, string> } {
-  const logging = mapping(node, path);
-  checkKeys(logging, path, loggingKeys, context.warnings);
+  const logging = mappingWith(node, path, loggingKeys, context.warnings);
   return {
     name: optional(logging, path, 'driver', text) ?? '',
     options: optional(logging, path, 'options', textMap) ?? {},

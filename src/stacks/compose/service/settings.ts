@@ -34,6 +34,10 @@ function nodeAt(parent: MappingNode, path: string, key: string): YamlNode | unde
   );
 }
 
+export function valueReader<V>(type: ValueType<V>, warnings: yaml.Warnings): yaml.Reader<V | undefined> {
+  return (node, at) => readValue(type, node, at, warnings) as V | undefined;
+}
+
 /** Most upper limits are left to the schema. */
 function readValue(type: ValueType, node: YamlNode, at: string, warnings: yaml.Warnings): unknown {
   switch (type.kind) {
@@ -50,6 +54,8 @@ function readValue(type: ValueType, node: YamlNode, at: string, warnings: yaml.W
       return yaml.integer(type.min)(node, at);
     case 'number':
       return yaml.decimal(node, at);
+    case 'percentage':
+      return yaml.percent(node, at);
     case 'duration':
       return yaml.durationMs(node, at);
     case 'choice':

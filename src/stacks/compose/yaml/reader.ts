@@ -13,6 +13,7 @@ import { parseBytes, parseDurationMs, parseNanoCpus } from '../../../model/quant
 import type { KeyTable } from '../service/keys.ts';
 import { splitShellWords } from '../service/shell-words.ts';
 import type { MappingEntry, MappingNode, Mark, ScalarNode, YamlNode } from './tree.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** A setting that was accepted but is ignored, or is probably unintended. */
 export interface StackWarning {
@@ -34,17 +35,6 @@ export function warn(warnings: Warnings, mark: Mark, key: string, message: strin
   warnings.push({ file: mark.file, line: mark.line, key, message });
 }
 
-type WithoutUndefined<T> = { [K in keyof T as undefined extends T[K] ? never : K]: T[K] } & {
-  [K in keyof T as undefined extends T[K] ? K : never]?: Exclude<T[K], undefined>;
-};
-
-/** The object without its undefined members. */
-export function compact<T extends object>(value: T): WithoutUndefined<T> {
-  const result: Record<string, unknown> = {};
-  for (const key in value) if (value[key] !== undefined) result[key] = value[key];
-  return result as WithoutUndefined<T>;
-}
-
 export function isNull(node: YamlNode | undefined): boolean {
   return node === undefined || (node.kind === 'scalar' && node.value === null);
 }
@@ -55,13 +45,10 @@ export function get(mapping: MappingNode, key: string): YamlNode | undefined {
   return isNull(value) ? undefined : value;
 }
 
+export type Reader<T> = (node: YamlNode, path: string) => T;
+
 /** Reads `key` with `read` if it is present. */
-export function optional<T>(
-  mapping: MappingNode,
-  path: string,
-  key: string,
-  read: (node: YamlNode, path: string) => T,
-): T | undefined {
+export function optional<T>(mapping: MappingNode, path: string, key: string, read: Reader<T>): T | undefined {
   const value = get(mapping, key);
   return value === undefined ? undefined : read(value, path === '' ? key : `${path}.${key}`);
 }
@@ -125,6 +112,25 @@ export function mapping(node: YamlNode, path: string): MappingNode {
   throw wrongKind(node, path, 'a mapping');
 }
 
+/** A mapping whose keys have passed {@link checkKeys}. */
+export function mappingWith(node: YamlNode, path: string, table: KeyTable, warnings: Warnings): MappingNode {
+  const result = mapping(node, path);
+  checkKeys(result, path, table, warnings);
+  return result;
+}
+
+/** Reads a mapping that has no keys but those of `readers`, which are in camel case: `maxSkew` reads `max_skew`. */
+export function fields<T>(warnings: Warnings, readers: { [K in keyof T]: Reader<T[K]> }): Reader<Partial<T>> {
+  const keyOf = (field: string): string => field.replace(/[A-Z]/g, '_$&').toLowerCase();
+  return (node, path) => {
+    const given = mappingWith(node, path, { known: Object.keys(readers).map(keyOf) }, warnings);
+    const values = Object.entries<Reader<unknown>>(readers).map(
+      ([field, read]) => [field, optional(given, path, keyOf(field), read)] as const,
+    );
+    return compact(Object.fromEntries(values)) as Partial<T>;
+  };
+}
+
 /** The items of a list, each with its path. */
 export function itemsOf(node: YamlNode, path: string): readonly (readonly [item: YamlNode, path: string])[] {
   if (node.kind !== 'sequence') throw wrongKind(node, path, 'a list');
@@ -184,7 +190,7 @@ export function integer(min: number): (node: YamlNode, path: string) => number {
 }
 
 /** One of `choices`. */
-export function choice<const T extends string>(choices: readonly T[]): (node: YamlNode, path: string) => T {
+export function choice<const T extends string>(choices: readonly T[]): Reader<T> {
   return (node, path) => {
     const value = text(node, path);
     const found = choices.find((candidate) => candidate === value);
@@ -253,4 +259,11 @@ export function nullableMap(node: YamlNode, path: string): Map<string, string | 
 export function command(node: YamlNode, path: string): string[] {
   if (node.kind === 'sequence') return textList(node, path);
   return parsed(splitShellWords(text(node, path), 'compose'), node.mark, path);
+}
+
+export function percent(node: YamlNode, path: string): number {
+  const given = text(node, path);
+  const value = /^[0-9]+(?:\.[0-9]+)?%?$/.test(given) ? Number.parseFloat(given) : Infinity;
+  if (value > 100) throw composeError(node.mark, `${path} must be a percentage from 0 to 100`);
+  return value;
 }

@@ -1,5 +1,4 @@
 /** Reads an app: one container, or one process if it has no image. */
-import { compact } from '../../compose/yaml/reader.ts';
 import { defaultContainerSpec, defaultTaskSpec } from '../../../model/defaults.ts';
 import type { ContainerSpec } from '../../../model/spec.ts';
 import type { Field } from '../field.ts';
@@ -27,6 +26,7 @@ import {
 } from './sandbox.ts';
 import { durationMs, filled, nonEmpty } from './values.ts';
 import type { Context, Workload } from './workload.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** What Marathon adds to a definition that it exports. */
 const statusKeys = [

@@ -1,10 +1,10 @@
 /** Translates health checks and readiness checks into probes. */
-import { compact } from '../../compose/yaml/reader.ts';
 import type { Probe, ProbeAction, Probes } from '../../../model/spec.ts';
 import { PROBE_INTERVAL_MIN_MS } from '../../../model/validation/probes.ts';
 import type { Field } from '../field.ts';
 import type { Port } from './ports.ts';
 import { durationMs, filled, shellCommand } from './values.ts';
+import { compact } from '../../../base/compact.ts';
 
 const protocols = ['HTTP', 'HTTPS', 'TCP', 'COMMAND', 'MESOS_HTTP', 'MESOS_HTTPS', 'MESOS_TCP'] as const;
 

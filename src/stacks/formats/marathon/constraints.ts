@@ -1,5 +1,4 @@
 /** Translates Marathon's constraints and resource roles into a placement. */
-import { compact } from '../../compose/yaml/reader.ts';
 import { parseIpAddress } from '../../../model/network/ip-address.ts';
 import { defaultPlacement } from '../../../model/defaults.ts';
 import { isLabelKey } from '../../../model/placement/constraint.ts';
@@ -9,6 +8,7 @@ import type { ReplicaLimit, SpreadLimit } from '../../../model/placement/spread.
 import type { Toleration } from '../../../model/placement/taints.ts';
 import type { Field } from '../field.ts';
 import { nonEmpty } from './values.ts';
+import { compact } from '../../../base/compact.ts';
 
 const operators = ['UNIQUE', 'CLUSTER', 'GROUP_BY', 'LIKE', 'UNLIKE', 'MAX_PER', 'IS'] as const;
 const HOSTNAME = 'node.hostname';

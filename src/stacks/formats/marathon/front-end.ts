@@ -1,5 +1,4 @@
 /** The front end for Marathon's JSON: each app and pod becomes a service. docs/guides/formats/marathon.md has the mapping. */
-import { compact } from '../../compose/yaml/reader.ts';
 import { defaultServiceSpec } from '../../../model/defaults.ts';
 import type { NetworkId } from '../../../model/ids.ts';
 import type { NetworkAttachmentConfig, ServiceSpec } from '../../../model/spec.ts';
@@ -14,6 +13,7 @@ import { hostPortConfigs } from './ports.ts';
 import { nonEmpty } from './values.ts';
 import { Vips } from './vips.ts';
 import { isStateful, type Workload } from './workload.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** What connects the workloads of a stack. */
 interface Connections {

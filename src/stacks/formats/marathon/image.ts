@@ -1,8 +1,8 @@
 /** Reads the image of an app or of a pod's container, and the settings that need one. */
-import { compact } from '../../compose/yaml/reader.ts';
 import { imageReferenceProblem } from '../../../model/image-reference.ts';
 import type { ContainerSpec } from '../../../model/spec.ts';
 import type { Field } from '../field.ts';
+import { compact } from '../../../base/compact.ts';
 
 export function readImage(field: Field): string {
   const image = field.text();

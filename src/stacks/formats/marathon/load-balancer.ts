@@ -1,5 +1,4 @@
 /** Translates service ports into published ports, and marathon-lb's `HAPROXY_*` labels into routes. */
-import { compact } from '../../compose/yaml/reader.ts';
 import { isAddressHost, normalizeHost, normalizePath } from '../../../model/routes/normalize.ts';
 import type { RouteConfig } from '../../../model/routes/route.ts';
 import { routerDefaults } from '../../../model/routes/settings.ts';
@@ -7,6 +6,7 @@ import type { PortConfig } from '../../../model/spec.ts';
 import type { Field } from '../field.ts';
 import type { Port } from './ports.ts';
 import type { Workload } from './workload.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** Takes the label `HAPROXY_n_NAME` of one port. */
 type LabelReader = (name: string) => Field | undefined;

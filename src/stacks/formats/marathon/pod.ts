@@ -1,5 +1,4 @@
 /** Reads a pod: its first container is the task's main one, and the others are sidecars. */
-import { compact } from '../../compose/yaml/reader.ts';
 import { defaultContainerSpec, defaultTaskSpec } from '../../../model/defaults.ts';
 import type { ContainerSpec, PodContainer } from '../../../model/spec.ts';
 import type { Field } from '../field.ts';
@@ -27,6 +26,7 @@ import {
 } from './sandbox.ts';
 import { durationMs, filled, nonEmpty } from './values.ts';
 import type { Context, Workload } from './workload.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** Mounts one of the pod's volumes in a container. */
 type Mounter = (sandbox: Sandbox, path: string, readOnly: boolean) => void;

@@ -1,10 +1,10 @@
 /** Translates resources, the upgrade strategy and the launch back-off. */
-import { compact } from '../../compose/yaml/reader.ts';
 import { defaultRestartPolicy, defaultUpdateConfig, NANO_CPUS_MIN } from '../../../model/defaults.ts';
 import type { ResourceAmount, RestartPolicy, UpdateConfig } from '../../../model/spec.ts';
 import type { TaskCount } from '../../../model/workload/rollout.ts';
 import type { Field } from '../field.ts';
 import { amount, durationMs } from './values.ts';
+import { compact } from '../../../base/compact.ts';
 
 const MIB = 1024 * 1024;
 /** Mesos sets no lower memory limit than this. */

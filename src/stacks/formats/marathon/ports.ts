@@ -1,9 +1,9 @@
 /** Reads the ports of apps and pods, and gives them their specs and variables. */
-import { compact } from '../../compose/yaml/reader.ts';
 import type { PortConfig } from '../../../model/spec.ts';
 import type { Field } from '../field.ts';
 import type { Networking } from './networks.ts';
 import { filled } from './values.ts';
+import { compact } from '../../../base/compact.ts';
 
 type Protocol = 'tcp' | 'udp';
 

@@ -1,5 +1,4 @@
 /** The files of one container: its sandbox directory, fetched artifacts, volumes and secrets. */
-import { compact } from '../../compose/yaml/reader.ts';
 import type { SecretId } from '../../../model/ids.ts';
 import type { Artifact, ContainerSpec, FileReference, Mount } from '../../../model/spec.ts';
 import { unpacksByName } from '../../../model/workload/volumes.ts';
@@ -7,6 +6,7 @@ import type { Field } from '../field.ts';
 import type { StackBuilder } from '../stack-builder.ts';
 import { maskUrl } from '../../../model/access/masks.ts';
 import { filled, literal, nonEmpty } from './values.ts';
+import { compact } from '../../../base/compact.ts';
 
 export const SANDBOX = '/mnt/mesos/sandbox';
 

@@ -65,6 +65,8 @@ describe('service create', () => {
       (await create('--autoscale', 'top=3')).stderr,
       /invalid option "top=3": must be one of off, min=N, max=N, cpu=70%/,
     );
+    for (const bad of ['on,max=2', 'max=off', 'max=2,min=off', 'max=2,idle-after=off'])
+      assert.equal((await create('--autoscale', bad)).exitCode, 125, bad);
     assert.equal((await create('--autoscale', 'min=2,max=9,cpu=70%')).exitCode, 0);
     const config = { min: 2, max: 9, cpu: { percent: 70 }, shrinkAfterMs: 300_000 };
     assert.deepEqual(

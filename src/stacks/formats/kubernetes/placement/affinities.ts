@@ -3,7 +3,6 @@
  *
  * A term names one service. To stand for several, it names a label that is put on each of them.
  */
-import { compact } from '../../../compose/yaml/reader.ts';
 import type { AffinityTerm, ServiceSpec } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
@@ -15,6 +14,7 @@ import type { Claim } from '../storage/claims.ts';
 import type { PodWorkload } from '../workloads/workload.ts';
 import { HOSTNAME_KEY, nodeKey } from './node-selector.ts';
 import { EVERY_NODE } from './placement.ts';
+import { compact } from '../../../../base/compact.ts';
 
 type Target = Pick<AffinityTerm, 'service' | 'label'>;
 

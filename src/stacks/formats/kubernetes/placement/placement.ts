@@ -1,5 +1,4 @@
 /** Where a pod may run, as far as that depends on the nodes: selectors, node affinity, tolerations and spread. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { defaultPlacement } from '../../../../model/defaults.ts';
 import type { Labels, Placement } from '../../../../model/spec.ts';
 import type { SpreadLimit } from '../../../../model/placement/spread.ts';
@@ -14,6 +13,7 @@ import {
   readNodeTerm,
   readNodeTerms,
 } from './node-selector.ts';
+import { compact } from '../../../../base/compact.ts';
 
 export const EVERY_NODE = 'a DaemonSet runs on every node that fits';
 

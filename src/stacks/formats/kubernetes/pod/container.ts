@@ -1,5 +1,4 @@
 /** One container of a pod. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { defaultContainerSpec } from '../../../../model/defaults.ts';
 import { imageReferenceProblem } from '../../../../model/image-reference.ts';
 import type { ContainerSpec } from '../../../../model/spec.ts';
@@ -15,6 +14,7 @@ import { readGpuRequests } from './resources.ts';
 import { type PodSecurity, readSecurity } from './security.ts';
 import { Variables } from './variables.ts';
 import type { PodVolumes } from './volumes.ts';
+import { compact } from '../../../../base/compact.ts';
 
 /** What the containers of a pod have in common. */
 export interface Shared {

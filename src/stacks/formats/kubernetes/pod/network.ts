@@ -1,5 +1,4 @@
 /** A pod's place in the network: its ports, host name and resolver. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import type { NetworkId } from '../../../../model/ids.ts';
 import { canonicalHostIp } from '../../../../model/network/port-addresses.ts';
 import type {
@@ -12,6 +11,7 @@ import type { Field } from '../../field.ts';
 import type { ContainerPort } from '../objects.ts';
 import type { PodContext } from './context.ts';
 import { template } from './text.ts';
+import { compact } from '../../../../base/compact.ts';
 
 export function isOnHostNetwork(spec: Field): boolean {
   return spec.get('hostNetwork')?.boolean() ?? false;

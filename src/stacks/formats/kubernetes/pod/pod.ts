@@ -1,5 +1,4 @@
 /** A pod as a task: one container is the main one, and the others are its init containers and sidecars. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { defaultTaskSpec } from '../../../../model/defaults.ts';
 import { POD_CONTAINERS_MAX } from '../../../../model/pod.ts';
 import type { PodContainer, PortConfig, TaskSpec } from '../../../../model/spec.ts';
@@ -20,6 +19,7 @@ import {
 } from './resources.ts';
 import { readPodSecurity } from './security.ts';
 import { PodVolumes } from './volumes.ts';
+import { compact } from '../../../../base/compact.ts';
 
 export interface Pod {
   /** Without its placement and restart policy. */

@@ -1,11 +1,11 @@
 /** Probes and lifecycle hooks. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import type { ContainerPort } from '../objects.ts';
 import { readSeconds } from '../quantities.ts';
 import { expand, plainText } from './text.ts';
 import type { Variables } from './variables.ts';
+import { compact } from '../../../../base/compact.ts';
 
 type SharedAction = Exclude<ProbeAction, { readonly kind: 'grpc' }>;
 

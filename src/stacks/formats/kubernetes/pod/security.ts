@@ -1,8 +1,8 @@
 /** Security contexts. A container's settings go before the pod's. */
 import { effectiveCapabilities } from '../../../compose/service/capabilities.ts';
-import { compact } from '../../../compose/yaml/reader.ts';
 import type { ContainerSpec, Labels, Privileges } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
+import { compact } from '../../../../base/compact.ts';
 
 /** What containers inherit from their pod. It is read once, so that each warning appears once. */
 export interface Security {

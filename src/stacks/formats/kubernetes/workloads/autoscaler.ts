@@ -1,5 +1,4 @@
 /** HorizontalPodAutoscalers, in all their API versions. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { limitOf, type ScaledResource, targetAmount } from '../../../../model/autoscale.ts';
 import { defaultAutoscaleConfig } from '../../../../model/defaults.ts';
 import type { AutoscaleConfig, ResourceRequirements, UseTarget } from '../../../../model/spec.ts';
@@ -13,6 +12,7 @@ import {
   SHRINK_AFTER_MS_MIN,
   TARGET_PERCENT_MAX,
 } from '../../../../model/settings/limits.ts';
+import { compact } from '../../../../base/compact.ts';
 
 type Targets = Pick<AutoscaleConfig, ScaledResource>;
 

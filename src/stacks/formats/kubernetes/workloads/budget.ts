@@ -1,10 +1,10 @@
 /** PodDisruptionBudgets. One that covers several workloads makes them a group. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { NAME_LENGTH_MAX } from '../../../../model/validation/names.ts';
 import { readLabelSelector, selectorText, type WorkloadIndex } from '../label-selector.ts';
 import { fitName } from '../names.ts';
 import type { Manifest, Workload } from '../objects.ts';
 import { readTaskCount } from '../quantities.ts';
+import { compact } from '../../../../base/compact.ts';
 
 export function readBudget(
   { field, namespace, apiVersion, key }: Manifest,

@@ -1,5 +1,4 @@
 /** What each kind of workload says about the number of its pods and their updates. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { defaultUpdateConfig } from '../../../../model/defaults.ts';
 import type { ServiceMode, ServiceSpec, UpdateConfig } from '../../../../model/spec.ts';
 import { isZero } from '../../../../model/workload/rollout-limits.ts';
@@ -7,6 +6,7 @@ import type { TaskCount } from '../../../../model/workload/rollout.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
 import { readSeconds, readTaskCount } from '../quantities.ts';
+import { compact } from '../../../../base/compact.ts';
 
 type Settings = Partial<Pick<ServiceSpec, 'mode' | 'update' | 'rollback' | 'identity'>>;
 

@@ -1,5 +1,4 @@
 /** Jobs and CronJobs. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { parseCron } from '../../../../model/cron.ts';
 import { defaultScheduleConfig } from '../../../../model/defaults.ts';
 import type { RestartPolicy, ScheduleConfig, ServiceMode } from '../../../../model/spec.ts';
@@ -7,6 +6,7 @@ import { START_DEADLINE_MIN_MS } from '../../../../model/validation/schedule.ts'
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
 import { readSeconds } from '../quantities.ts';
+import { compact } from '../../../../base/compact.ts';
 
 const BACKOFF_LIMIT = 6;
 const BACKOFF = { factor: 2, maxDelayMs: 360_000 };

@@ -1,9 +1,9 @@
 /** PriorityClasses, and the pods that name them. A class counts only for the files that it is deployed with. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { PRIORITY_MAX, PRIORITY_MIN } from '../../../../model/placement/priority.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
 import type { PodWorkload } from './workload.ts';
+import { compact } from '../../../../base/compact.ts';
 
 interface PriorityClass {
   readonly value: number;

@@ -1,5 +1,4 @@
 /** A workload as a service. */
-import { compact } from '../../../compose/yaml/reader.ts';
 import { defaultServiceSpec } from '../../../../model/defaults.ts';
 import { localVolumeSources } from '../../../../model/placement/local-volumes.ts';
 import type { Labels, Placement, RestartPolicy, ServiceSpec } from '../../../../model/spec.ts';
@@ -18,6 +17,7 @@ import { ORDINAL, TASK_ID, type Text } from '../pod/text.ts';
 import type { Claim } from '../storage/claims.ts';
 import { readController } from './controllers.ts';
 import { readJob, readSchedule } from './jobs.ts';
+import { compact } from '../../../../base/compact.ts';
 
 export interface PodWorkload extends Workload {
   readonly podSpec: Field;

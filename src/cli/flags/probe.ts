@@ -4,11 +4,11 @@
  * Options precede the action, so that a command may contain commas: `interval=5s,http:8080/health`, `tcp:5432`,
  * `timeout=3s,exec:pg_isready -U app`. `off` removes a probe.
  */
-import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../../../model/spec.ts';
-import { parseDurationMs } from '../../../model/quantities.ts';
-import { splitShellWords } from '../../../stacks/compose/service/shell-words.ts';
-import { UsageError } from '../../command.ts';
-import { type FlagReader, unwrap } from '../values.ts';
+import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../../model/spec.ts';
+import { parseDurationMs } from '../../model/quantities.ts';
+import { splitShellWords } from '../../stacks/compose/service/shell-words.ts';
+import { UsageError } from '../command.ts';
+import { type FlagReader, unwrap } from './values.ts';
 
 const durations: Readonly<Record<string, 'initialDelayMs' | 'intervalMs' | 'timeoutMs'>> = {
   delay: 'initialDelayMs',

@@ -1,11 +1,11 @@
 /** The flags for variables from secrets and configs, and for hooks. */
-import { compact } from '../../../stacks/compose/yaml/reader.ts';
-import type { ConfigId, SecretId } from '../../../model/ids.ts';
-import type { FileReference, TaskSpec } from '../../../model/spec.ts';
-import type { IdsByName } from '../../../stacks/plan/resolve.ts';
-import { UsageError } from '../../command.ts';
+import type { ConfigId, SecretId } from '../../model/ids.ts';
+import type { FileReference, TaskSpec } from '../../model/spec.ts';
+import type { IdsByName } from '../../stacks/plan/resolve.ts';
+import { UsageError } from '../command.ts';
 import { hooksOf } from './probe.ts';
-import type { FlagReader } from '../values.ts';
+import type { FlagReader } from './values.ts';
+import { compact } from '../../base/compact.ts';
 
 /** `task` with these flags of `create` or `update` applied. */
 export function withVariableFlags(flags: FlagReader, ids: IdsByName, task: TaskSpec): TaskSpec {

@@ -4,14 +4,14 @@
  * An entry is `KIND:KEY==VALUE` or `KIND:KEY!=VALUE`. A `~` before the value makes it a preference. The value is a
  * `/regular expression/`, or else a name in which `*` matches anything. Whatever cannot be honored gets a warning.
  */
-import { parseConstraint } from '../../../../model/placement/constraint.ts';
-import { compilePattern, type Pattern } from '../../../../model/placement/pattern.ts';
-import type { AffinityTerm, Placement } from '../../../../model/spec.ts';
-import { composeError } from '../../compose-error.ts';
-import type { LoadContext } from '../../load-context.ts';
-import { get, warn } from '../../yaml/reader.ts';
-import type { Mark } from '../../yaml/tree.ts';
-import { containerNameOf, type ReadService } from '../sharing.ts';
+import { parseConstraint } from '../../../model/placement/constraint.ts';
+import { compilePattern, type Pattern } from '../../../model/placement/pattern.ts';
+import type { AffinityTerm, Placement } from '../../../model/spec.ts';
+import { composeError } from '../compose-error.ts';
+import type { LoadContext } from '../load-context.ts';
+import { get, warn } from '../yaml/reader.ts';
+import type { Mark } from '../yaml/tree.ts';
+import { containerNameOf, type ReadService } from './sharing.ts';
 
 const ENTRY = /^(constraint|affinity):/;
 const EXPRESSION = /^\w+:\s*([^=!\s]+)\s*(==|!=)\s*(~?)(.+)$/s;
