@@ -18,7 +18,7 @@ import {
 import type { CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 import { selectionOf } from '../connection/host.ts';
-import { forEachRef } from '../connection/lookup.ts';
+import { findEach, forEachRef } from '../connection/lookup.ts';
 import { columnsOf, printError, printInspect, printLine, printList } from '../output/format.ts';
 import { naturalCompare } from '../../presentation/format.ts';
 
@@ -119,13 +119,12 @@ export async function inspect(
   command: SwarmdCommand,
   names: readonly string[],
 ): Promise<number> {
-  const found: object[] = [];
-  const exitCode = await forEachRef(
+  const { found, exitCode } = await findEach(
     cli,
     names.length === 0 ? [nameInEffect(cli, command)] : names,
     async (name) => {
       const { token, ...shown } = contextNamed(cli, command, name);
-      found.push(token === undefined ? shown : { ...shown, hasToken: true });
+      return token === undefined ? shown : { ...shown, hasToken: true };
     },
   );
   printInspect(cli, found, command.opts<{ format?: string }>().format);

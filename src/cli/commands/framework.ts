@@ -3,7 +3,7 @@ import { amountText } from '../../model/access/quota.ts';
 import type { FrameworkView } from '../../model/frameworks/api.ts';
 import { type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
-import { forEachRef } from '../connection/lookup.ts';
+import { findEach } from '../connection/lookup.ts';
 import {
   columnsOf,
   type ListOptions,
@@ -49,12 +49,7 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     .argument('<framework...>', 'names or ids')
     .value('-f, --format <format>', 'json, or a template such as "{{.dominantShare}}"');
   runWithApi(command, run, async (api, cli, refs) => {
-    const found: FrameworkView[] = [];
-    const exitCode = await forEachRef(
-      cli,
-      refs,
-      async (ref) => void found.push(await api.call('framework.inspect', { ref })),
-    );
+    const { found, exitCode } = await findEach(cli, refs, (ref) => api.call('framework.inspect', { ref }));
     printInspect(cli, found, command.opts<ListOptions>().format);
     return exitCode;
   });

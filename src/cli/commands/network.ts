@@ -12,7 +12,7 @@ import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { labelsText, naturalCompare, shortId } from '../../presentation/format.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { endpointOf, withApi, withConnectionFlags } from '../connection/host.ts';
-import { forEachRef, withNearestName } from '../connection/lookup.ts';
+import { findEach, withNearestName } from '../connection/lookup.ts';
 import { taskName } from '../output/rows.ts';
 import { columnsOf, printInspect, printLine, printList } from '../output/format.ts';
 import { withListFlags } from './service/list.ts';
@@ -138,10 +138,9 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     .flag('-v, --verbose', 'include attached services and tasks');
   runWithApi(command, run, async (api, cli, refs) => {
     const { format, verbose } = command.opts<{ format?: string; verbose?: boolean }>();
-    const found: unknown[] = [];
-    const exitCode = await forEachRef(cli, refs, async (ref) => {
+    const { found, exitCode } = await findEach(cli, refs, async (ref) => {
       const network = await inspectNetwork(api, ref);
-      found.push(verbose === true ? { ...network, services: await usersOf(api, network) } : network);
+      return verbose === true ? { ...network, services: await usersOf(api, network) } : network;
     });
     printInspect(cli, found, format);
     return exitCode;

@@ -11,7 +11,7 @@ import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
-import { forEachRef, listConfigs } from '../connection/lookup.ts';
+import { findEach, listConfigs } from '../connection/lookup.ts';
 import { columnsOf, printInspect, printLine, printList } from '../output/format.ts';
 import { fileProblem } from './stack/compose-files.ts';
 import { withListFlags } from './service/list.ts';
@@ -121,10 +121,9 @@ function registerInspect(parent: SwarmdCommand, run: Run, kind: Kind): void {
     .flag('--pretty', 'print in a human-readable format');
   runWithApi(command, run, async (api, cli, refs) => {
     const { format, pretty } = command.opts<{ format?: string; pretty?: boolean }>();
-    const found: (Secret | Config)[] = [];
-    const exitCode = await forEachRef(cli, refs, async (ref) => {
+    const { found, exitCode } = await findEach(cli, refs, async (ref) => {
       const object = await api.call(`${kind}.inspect`, { ref });
-      found.push(kind === 'secret' ? withoutData(object as Secret) : object);
+      return kind === 'secret' ? withoutData(object as Secret) : object;
     });
     if (pretty === true) for (const object of found) cli.terminal.stdout.write(prettyFile(object, kind));
     else printInspect(cli, found, format);

@@ -72,6 +72,13 @@ export async function forEachRef(
   return exitCode;
 }
 
+/** Like {@link forEachRef}, and collects the results. */
+export async function findEach<T>(cli: CliEnv, refs: readonly string[], find: (ref: string) => Promise<T>) {
+  const found: T[] = [];
+  const exitCode = await forEachRef(cli, refs, async (ref) => void found.push(await find(ref)));
+  return { found, exitCode };
+}
+
 /** Looks up a node by name or id; `self` is the node of the connected daemon. */
 export async function inspectNode(api: ApiConnection, ref: string): Promise<NodeView> {
   if (ref === 'self') {

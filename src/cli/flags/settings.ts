@@ -120,7 +120,7 @@ function parseScalar(flag: string, text: string, type: Scalar): unknown {
     case 'boolean':
       return ['', 'true', 'false'].includes(text) ? text !== 'false' : undefined;
     case 'integer':
-      return /^-?\d{1,9}$/.test(text) && Number(text) >= type.min ? Number(text) : undefined;
+      return /^-?\d{1,9}(\.0+)?$/.test(text) && Number(text) >= type.min ? Number(text) : undefined;
     case 'number':
     case 'ratio':
       return /^\d{1,9}(\.\d{1,6})?$/.test(text) ? Number(text) : undefined;

@@ -2,6 +2,9 @@
 import type { Result } from '../../base/result.ts';
 import type { Lookup } from './substitute.ts';
 import type { Warnings } from './yaml/reader.ts';
+import { didYouMean } from '../../base/nearest-name.ts';
+import { composeError } from './compose-error.ts';
+import type { Mark } from './yaml/tree.ts';
 
 /** A volume under top-level `volumes`. */
 export interface StackVolume {
@@ -60,4 +63,18 @@ export interface Declared {
   readonly volumes: ReadonlyMap<string, StackVolume>;
   readonly secrets: ReadonlyMap<string, NamedObject>;
   readonly configs: ReadonlyMap<string, NamedObject>;
+}
+
+/** The name in the cluster of the secret or config that a service refers to as `key`. */
+export function declaredName(
+  declared: Declared,
+  kind: 'secrets' | 'configs',
+  key: string,
+  mark: Mark,
+  path: string,
+): string {
+  const found = declared[kind].get(key);
+  if (found !== undefined) return found.name;
+  const near = didYouMean(key, declared[kind].keys());
+  throw composeError(mark, `${path}: "${key}" is not declared under top-level \`${kind}\`.${near}`);
 }

@@ -9,7 +9,7 @@ import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { withAtFlag } from '../../connection/past.ts';
 import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
-import { forEachRef, inspectNode } from '../../connection/lookup.ts';
+import { findEach, forEachRef, inspectNode } from '../../connection/lookup.ts';
 import { printError, printInspect, printLine, printList, printWarnings } from '../../output/format.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
 import { prettyNode } from '../../../presentation/pretty.ts';
@@ -154,10 +154,7 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     .flag('--pretty', 'print in a human-readable format');
   runWithApi(withAtFlag(command), run, async (api, cli, refs) => {
     const { format, pretty } = command.opts<{ format?: string; pretty?: boolean }>();
-    const found: NodeView[] = [];
-    const exitCode = await forEachRef(cli, refs, async (ref) => {
-      found.push(await inspectNode(api, ref));
-    });
+    const { found, exitCode } = await findEach(cli, refs, (ref) => inspectNode(api, ref));
     if (pretty === true)
       for (const node of found) cli.terminal.stdout.write(prettyNode(node, await drainHolds(api, node)));
     else printInspect(cli, found, format);

@@ -9,7 +9,7 @@ import { autoscaleFacts, withAutoscaling } from '../../../presentation/autoscale
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
 import { withAtFlag } from '../../connection/past.ts';
-import { forEachRef, withNearestName } from '../../connection/lookup.ts';
+import { findEach, forEachRef, withNearestName } from '../../connection/lookup.ts';
 import { printError, printInspect, printLine, printList } from '../../output/format.ts';
 import {
   autoscaleColumns,
@@ -186,10 +186,7 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
     .flag('--pretty', 'print in a human-readable format');
   runWithApi(withAtFlag(command), run, async (api, cli, refs) => {
     const { format, pretty } = command.opts<{ format?: string; pretty?: boolean }>();
-    const found: ScaledView[] = [];
-    const exitCode = await forEachRef(cli, refs, async (ref) => {
-      found.push(await viewService(cli, api, ref));
-    });
+    const { found, exitCode } = await findEach(cli, refs, (ref) => viewService(cli, api, ref));
     if (pretty === true) {
       const networks = await api.call('network.list', { stack: null });
       for (const service of found)

@@ -1,7 +1,6 @@
 /** `stack inspect`. */
-import type { StackView } from '../../../model/stack/api.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
-import { forEachRef } from '../../connection/lookup.ts';
+import { findEach } from '../../connection/lookup.ts';
 import { printInspect } from '../../output/format.ts';
 import { prettyStack } from '../../../presentation/pretty.ts';
 import { requireStacks } from './managers.ts';
@@ -16,10 +15,7 @@ export function registerStackInspect(parent: SwarmdCommand, run: Run): void {
   runWithApi(command, run, async (api, cli, names) => {
     const { format, pretty } = command.opts<{ format?: string; pretty?: boolean }>();
     await requireStacks(api, 'stack inspect');
-    const found: StackView[] = [];
-    const exitCode = await forEachRef(cli, names, async (stack) => {
-      found.push(await api.call('stack.inspect', { stack }));
-    });
+    const { found, exitCode } = await findEach(cli, names, (stack) => api.call('stack.inspect', { stack }));
     if (pretty === true) cli.terminal.stdout.write(found.map(prettyStack).join('\n'));
     else printInspect(cli, found, format);
     return exitCode;

@@ -1,5 +1,4 @@
 /** Reads the container spec of a compose service. */
-import { didYouMean } from '../../../base/nearest-name.ts';
 import { defaultContainerSpec } from '../../../model/defaults.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
@@ -7,7 +6,7 @@ import type { ContainerSpec, FileReference, HealthCheck, RuntimeKind } from '../
 import { imageReferenceProblem } from '../../../model/image-reference.ts';
 import { effectiveCapabilities } from './capabilities.ts';
 import { composeError } from '../compose-error.ts';
-import type { Declared, LoadContext, NamedObject } from '../load-context.ts';
+import { type Declared, declaredName, type LoadContext } from '../load-context.ts';
 import { readPullPolicy } from './engine.ts';
 import { readEnvironment, readLabels } from './environment.ts';
 import { readMounts } from './mounts.ts';
@@ -25,6 +24,7 @@ import {
   mapping,
   mappingWith,
   optional,
+  type Reader,
   text,
   textList,
   textOrList,
@@ -55,8 +55,8 @@ export function readContainer(
     env: readEnvironment(service, path, context),
     labels: { ...readLabels(service, path, context), [STACK_LABEL]: context.stack },
     mounts: readMounts(service, path, context, declared),
-    secrets: readReferences<SecretId>(service, path, 'secrets', context, declared.secrets),
-    configs: readReferences<ConfigId>(service, path, 'configs', context, declared.configs),
+    secrets: readReferences<SecretId>(service, path, 'secrets', context, declared),
+    configs: readReferences<ConfigId>(service, path, 'configs', context, declared),
     ...readCapabilities(service, path),
     ...(runtime === 'docker' ? readImageUse(service, path, context) : {}),
     ...compact({
@@ -192,7 +192,7 @@ function readReferences<Id extends SecretId | ConfigId>(
   path: string,
   key: 'secrets' | 'configs',
   context: LoadContext,
-  declared: ReadonlyMap<string, NamedObject>,
+  declared: Declared,
 ): FileReference<Id>[] {
   const node = get(service, key);
   if (node === undefined) return [];
@@ -201,13 +201,9 @@ function readReferences<Id extends SecretId | ConfigId>(
     if (long !== null) checkKeys(long, at, fileReferenceKeys, context.warnings);
     const source = long === null ? text(item, at) : optional(long, at, 'source', text);
     if (source === undefined) throw composeError(item.mark, `${at} needs a \`source\``);
-    const object = declared.get(source);
-    if (object === undefined) {
-      const near = didYouMean(source, declared.keys());
-      throw composeError(item.mark, `${at}: "${source}" is not declared under top-level \`${key}\`.${near}`);
-    }
-    const read = <T>(name: string, reader: (n: YamlNode, p: string) => T): T | undefined =>
-      long === null ? undefined : optional(long, at, name, reader);
+    const name = declaredName(declared, key, source, item.mark, at);
+    const read = <T>(option: string, reader: Reader<T>): T | undefined =>
+      long === null ? undefined : optional(long, at, option, reader);
     const variable = read('x-variable', text);
     if (variable !== undefined && read('target', text) !== undefined)
       throw composeError(
@@ -217,7 +213,7 @@ function readReferences<Id extends SecretId | ConfigId>(
     return {
       ...(variable === undefined ? {} : { variable: true }),
       id: '' as Id,
-      name: object.name,
+      name,
       file: {
         name: variable ?? read('target', text) ?? source,
         uid: read('uid', text) ?? '0',

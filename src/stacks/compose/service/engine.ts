@@ -1,5 +1,4 @@
 /** Reads a service's low-level container settings: devices, privileges, namespaces and swap. */
-import { didYouMean } from '../../../base/nearest-name.ts';
 import { decodeText } from '../../../base/text-file.ts';
 import { isPullPolicy, PULL_POLICIES } from '../../../model/workload/pull-policy.ts';
 import type {
@@ -10,26 +9,27 @@ import type {
   TaskSpec,
 } from '../../../model/spec.ts';
 import { composeError } from '../compose-error.ts';
-import type { Declared, LoadContext } from '../load-context.ts';
+import { type Declared, declaredName, type LoadContext } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
 import {
   bytes,
-  checkKeys,
+  fields,
   get,
   integer,
   itemsOf,
-  mapping,
   mappingWith,
   optional,
+  type Reader,
   text,
   textList,
   textMap,
   warn,
   wrongKind,
 } from '../yaml/reader.ts';
-import { credentialSpecKeys, deviceKeys, deviceRequestKeys } from './keys.ts';
+import { deviceRequestKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { compact } from '../../../base/compact.ts';
+import { nodeAt } from './settings.ts';
 
 export function readEngineSettings(
   service: MappingNode,
@@ -106,11 +106,10 @@ function readDevices(
   const node = get(service, 'devices');
   for (const [item, at] of node === undefined ? [] : itemsOf(node, `${path}.devices`)) {
     if (item.kind === 'mapping') {
-      checkKeys(item, at, deviceKeys, context.warnings);
-      const source = optional(item, at, 'source', text);
+      const readers = { source: text, target: text, permissions: text };
+      const { source, target, permissions = 'rwm' } = fields(context.warnings, readers)(item, at);
       if (source === undefined) throw composeError(item.mark, `${at} needs a \`source\``);
-      const target = optional(item, at, 'target', text) ?? source;
-      devices.push({ source, target, permissions: optional(item, at, 'permissions', text) ?? 'rwm' });
+      devices.push({ source, target: target ?? source, permissions });
       continue;
     }
     const value = text(item, at);
@@ -135,17 +134,10 @@ export function shortDevice(value: string): DeviceMapping {
 }
 
 function readReservedDevices(deploy: MappingNode, path: string, context: LoadContext): DeviceRequest[] {
-  const at = `${path}.deploy.resources`;
-  const resources = get(deploy, 'resources');
-  if (resources === undefined) return [];
-  const reservations = get(mapping(resources, at), 'reservations');
-  if (reservations === undefined) return [];
-  const inner = `${at}.reservations`;
-  return (
-    optional(mapping(reservations, inner), inner, 'devices', (node, place) =>
-      itemsOf(node, place).map(([item, itemPlace]) => readRequest(item, itemPlace, [], context)),
-    ) ?? []
-  );
+  const key = 'resources.reservations.devices';
+  const node = nodeAt(deploy, `${path}.deploy`, key);
+  if (node === undefined) return [];
+  return itemsOf(node, `${path}.deploy.${key}`).map((item) => readRequest(...item, [], context));
 }
 
 /** `gpus: all`, or a list of requests. */
@@ -202,21 +194,9 @@ function readPrivileges(
   const credentials = get(service, 'credential_spec');
   if (credentials !== undefined) {
     const at = `${path}.credential_spec`;
-    const spec = mappingWith(credentials, at, credentialSpecKeys, context.warnings);
-    const given = compact({
-      config: optional(spec, at, 'config', (node, place) => {
-        const name = text(node, place);
-        const config = declared.configs.get(name);
-        if (config !== undefined) return config.name;
-        const near = didYouMean(name, declared.configs.keys());
-        throw composeError(
-          node.mark,
-          `${place}: "${name}" is not declared under top-level \`configs\`.${near}`,
-        );
-      }),
-      file: optional(spec, at, 'file', text),
-      registry: optional(spec, at, 'registry', text),
-    });
+    const config: Reader<string> = (node, place) =>
+      declaredName(declared, 'configs', text(node, place), node.mark, place);
+    const given = fields(context.warnings, { config, file: text, registry: text })(credentials, at);
     if (Object.keys(given).length !== 1) {
       throw composeError(credentials.mark, `${at} needs exactly one of config, file and registry`);
     }

@@ -283,10 +283,8 @@ export const fileReferenceKeys: KeyTable = { known: ['source', 'target', 'uid', 
 export const loggingKeys: KeyTable = { known: ['driver', 'options'] };
 export const ulimitKeys: KeyTable = { known: ['soft', 'hard', 'single'] };
 export const envFileKeys: KeyTable = { known: ['path', 'required', 'format'] };
-export const deviceKeys: KeyTable = { known: ['source', 'target', 'permissions'] };
 export const deviceRequestKeys: KeyTable = {
   known: ['capabilities', 'count', 'device_ids', 'driver', 'options'],
 };
-export const credentialSpecKeys: KeyTable = { known: ['config', 'file', 'registry'] };
 export const extendsKeys: KeyTable = { known: ['service', 'file'] };
 export const includeKeys: KeyTable = { known: ['path', 'project_directory', 'env_file'] };

@@ -1,8 +1,7 @@
 /** Reads the extensions `x-probes`, `x-hooks` and `x-artifacts` of a service. */
-import { didYouMean } from '../../../base/nearest-name.ts';
 import type { Artifact, HookAction, Hooks, Probe, ProbeAction, Probes } from '../../../model/spec.ts';
 import { composeError } from '../compose-error.ts';
-import type { Declared, LoadContext } from '../load-context.ts';
+import { type Declared, declaredName, type LoadContext } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
 import {
   bool,
@@ -124,15 +123,10 @@ function sourceOf(
   mark: Mark,
   path: string,
   context: LoadContext,
-  { configs }: Declared,
+  declared: Declared,
 ): string {
-  if (source.startsWith('config:')) {
-    const key = source.slice('config:'.length);
-    const config = configs.get(key);
-    if (config !== undefined) return `config:${config.name}`;
-    const near = didYouMean(key, configs.keys());
-    throw composeError(mark, `${path}: "${key}" is not declared under top-level \`configs\`.${near}`);
-  }
+  if (source.startsWith('config:'))
+    return `config:${declaredName(declared, 'configs', source.slice('config:'.length), mark, path)}`;
   if (/^(?:https?:|file:)/.test(source)) return source;
   // As a path, it would show its password to viewers.
   if (/^\w+:\/\//.test(source))

@@ -1,5 +1,4 @@
 /** Reads `x-routes`: short strings as for `--route`, and mappings with the same options. */
-import { didYouMean } from '../../../base/nearest-name.ts';
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import {
   type RouteFileLookup,
@@ -8,9 +7,9 @@ import {
   type WrittenOption,
 } from '../../../model/routes/parse-options.ts';
 import { parseRoute, parseRouteUrl, parseTargetPort, splitRoute } from '../../../model/routes/parse.ts';
-import { type RouteConfig, type RouteFile, routeKey } from '../../../model/routes/route.ts';
+import { type RouteConfig, routeKey } from '../../../model/routes/route.ts';
 import { composeError } from '../compose-error.ts';
-import type { Declared, LoadContext } from '../load-context.ts';
+import { type Declared, declaredName, type LoadContext } from '../load-context.ts';
 import { checkKeys, get, itemsOf, optional, parsed, text } from '../yaml/reader.ts';
 import type { MappingNode, Mark, YamlNode } from '../yaml/tree.ts';
 
@@ -88,16 +87,10 @@ function valuesOf(
 
 /** Finds secrets and configs by their keys in the file. Their ids stay empty until the stack is deployed. */
 function lookup(declared: Declared, mark: Mark, path: string): RouteFileLookup {
-  const find = <Id extends SecretId | ConfigId>(
-    section: 'secrets' | 'configs',
-    key: string,
-  ): RouteFile<Id> => {
-    const object = declared[section].get(key);
-    if (object !== undefined) return { id: '' as Id, name: object.name };
-    const near = didYouMean(key, declared[section].keys());
-    throw composeError(mark, `${path}: "${key}" is not declared under top-level \`${section}\`.${near}`);
+  return {
+    secret: (key) => ({ id: '' as SecretId, name: declaredName(declared, 'secrets', key, mark, path) }),
+    config: (key) => ({ id: '' as ConfigId, name: declaredName(declared, 'configs', key, mark, path) }),
   };
-  return { secret: (key) => find('secrets', key), config: (key) => find('configs', key) };
 }
 
 function memberText(item: YamlNode, key: string): string | undefined {

@@ -26,7 +26,8 @@ export function readSettings<T extends object>(
   return result;
 }
 
-function nodeAt(parent: MappingNode, path: string, key: string): YamlNode | undefined {
+/** The value at a dotted `key`. */
+export function nodeAt(parent: MappingNode, path: string, key: string): YamlNode | undefined {
   const dot = key.indexOf('.');
   if (dot < 0) return yaml.get(parent, key);
   return yaml.optional(parent, path, key.slice(0, dot), (node, at) =>
