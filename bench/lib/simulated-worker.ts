@@ -155,6 +155,7 @@ export async function startWorker(
           if ('managers' in message) link.setAddresses(message.managers.map(({ address }) => address));
           if (message.kind !== 'assignments') return Promise.resolve();
           for (const item of message.put) {
+            if (item.kind === 'prepull') reports.set(item.id, { ...statusOf('ready'), isPrepull: true });
             if (item.kind !== 'task') continue;
             if (isUnwanted(item.value)) reports.set(item.id, statusOf('shutdown'));
             else if (

@@ -10,7 +10,7 @@
 import { abortable, timeLimit } from '../base/abort.ts';
 import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import type { NodeDescription } from '../model/objects.ts';
+import type { NodeDescription, TaskStatus } from '../model/objects.ts';
 import type { ServiceId, TaskId } from '../model/ids.ts';
 import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
@@ -40,6 +40,7 @@ import { taskStreamHandlers } from './tasks/streams.ts';
 import type { Runtime, RuntimeTaskState } from './types.ts';
 import { WorkerStore } from './store.ts';
 import { TaskFence } from './fence/task-fence.ts';
+import { Prepulls } from './tasks/prepulls.ts';
 
 /** How often the node's description is checked for changes. */
 export const DESCRIBE_INTERVAL_MS = 3_000;
@@ -64,6 +65,7 @@ export class Agent {
   readonly #dependencies: AgentDependencies;
   readonly #store: WorkerStore;
   readonly #operations: OperationRunner;
+  readonly #prepulls: Prepulls;
   readonly #fence: TaskFence;
   readonly #probes: TaskProbes;
   readonly #sampler: NodeSampler;
@@ -104,6 +106,11 @@ export class Agent {
       localTasks: () => this.#state.tasks.values(),
       applyProbes: (runtime, taskId, seen) => this.#probes.apply(runtime, taskId, seen),
       dispatch: (event) => this.#dispatch(event),
+    });
+    this.#prepulls = new Prepulls({
+      clock: dependencies.clock,
+      pull: (task, signal, onProgress) => this.#operations.pull(task, signal, onProgress),
+      report: (taskId, status) => this.#report(taskId, status),
     });
     this.#sampler = new NodeSampler({
       clock: dependencies.clock,
@@ -195,6 +202,7 @@ export class Agent {
     this.#abort.abort(new SwarmdError('CANCELLED', 'the worker is stopping'));
     this.#wakeTimer?.cancel();
     this.#probes.stop();
+    this.#prepulls.update(new Map());
     await this.#reverseDialer.stop();
     await this.#operations.stop(deadline.signal);
     timer.cancel();
@@ -295,6 +303,7 @@ export class Agent {
         if (change === null) break;
         const { complete, putTasks, removedTasks, kinds, unrouted } = change;
         this.#fence.isInformed ||= complete;
+        if (kinds.has('prepull')) this.#prepulls.update(this.#assignments.tables.prepull);
         if (ROUTING_KINDS.some((kind) => kinds.has(kind))) this.#publishRouting();
         // A daemon that restarted with an older state would remove the rules of these tasks' network policies.
         if (putTasks.some(({ id }) => this.#assignments.tables.member.has(id))) this.#storeRouting();
@@ -371,9 +380,13 @@ export class Agent {
         if (!this.#state.leaving) this.#statusQueue = forget(this.#statusQueue, effect.taskId);
         return;
       case 'report':
-        this.#statusQueue = post(this.#statusQueue, effect.taskId, effect.status);
-        this.#link?.reportSoon();
+        this.#report(effect.taskId, effect.status);
     }
+  }
+
+  #report(taskId: TaskId, status: TaskStatus): void {
+    this.#statusQueue = post(this.#statusQueue, taskId, status);
+    this.#link?.reportSoon();
   }
 
   /** Lists a runtime's tasks at startup, periodically, and as soon as it recovers from an outage. */

@@ -113,6 +113,13 @@ export class OperationRunner {
     this.#settled.add(work);
   }
 
+  /** Fetches the images and artifacts of all the task's containers. */
+  async pull(task: Task, signal: AbortSignal, onProgress: (note: string) => void): Promise<void> {
+    const runtime = this.#runtime(task.spec.runtime);
+    for (const { task: one } of splitPod(task))
+      await runtime.prepare(one, signal, this.#registryAuth(one), onProgress);
+  }
+
   /** Aborts the task's operation, if any. */
   abort(taskId: TaskId): void {
     this.#running.get(taskId)?.abort.abort(new SwarmdError('CANCELLED', 'the task is no longer wanted'));
@@ -199,11 +206,9 @@ export class OperationRunner {
     if (task !== null) this.#dependencies.admit?.(task, operation);
     switch (operation) {
       case 'prepare':
-        for (const { task: one } of splitPod(required(task))) {
-          await runtime.prepare(one, signal, this.#registryAuth(one), (note) => {
-            if (!signal.aborted) this.#dependencies.dispatch({ kind: 'progress', taskId, note });
-          });
-        }
+        await this.pull(required(task), signal, (note) => {
+          if (!signal.aborted) this.#dependencies.dispatch({ kind: 'progress', taskId, note });
+        });
         this.#networking.set(taskId, await this.#prepareNetworks(required(task), signal));
         return null;
       case 'create':

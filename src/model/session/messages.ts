@@ -170,6 +170,8 @@ export type AssignmentItem =
       readonly id: ConfigId;
       readonly value: AssignedFile;
     }
+  /** A task that is not assigned yet. The node only pulls its images. */
+  | { readonly kind: 'prepull'; readonly id: TaskId; readonly value: Task }
   /** Registry credentials for a service's images. */
   | {
       readonly kind: 'credential';

@@ -43,7 +43,11 @@ const opaqueKinds = [
 
 const assignment = z.discriminatedUnion('kind', [
   z
-    .object({ kind: z.literal('task'), id, value: z.object({ id, spec: anyObject, status: anyObject }) })
+    .object({
+      kind: z.enum(['task', 'prepull']),
+      id,
+      value: z.object({ id, spec: anyObject, status: anyObject }),
+    })
     .refine((item) => item.value.id === item.id),
   z.object({ kind: z.literal('peer'), id, value: z.object({ attachments: z.array(z.unknown()) }) }),
   z.object({ kind: z.enum(opaqueKinds), id, value: anyObject }),
@@ -56,7 +60,7 @@ const assignments = z.compile(
     sequence: z.number(),
     more: z.boolean(),
     put: z.array(assignment),
-    remove: z.array(z.object({ kind: z.enum(['task', 'peer', ...opaqueKinds]), id })),
+    remove: z.array(z.object({ kind: z.enum(['task', 'prepull', 'peer', ...opaqueKinds]), id })),
     withdrawal: z.number().optional(),
     unrouted: z.array(z.unknown()).optional(),
   }),

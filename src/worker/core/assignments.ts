@@ -31,6 +31,7 @@ import type { CertificateRecord, RoutedService, RouterRecord } from '../../model
 /** Assigned objects by id. */
 export interface AssignmentTables {
   readonly task: ReadonlyMap<string, Task>;
+  readonly prepull: ReadonlyMap<string, Task>;
   /** Derived from `networkRecord` and `peer`. */
   readonly network: ReadonlyMap<string, AssignedNetwork>;
   readonly networkRecord: ReadonlyMap<string, NetworkRecord>;
@@ -80,6 +81,7 @@ export const ROUTING_KINDS: readonly AssignmentKind[] = [
 const ALL_KINDS: readonly AssignmentKind[] = [
   ...ROUTING_KINDS,
   'task',
+  'prepull',
   'peer',
   'secret',
   'config',
@@ -93,6 +95,7 @@ export function noAssignments(): Assignments {
 function emptyTables(): AssignmentTables {
   return {
     task: new Map(),
+    prepull: new Map(),
     network: new Map(),
     networkRecord: new Map(),
     peer: new Map(),
@@ -153,6 +156,7 @@ function applied(
   if (network !== base.network) kinds.add('network');
   const tables: AssignmentTables = {
     task: changed(base.task, 'task', set, kinds),
+    prepull: changed(base.prepull, 'prepull', set, kinds),
     network,
     networkRecord,
     peer,

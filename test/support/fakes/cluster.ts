@@ -39,6 +39,7 @@ import { planUpdates } from '../../../src/manager/planning/update/updates.ts';
 import { makeCluster, makeNode, makeService, NOW_MS, type NodeOptions } from '../fixtures/planner.ts';
 import { planCanaries, planCanaryEnds } from '../../../src/manager/planning/update/canaries.ts';
 import { preemptor } from '../../../src/manager/planning/preemption/preempt.ts';
+import { prepullingNode } from '../../../src/manager/state/prepulls.ts';
 
 /** What a worker makes of a task: where it ends up when nothing stops it. */
 export type TaskFate = 'run' | 'hang' | 'unhealthy' | Extract<TaskState, 'rejected' | 'failed' | 'complete'>;
@@ -222,12 +223,23 @@ export class FakeCluster {
   work(): boolean {
     let changed = false;
     for (const task of [...this.store.all('task')]) {
+      changed = this.#prepull(task) || changed;
       const next = this.#nextState(task);
       if (next === null) continue;
       this.report(task, next, this.fate(task) === 'unhealthy' && next === 'running' ? false : undefined);
       changed = true;
     }
     return changed;
+  }
+
+  #prepull(task: Task): boolean {
+    const node = this.store.get('node', prepullingNode(task) ?? '');
+    if (node === undefined || node.status.state === 'down' || this.fate(task) === 'hang') return false;
+    const state = this.fate(task) === 'rejected' ? 'rejected' : 'ready';
+    const error = state === 'rejected' ? 'task: rejected' : '';
+    const status = { state, at: this.nowMs, message: state, error, isPrepull: true } as const;
+    this.apply([{ kind: 'report-task', id: task.id, nodeId: node.id, status }]);
+    return true;
   }
 
   #nextState(task: Task): TaskState | null {

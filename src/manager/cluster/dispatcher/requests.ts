@@ -156,6 +156,7 @@ const status = openObject<Omit<TaskStatus, 'nominatedNodeId'>>({
     ),
   ),
   healthy: ifValid(z.boolean()),
+  isPrepull: ifValid(z.literal(true)),
 }).overwrite(compact);
 
 const statusUpdate = z.compile(z.object({ taskId: truncated(TEXT_MAX), status }));

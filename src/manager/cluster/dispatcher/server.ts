@@ -47,6 +47,7 @@ import {
   withdrawalOf,
 } from './requests.ts';
 import { requirePeer } from '../../access/peers.ts';
+import { prepullingNode } from '../../state/prepulls.ts';
 
 export interface DispatcherDependencies {
   readonly store: Store;
@@ -329,8 +330,10 @@ export class DispatcherServer {
     const { store } = this.#dependencies;
     const actions = parseReports(nodeId, params).flatMap((report) => {
       const task = store.get('task', report.id);
+      if (task === undefined) return [];
       // A global service's task names its node before the scheduler admits it. A report must not skip that step.
-      if (task?.nodeId !== nodeId || compareTaskStates(task.status.state, 'assigned') < 0) return [];
+      const isAssigned = task.nodeId === nodeId && compareTaskStates(task.status.state, 'assigned') >= 0;
+      if (report.status.isPrepull === true ? prepullingNode(task) !== nodeId : !isAssigned) return [];
       return { ...report, status: cleanStatus(store, task, report.status) };
     });
     if (actions.length > 0) await this.#reports.commit(actions);

@@ -13,6 +13,7 @@ import { runsOnce } from '../../state/dependency-index.ts';
 import { earlier } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { forecastPlanners } from './planner-chain.ts';
+import { prepullingNode } from '../../state/prepulls.ts';
 
 const ITERATIONS_MAX = 2_000;
 /** Limit on tasks and nodes visited over all iterations, so that a forecast cannot stall the leader. */
@@ -68,6 +69,11 @@ export function settle(
 
 /** The next status report that the task's worker would send, if any. */
 function simulateReport(task: Task, view: StateView, nowMs: number): Action[] {
+  const puller = prepullingNode(task);
+  if (puller !== undefined) {
+    const status = { ...task.status, state: 'ready', isPrepull: true } as const;
+    return [{ kind: 'report-task', id: task.id, nodeId: puller, status }];
+  }
   const { state } = task.status;
   if (task.nodeId === '' || isTerminalState(state)) return [];
   if (taskStateRank[state] < taskStateRank.assigned) return [];

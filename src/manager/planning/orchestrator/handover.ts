@@ -20,17 +20,18 @@ import {
   isReleased,
 } from '../../../model/task-state.ts';
 import { isDue } from './deadline.ts';
-import { type PlanBuilder, wakeBy } from './plan-builder.ts';
+import { patchTask, type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { isAvailable } from './slots.ts';
 import { fitsNow } from '../scheduler/replaced.ts';
-import { couldPlace, couldPlaceGroup, draftSuccessor } from '../scheduler/successor-fit.ts';
+import { couldPlace, couldPlaceGroup, draftSuccessor, possibleNode } from '../scheduler/successor-fit.ts';
 import { claimIndex } from '../../state/claim-index.ts';
-import { reportedLevel } from '../../state/feature-levels.ts';
+import { clusterLevel, reportedLevel } from '../../state/feature-levels.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
 import { awaitsRecovery } from '../replacement/recovery.ts';
 import { withCompanions } from '../replacement/companions.ts';
+import type { NodeId } from '../../../model/ids.ts';
 
 /** Whether the task's node has prepared it, and its restart delay is over. */
 export function isPrepared(builder: PlanBuilder, task: Task): boolean {
@@ -66,7 +67,10 @@ export function reasonToKeep(
   // The update was start-first until now. Nothing holds this task back, so waiting would make the two overlap.
   if (isReleased(successor)) return null;
   if (foundNoNode(successor)) builder.blocked.add(service.id);
-  return isPrepared(builder, successor) || needsPlace(builder, view, successor) ? null : 'unprepared';
+  if (isPrepared(builder, successor)) return null;
+  const mayTakePlace =
+    needsPlace(builder, view, successor) && awaitedPuller(builder, view, old, successor) === undefined;
+  return mayTakePlace ? null : 'unprepared';
 }
 
 function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task): boolean {
@@ -75,7 +79,7 @@ function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task):
 }
 
 /** Whether the task gets no address, subnet, disk or node while the old tasks have theirs. */
-function needsPlace({ context }: PlanBuilder, view: StateView, task: Task): boolean {
+export function needsPlace({ context }: PlanBuilder, view: StateView, task: Task): boolean {
   const { state, message, error } = task.status;
   if (state === 'new') return error !== '';
   const node = view.get('node', task.nodeId);
@@ -113,4 +117,42 @@ function leavesVolumes(view: StateView, rival: Task, task: Task): boolean {
   const wanted = new Set(writtenVolumes(task).map(({ name }) => name));
   const next = draftSuccessor(service, rival, rival.meta.createdAt);
   return !writtenVolumes(next).some(({ name }) => wanted.has(name));
+}
+
+/**
+ * The node whose pull `old` has to wait for; none if the pull is done, or the node or the cluster is too old for it.
+ * It is one that could run `task`, since it needs the platform and gets the credentials.
+ * @param home where `task` is expected to run.
+ */
+export function awaitedPuller(
+  builder: PlanBuilder,
+  view: StateView,
+  old: Task,
+  task: Task,
+  home: Task['nodeId'] = old.nodeId,
+): NodeId | undefined {
+  const { prepull, serviceId, status } = task;
+  if (prepull?.isDone === true || compareTaskStates(status.state, 'assigned') >= 0) return undefined;
+  const service = view.get('service', serviceId);
+  if (service === undefined || !isAvailable(view, old) || clusterLevel(view) < LEVEL_0_3) return undefined;
+  const { context } = builder;
+  const draft = draftSuccessor(service, old, context.nowMs);
+  const node = possibleNode(view, context, service, draft, [prepull?.nodeId ?? '', home])?.node;
+  // A change of any node may change the choice.
+  builder.blocked.add(serviceId);
+  return node !== undefined && reportedLevel(node) >= LEVEL_0_3 ? node.id : undefined;
+}
+
+/** Asks the {@link awaitedPuller}, unless it was asked already. Returns whether there is one. */
+export function requestPrepull(
+  builder: PlanBuilder,
+  view: StateView,
+  old: Task,
+  task: Task,
+  home?: NodeId,
+): boolean {
+  const nodeId = awaitedPuller(builder, view, old, task, home);
+  if (nodeId !== undefined && nodeId !== task.prepull?.nodeId)
+    patchTask(builder, task, { prepull: { nodeId, at: builder.context.nowMs, isDone: false } });
+  return nodeId !== undefined;
 }

@@ -9,7 +9,11 @@
 import type { Task } from '../../../model/objects.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
-import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../../model/status/texts.ts';
+import {
+  AWAITS_PLACE_MESSAGE,
+  AWAITS_PREPULL_MESSAGE,
+  AWAITS_PROVIDER_MESSAGE,
+} from '../../../model/status/texts.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainHold } from '../replacement/budgets.ts';
@@ -25,6 +29,7 @@ import { GroupRanking } from './group-ranking.ts';
 import { Groups, type Member, memberName, usableTask } from './groups.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isGang } from '../../../model/workload/jobs.ts';
+import { requestPrepull } from '../orchestrator/handover.ts';
 
 interface Run {
   readonly view: StateView;
@@ -123,10 +128,25 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
       reason: { kind: 'group' },
     });
   }
+  if (builder.actions.length > 0 && awaitsImages(run, members.filter(isPending), home)) return null;
   // The replacements are placed with the rest in the next iteration.
   if (builder.actions.length > 0) placer.add(builder.actions);
   else for (const { member, task } of pending) assignTo(run, member.current as Task, task, home);
   return null;
+}
+
+/** Holds a move back while the pending members that update a ready task lack their images. */
+function awaitsImages({ view, time, placer }: Run, pending: readonly Member[], home: NodeInfo): boolean {
+  const builder = newPlanBuilder(time);
+  const pulling = pending.filter(({ tasks, current }) => {
+    const task = current as Task;
+    return tasks.some(
+      (old) => old.specVersion !== task.specVersion && requestPrepull(builder, view, old, task, home.node.id),
+    );
+  });
+  for (const { current } of pulling) placer.wait(current as Task, AWAITS_PREPULL_MESSAGE);
+  placer.add(builder.actions);
+  return pulling.length > 0;
 }
 
 function isPending({ current }: Member): boolean {

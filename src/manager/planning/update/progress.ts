@@ -46,7 +46,7 @@ function startDeadline(task: Task, turnAt: number, context: PlanContext): number
   const { meta } = task;
   const since = Math.max(
     meta.createdAt,
-    isWithWorker(task) ? meta.updatedAt : 0,
+    isWithWorker(task) ? meta.updatedAt : (task.prepull?.at ?? 0),
     Math.min(turnAt, context.nowMs),
   );
   return surelyDueAt(since, UPDATE_START_DEADLINE_MS, context);
@@ -54,6 +54,11 @@ function startDeadline(task: Task, turnAt: number, context: PlanContext): number
 
 function isWithWorker({ status }: Task): boolean {
   return taskStateRank[status.state] >= taskStateRank.assigned;
+}
+
+/** Whether the task has its images, but no place yet. */
+function isPrepulled(task: Task): boolean {
+  return task.prepull?.isDone === true && !isWithWorker(task);
 }
 
 /** When all slots stop at once, the prepared tasks wait for the slowest pull, which has its own deadline. */
@@ -65,6 +70,7 @@ function lastPreparation(
   if (parallelism !== 0 || order !== 'stop-first') return 0;
   const endAt = (task: Task): number => {
     const { runningAt, failedAt } = task.update as TaskUpdateMark;
+    if (isPrepulled(task)) return task.prepull?.at ?? 0;
     const isPreparing = isActive(task) && taskStateRank[task.status.state] < taskStateRank.ready;
     return runningAt ?? failedAt ?? (isPreparing ? nowMs : task.meta.updatedAt);
   };
@@ -135,6 +141,7 @@ export function readProgress(
     const mark = task.update as TaskUpdateMark;
     let turnAt = isWithWorker(task) ? 0 : roomAt;
     if (task.desiredState === 'ready' && task.status.state === 'ready') turnAt = preparedAt;
+    else if (isPrepulled(task)) turnAt = Math.max(turnAt, preparedAt);
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)

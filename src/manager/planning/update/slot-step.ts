@@ -3,7 +3,7 @@
  *
  * Stop-first stops the old tasks once the new one is prepared or needs their place, and starts it after they have stopped.
  * Start-first stops the old ones only once the new one is up, unless it cannot be placed beside them.
- * In either order, a ready task keeps running while the new one could not start.
+ * In either order, a ready task keeps running while the new one could not start, or its images are not pulled.
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
@@ -12,7 +12,7 @@ import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
 import { servesWithoutRuntime } from '../orchestrator/lost-runtime.ts';
 import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
-import { reasonToKeep } from '../orchestrator/handover.ts';
+import { awaitedPuller, needsPlace, reasonToKeep, requestPrepull } from '../orchestrator/handover.ts';
 import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../../state/view.ts';
@@ -50,14 +50,36 @@ export function awaitedTask(view: StateView, service: Service, slot: Slot, task:
   );
 }
 
-/** The slot's other task whose place `task` needs, if it cannot be scheduled without it. */
+/** Requests the images of the slot's new task, if that cannot be assigned beside the old one. */
+export function prepullSlot(
+  builder: PlanBuilder,
+  view: StateView,
+  { active }: Slot,
+  isDirty: (task: Task) => boolean,
+): void {
+  if (active.length < 2) return;
+  const old = active.find((task) => isDirty(task) && isAvailable(view, task));
+  if (old === undefined) return;
+  for (const task of active)
+    if (!isDirty(task) && needsPlace(builder, view, task)) requestPrepull(builder, view, old, task);
+}
+
+/** Whether `task` cannot be scheduled without the place of `old`, and has its images. */
+function mayDisplace(builder: PlanBuilder, view: StateView, old: Task, task: Task): boolean {
+  return (
+    blocksReplacement(view, old, task, builder.context) &&
+    awaitedPuller(builder, view, old, task) === undefined
+  );
+}
+
+/** The slot's other task whose place `task` needs, once it may take it. */
 export function blockingTask(
   builder: PlanBuilder,
   view: StateView,
   slot: Slot,
   task: Task,
 ): Task | undefined {
-  return slot.active.find((old) => old !== task && blocksReplacement(view, old, task, builder.context));
+  return slot.active.find((old) => old !== task && mayDisplace(builder, view, old, task));
 }
 
 /** Keeps and returns one task, preferring up, then not terminated, then oldest. Stops the others. */
@@ -110,7 +132,7 @@ export function clearSlot(
   if (isUp(keep) || hasEnded(old)) stopTask(builder, view, old, 'update');
   else if (isInTheWay) {
     if (reasonToKeep(builder, view, service, old, keep) === null) stopTask(builder, view, old, 'update');
-  } else if (order === 'start-first' && blocksReplacement(view, old, keep, builder.context)) {
+  } else if (order === 'start-first' && mayDisplace(builder, view, old, keep)) {
     stopTask(builder, view, old, 'update');
     builder.notes.push({
       message: 'start-first task cannot be placed beside the old one; stopping the old one first',

@@ -34,7 +34,7 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck, isDirtySlot } from './dirty.ts';
 import { readProgress, type UpdateProgress } from './progress.ts';
-import { replaceSlot } from './slot-step.ts';
+import { prepullSlot, replaceSlot } from './slot-step.ts';
 import { failureAction } from './failure-action.ts';
 import { isRejectionText, withUpdateWait } from '../../../model/status/texts.ts';
 import { hasLimits } from '../../../model/workload/rollout-limits.ts';
@@ -88,6 +88,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service): v
   const isDirty = dirtyCheck(view, service);
   const slots = updatableSlots(view, service);
   const dirty = slots.filter((slot) => isDirtySlot(slot, isDirty));
+  for (const slot of slots) prepullSlot(builder, view, slot, isDirty);
   // A completed update restarts only for slots that it never reached, such as on a node that was paused.
   const isOver = status !== undefined && !isUpdating(status);
   const begins = isOver ? dirty.some((slot) => !wasTried(slot, isDirty)) : dirty.length > 0;

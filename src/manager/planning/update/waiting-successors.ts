@@ -9,8 +9,14 @@ import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { isAvailable, isCreatedByUpdate, type Slot } from '../orchestrator/slots.ts';
 import type { StateView } from '../../state/view.ts';
 import { clearSlot } from './slot-step.ts';
+import { hasLimits } from '../../../model/workload/rollout-limits.ts';
 
 type DirtyCheck = (task: Task) => boolean;
+
+/** Whether the task has no room beside the old one, and pulls ahead or is a restart, as after a failed pull. */
+function awaitsPlace(task: Task): boolean {
+  return (task.prepull !== undefined || task.origin?.kind === 'ended') && foundNoNode(task);
+}
 
 function waitingSuccessor(view: StateView, { active }: Slot, isDirty: DirtyCheck): Task | undefined {
   if (active.length < 2) return undefined;
@@ -18,7 +24,9 @@ function waitingSuccessor(view: StateView, { active }: Slot, isDirty: DirtyCheck
   return (
     old &&
     active.find(
-      (task) => task.desiredState === 'ready' && task.delayedStart?.afterTask === old.id && !isDirty(task),
+      (task) =>
+        !isDirty(task) &&
+        (awaitsPlace(task) || (task.desiredState === 'ready' && task.delayedStart?.afterTask === old.id)),
     )
   );
 }
@@ -49,13 +57,18 @@ export function clearSlots(
   isDirty: DirtyCheck,
   order: Parameters<typeof clearSlot>[5],
 ): void {
-  const { parallelism } = isRollback(service.updateStatus) ? service.spec.rollback : service.spec.update;
+  const config = isRollback(service.updateStatus) ? service.spec.rollback : service.spec.update;
+  const { parallelism } = config;
+  // A start-first update that continued past a failed pull leaves a task that still needs the old one's place.
+  const lateOrder = config.order === 'start-first' && !hasLimits(service.spec, config) ? config.order : null;
   const isWatched = ({ update }: Task): boolean =>
     order !== null && update !== undefined && (update.runningAt ?? update.failedAt) === undefined;
   const isChanging = ({ active }: Slot): boolean =>
     active.some((task) => !isDirty(task) && isWatched(task)) ||
     (!active.some((task) => isAvailable(view, task)) &&
-      active.some((task) => !isDirty(task) && (!foundNoNode(task) || isBehindOld(view, task))));
+      active.some(
+        (task) => !isDirty(task) && (!foundNoNode(task) || awaitsPlace(task) || isBehindOld(view, task)),
+      ));
   const isPreparing = (slot: Slot): boolean => {
     const task = waitingSuccessor(view, slot, isDirty);
     const old = view.get('task', task?.delayedStart?.afterTask ?? '');
@@ -72,7 +85,7 @@ export function clearSlots(
     const isPaced = task !== undefined && !isWatched(task) && order !== 'limits' && parallelism > 0;
     if (isPaced && (changing ??= slots.filter(isChanging).length) >= parallelism) continue;
     const planned = builder.actions.length;
-    clearSlot(builder, view, service, slot, isDirty, order);
+    clearSlot(builder, view, service, slot, isDirty, order ?? (task && awaitsPlace(task) ? lateOrder : null));
     if (isPaced && builder.actions.length > planned) changing = (changing ?? 0) + 1;
   }
 }

@@ -1,7 +1,7 @@
 /**
  * The stops that a healthy task is spared:
  * - by a drain, a rebalancing or a preemption that leaves less than its disruption budget;
- * - by an update to a spec that cannot start, or cannot be pulled by a successor that needs nobody's place;
+ * - by an update to a spec that cannot start, or cannot be pulled;
  * - because its engine does not respond, although its volume binds it to that node.
  *
  * A stop is judged when the managers decide it, by what they could know. The verdict counts once the container gets its
@@ -73,8 +73,6 @@ export function stops(ledger: Ledger): PromiseCheck {
   const causes = new Map<string, StopCause>();
   /** The index of the entry that reported each task as running. */
   const runningAt = new Map<string, number>();
-  /** The tasks that an entry has left without a node. */
-  const unplaced = new Set<string>();
   const verdicts = new Map<string, string>();
 
   function judge(store: Store, task: Task, cause: StopCause, serves: (task: Task) => boolean): string | null {
@@ -88,8 +86,8 @@ export function stops(ledger: Ledger): PromiseCheck {
     if (cause === 'update') {
       ledger.count('check.updateStop');
       const successors = slot.filter((one) => isWanted(one) && (task.slot > 0 || one.nodeId === task.nodeId));
-      const isFutile = ({ id, spec, desiredState }: Task): boolean =>
-        desiredState === 'ready' && isUnpullable(spec) && !unplaced.has(id);
+      const isFutile = ({ spec, desiredState }: Task): boolean =>
+        desiredState === 'ready' && isUnpullable(spec);
       const wasReady = runningAt.get(task.id) !== task.meta.version - 1;
       if (wasReady && successors.length > 0 && successors.every(isFutile))
         return 'cannot start: the next task cannot be pulled';
@@ -131,8 +129,7 @@ export function stops(ledger: Ledger): PromiseCheck {
       }
       for (const { table, after } of changes) {
         if (table !== 'task' || after === null || !isUnpullable(after.spec)) continue;
-        if (['new', 'pending'].includes(after.status.state)) unplaced.add(after.id);
-        else unplaced.delete(after.id);
+        if (after.status.state === 'rejected' && after.prepull) ledger.count('check.prepullFailed');
         if (after.status.state === 'rejected' && after.update && after.delayedStart)
           ledger.count('check.updateUnpullable');
       }

@@ -10,6 +10,9 @@ import { AWAITS_SUBNET_ERROR } from '../../../../src/model/status/texts.ts';
 import type { FakeCluster, TaskFate } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, images, replicated } from '../../../support/fixtures/rollout.ts';
+import type { NodeId } from '../../../../src/model/ids.ts';
+import type { Task } from '../../../../src/model/objects.ts';
+import { ownSet } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 
 function failedUpdate(settings: Partial<ServiceSpec>, fate: TaskFate = 'rejected'): FakeCluster {
   const cluster = currentCluster();
@@ -33,6 +36,11 @@ function finishOneByOne(cluster: FakeCluster): void {
   assert.deepEqual(images(cluster), ['new', 'new']);
 }
 
+const endpoint = {
+  mode: 'vip',
+  ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 80, publishMode: 'host' }],
+} as const;
+
 const kinds: Record<string, Partial<ServiceSpec>> = {
   'stop-first': {},
   global: { mode: { kind: 'global' } },
@@ -41,7 +49,14 @@ const kinds: Record<string, Partial<ServiceSpec>> = {
   fenced: { task: makeTaskSpec({ whenCutOff: 'stop' }) },
 };
 
-for (const [kind, settings] of Object.entries(kinds))
+const needingPlaces: typeof kinds = {
+  'host port': { endpoint },
+  'host port, global': { endpoint, mode: { kind: 'global' } },
+  'host port, start-first': { endpoint, update: { ...defaultUpdateConfig, order: 'start-first' } },
+  'host port, surge': { endpoint, update: { ...defaultUpdateConfig, maxSurge: 1, maxUnavailable: 1 } },
+};
+
+for (const [kind, settings] of Object.entries({ ...kinds, ...needingPlaces }))
   for (const fate of ['rejected', 'hang'] as const)
     it(`an update (${kind}) that cannot prepare (${fate}) pauses, stops nothing, and can resume`, () => {
       const cluster = failedUpdate(settings, fate);
@@ -280,3 +295,82 @@ for (const outcome of ['ends', 'hangs'])
       outcome === 'ends' ? ['completed', [], 3] : ['paused', [2], 3],
     );
   });
+
+/** An update of a task with a host port, whose pull has not ended. */
+function pulling(featureLevel = 8): { cluster: FakeCluster; next: () => Task } {
+  const cluster = currentCluster(1);
+  changeNode(cluster, 'n1', { description: { featureLevel } });
+  cluster.create({ mode: replicated(1), endpoint });
+  cluster.settle();
+  cluster.fate = () => 'hang';
+  cluster.updateImage('new');
+  cluster.settle();
+  return {
+    cluster,
+    next: () => cluster.active().find(({ spec }) => spec.container.image === 'new') ?? assert.fail(),
+  };
+}
+
+function reportPull(cluster: FakeCluster, { id }: Task, state: Task['status']['state'], node = 'n1'): void {
+  const status = { state, at: cluster.nowMs, message: '', error: '', isPrepull: true } as const;
+  cluster.apply([{ kind: 'report-task', id, nodeId: node as NodeId, status }]);
+  cluster.settle();
+}
+
+it('a task keeps its host port for as long as the pull of its successor makes progress', () => {
+  const { cluster, next } = pulling();
+  const requests = () =>
+    ownSet(cluster.store, cluster.node('n1')).flatMap(({ kind, id }) => (kind === 'prepull' ? id : []));
+  assert.deepEqual(requests(), [next().id]);
+  for (let minute = 0; minute < 60; minute++) {
+    reportPull(cluster, next(), 'preparing');
+    cluster.advance(60_000);
+  }
+  reportPull(cluster, next(), 'ready', 'another');
+  assert.deepEqual([cluster.service().updateStatus?.state, cluster.up().length], ['updating', 1]);
+  reportPull(cluster, next(), 'ready');
+  assert.deepEqual([cluster.up(), requests()], [[], []]);
+  reportPull(cluster, next(), 'rejected');
+  assert.equal(next().status.state, 'assigned', 'a late report changes nothing');
+});
+
+it('an older node is not asked to pull ahead', () => {
+  const { next } = pulling(7);
+  assert.deepEqual([next().prepull, next().status.state], [undefined, 'assigned']);
+});
+
+it('a failed pull for a task with a host port rolls back to the task that still runs', () => {
+  const cluster = failedUpdate({ endpoint, update: { ...defaultUpdateConfig, failureAction: 'rollback' } });
+  assert.equal(cluster.service().updateStatus?.state, 'rollback_completed');
+  assert.deepEqual(cluster.active(), cluster.up());
+});
+
+for (const order of ['stop-first', 'start-first'] as const)
+  it(`a ${order} update with a host port that continued past failed pulls catches up slot by slot`, () => {
+    finishOneByOne(
+      failedUpdate({ endpoint, update: { ...defaultUpdateConfig, order, failureAction: 'continue' } }),
+    );
+  });
+
+it('a sharer follows its provider to another node only after the pull', () => {
+  const cluster = currentCluster();
+  const on = (node: string) =>
+    makeTaskSpec({ container: { image: node }, placement: { constraints: [`node.id==${node}`] } });
+  const task = makeTaskSpec({ shares: [{ kind: 'network', service: 'svc' }] });
+  cluster.create({ mode: replicated(1), task: on('n1') });
+  cluster.create({ name: 'web', mode: replicated(1), task }, 'web');
+  cluster.settle();
+  const up = () => [...cluster.up(), ...cluster.up('web')];
+  const before = up();
+  cluster.fate = ({ spec }) => (spec.container.image === 'n2' ? 'rejected' : 'run');
+  cluster.update((spec) => ({ ...spec, task: on('n2') }));
+  cluster.advance(90_000);
+  assert.deepEqual([cluster.service().updateStatus?.state, up()], ['paused', before]);
+  cluster.fate = () => 'run';
+  cluster.update((spec) => spec);
+  cluster.advance(90_000);
+  assert.deepEqual(
+    up().map(({ nodeId }) => nodeId),
+    ['n2', 'n2'],
+  );
+});

@@ -48,6 +48,9 @@ import { withSelectorDraining } from '../../../state/selected-ports.ts';
 import { managerNodes } from './manager-nodes.ts';
 import type { TaskWithVolumes } from '../../../../model/placement/local-volumes.ts';
 import { existingVolumes } from '../../../state/volume-index.ts';
+import { prepullsOf } from '../../../state/prepulls.ts';
+import { reportedLevel } from '../../../state/feature-levels.ts';
+import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
 
 /** Whether the task can be sent to its node: it is assigned, and the node is attached to all its networks. */
 export function isDispatchable(view: StateView, task: Task): boolean {
@@ -275,6 +278,7 @@ export function sentFiles(view: StateView, nodeId: NodeId): SentFiles {
     for (const id of configIdsOf(task.spec)) add('config', id);
     addCredential(task);
   }
+  for (const task of prepullsOf(view, nodeId)) addCredential(task);
   return files;
 }
 
@@ -315,6 +319,8 @@ export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
     if (isDispatchable(view, task))
       items.push({ kind: 'task', id: task.id, value: assignedTask(view, task) });
   }
+  if (reportedLevel(node) >= LEVEL_0_3)
+    for (const task of prepullsOf(view, node.id)) items.push({ kind: 'prepull', id: task.id, value: task });
   return items;
 }
 

@@ -15,6 +15,7 @@ import { changedMembers } from './members.ts';
 import { canaryWeightOf, isCanary } from '../../../../model/canary/status.ts';
 import { selectedTasks, selectorsOfTask } from '../../../state/selector-index.ts';
 import { isRequiredData, localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
+import { prepullingNode } from '../../../state/prepulls.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -156,6 +157,11 @@ function canariesChanged(sink: ChangeSink, view: StateView, before: Service, aft
 function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, after: Task | null): void {
   const id = (after ?? before)?.id;
   if (id === undefined) return;
+  const [pulled, pulls] = [prepullingNode(before), prepullingNode(after)];
+  if (pulled !== pulls) {
+    if (pulled) sink.mark(pulled, 'prepull', id, null);
+    if (pulls && after) sink.mark(pulls, 'prepull', id, { kind: 'prepull', id, value: after });
+  }
   const oldNode = before?.nodeId ?? '';
   const newNode = after?.nodeId ?? '';
   if (oldNode !== '' && oldNode !== newNode) sink.mark(oldNode, 'task', id, null);

@@ -9,7 +9,7 @@ import type { Silence } from './grace-period.ts';
 import { fileChanges, sentFiles, type SentFiles } from './assignments.ts';
 import { hasNewerMatching } from '../../../../model/routes/route.ts';
 
-const ownKinds = ['network', 'task', 'router', 'routedService', 'certificate'] as const;
+const ownKinds = ['network', 'task', 'prepull', 'router', 'routedService', 'certificate'] as const;
 export type OwnKind = (typeof ownKinds)[number];
 
 export interface Session {
@@ -48,6 +48,7 @@ export function nothingPending(): Session['pending'] {
   return {
     network: new Map(),
     task: new Map(),
+    prepull: new Map(),
     router: new Map(),
     routedService: new Map(),
     certificate: new Map(),
@@ -85,7 +86,8 @@ export function hasOwnUpdates({ pending, unrouted, mayHaveNewScopes }: Session):
 
 /** Removes and returns the pending changes, with the files that the node's tasks now need. */
 export function takePending(view: StateView, session: Session): Part {
-  const files = session.pending.task.size > 0 ? sentFiles(view, session.nodeId) : session.files;
+  const { task, prepull } = session.pending;
+  const files = task.size + prepull.size > 0 ? sentFiles(view, session.nodeId) : session.files;
   const { put, remove } = fileChanges(view, session.files, files);
   session.files = files;
   for (const kind of ownKinds) {
