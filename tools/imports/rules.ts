@@ -115,6 +115,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/planning/update/slot-step.ts',
       'manager/planning/sharing/**',
       'manager/planning/preemption/**',
+      'manager/planning/dependencies/takeovers.ts',
     ],
     mayImport: [...ORCHESTRATION, 'manager/planning/scheduler/**'],
     pure: true,

@@ -13,6 +13,15 @@ export function hasStaticAddress({ ipv4Address, ipv6Address }: TaskSpec['network
   return (ipv4Address ?? ipv6Address) !== undefined;
 }
 
+/** Whether both ask for one static address. */
+export function haveSameAddress(a: TaskSpec, b: TaskSpec): boolean {
+  const addressesOf = ({ networks }: TaskSpec): string[] =>
+    networks.flatMap(({ target, ipv4Address, ipv6Address }) =>
+      [ipv4Address, ipv6Address].flatMap((address) => (address === undefined ? [] : `${target} ${address}`)),
+    );
+  return addressesOf(a).some((address) => addressesOf(b).includes(address));
+}
+
 /** Why a slot of the service can have only one running task; null if it can have two. */
 export function overlapObstacle({
   identity,

@@ -4,15 +4,18 @@
  * - A direct dependency blocks until it is ready. An optional one is skipped once it is in trouble.
  * - An indirect dependency blocks only while it is on its way, so that one deployment keeps its order across services
  *   that it does not change.
+ * - A dependency that waits for the place of the service's old tasks does not block while its own old tasks serve.
  */
 import type { Service } from '../../../model/objects.ts';
 import type { DependencyCondition, ServiceDependency } from '../../../model/stack/dependencies.ts';
 import { type DependencyWait, holdsNewTasks } from '../../../model/status/dependency-status.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import { awaitsDependencyText, dependencyProblemText } from '../../../model/status/texts.ts';
 import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import type { StateView } from '../../state/view.ts';
-import { type Readiness, readinessOf, SEVERITY, UPDATING } from './readiness.ts';
+import { isHealthy, type Readiness, readinessOf, SEVERITY, UPDATING } from './readiness.ts';
 import { owesRestart } from './restarts.ts';
+import { takenOver } from './takeovers.ts';
 
 /** The state of one plan. */
 export interface Survey {
@@ -22,6 +25,8 @@ export interface Survey {
   readonly changed: Map<string, Service>;
   /** Memoizes `readinessOf`, so that many dependants cost one pass over the tasks of their dependency. */
   readonly readiness: WeakMap<Service, Partial<Record<DependencyCondition, Readiness>>>;
+  /** The names of the dependencies whose old tasks will do. */
+  readonly overtaken?: ReadonlySet<string>;
 }
 
 const GOALS: Readonly<Record<DependencyCondition, string>> = {
@@ -64,6 +69,51 @@ export function blockerOf(survey: Survey, service: Service): DependencyWait | un
   return worst ?? indirectBlocker(survey, service, ready);
 }
 
+/** What remains of `wait` if a dependency in turn waits for the service's held update; undefined if that may go first. */
+export function withoutDeadlock(
+  survey: Survey,
+  service: Service,
+  wait: DependencyWait,
+): DependencyWait | undefined {
+  if (service.dependencyStatus?.hold?.released === undefined) return wait;
+  const { view, builder } = survey;
+  const dependencies = [...withDependencies(survey, service)].slice(1);
+  const takeovers = dependencies.flatMap((taker) => {
+    const what = takenOver(view, builder.context, taker, service);
+    return what === undefined ? [] : { taker, what };
+  });
+  const [first] = takeovers;
+  if (first === undefined) return wait;
+  const stuck = dependencies.filter((one) =>
+    takeovers.some(
+      ({ taker }) =>
+        one === taker ||
+        (one.dependencyStatus?.wait !== undefined && withDependencies(survey, one).has(taker)),
+    ),
+  );
+  const serving = stuck.filter(
+    ({ id, updateStatus }) =>
+      !isPaused(updateStatus) && [...view.tasksOfService(id)].some((task) => isHealthy(view, task)),
+  );
+  const overtaken = new Set(serving.map(({ spec }) => spec.name));
+  const rest = blockerOf({ ...survey, overtaken }, service);
+  // `blockerOf` passes over an indirect dependency that is in trouble.
+  const obstacle = rest ?? (serving.length < stuck.length ? wait : undefined);
+  if (obstacle === undefined || !stuck.some(({ spec }) => spec.name === obstacle.service)) return obstacle;
+  const { name } = service.spec;
+  const problem = `${first.taker.spec.name} needs ${first.what} that ${name} gives up only in this update; free it by scaling ${name} to 0, or deploy ${name} once without its dependency on ${obstacle.service}`;
+  return { ...obstacle, state: 'failed', problem };
+}
+
+/** The service, then its direct and indirect dependencies. */
+function withDependencies(survey: Survey, service: Service): ReadonlySet<Service> {
+  const reached = new Set([service]);
+  for (const { spec } of reached)
+    for (const dependency of spec.dependsOn ?? [])
+      reached.add(serviceNamed(survey, dependency.service) ?? service);
+  return reached;
+}
+
 function indirectBlocker(survey: Survey, { spec }: Service, direct: string[]): DependencyWait | undefined {
   // Iterating a set visits what is added meanwhile: a breadth-first search.
   const reached = new Set(direct);
@@ -81,6 +131,8 @@ function indirectBlocker(survey: Survey, { spec }: Service, direct: string[]): D
 function waitFor(survey: Survey, dependency: ServiceDependency): DependencyWait | undefined {
   const service = serviceNamed(survey, dependency.service);
   if (service === undefined) return waitOf(dependency, { state: 'failed', cause: 'it does not exist' });
+  if (dependency.condition !== 'completed' && survey.overtaken?.has(dependency.service) === true)
+    return undefined;
   const { hold, wait } = service.dependencyStatus ?? {};
   if (hold !== undefined) {
     const isStart = holdsNewTasks(service) || dependency.condition === 'completed';

@@ -25,7 +25,7 @@ import { initialStatus } from '../replacement/task-factory.ts';
 import { dependencyIndex } from '../../state/dependency-index.ts';
 import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { blockerOf, rollbacksOf, type Survey } from './blockers.ts';
+import { blockerOf, rollbacksOf, type Survey, withoutDeadlock } from './blockers.ts';
 import { currentDigests, owesRestart, restarted } from './restarts.ts';
 
 /** How often one plan looks at a service. The next plan continues, because a changed service marks its watchers. */
@@ -68,7 +68,8 @@ function nextState(survey: Survey, service: Service): Service {
   if (hold === undefined && !owesRestart(view, service)) return caughtUp();
   // A restart must not supersede the service's own update, nor resume a paused one.
   if (hold === undefined && isUpdateOpen(service)) return withDependencyStatus(service, { wait: undefined });
-  const wait = blockerOf(survey, service) ?? refusedRelease(survey, service);
+  const blocker = blockerOf(survey, service);
+  const wait = (blocker && withoutDeadlock(survey, service, blocker)) ?? refusedRelease(survey, service);
   if (wait !== undefined) {
     const known = hold && {
       ...hold,
@@ -80,6 +81,11 @@ function nextState(survey: Survey, service: Service): Service {
   if (hold === undefined) {
     builder.notes.push({ message: 'restarting a service after an update of its dependency', fields });
     return restarted(caughtUp(), builder.context.nowMs);
+  }
+  if (blocker !== undefined) {
+    builder.notes.push({ message: 'updating a service before a dependency that needs its place', fields });
+    // `seen` stays, so that a restart after the dependency's update is still due.
+    return nextState(survey, withDependencyStatus(service, { hold: undefined, wait: undefined }));
   }
   builder.notes.push({ message: 'dependencies are ready', fields });
   return caughtUp();

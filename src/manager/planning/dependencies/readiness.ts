@@ -144,7 +144,7 @@ function hasStarted({ status: { state, healthy } }: Task): boolean {
   return state === 'running' || state === 'failed' || (state === 'starting' && healthy === false);
 }
 
-function isHealthy(view: StateView, task: Task): boolean {
+export function isHealthy(view: StateView, task: Task): boolean {
   return isReleased(task) && isUp(task) && restartCause(view, task) === null;
 }
 

@@ -7,6 +7,7 @@ import type { ServiceId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
+import { hasStaticAddress, haveSameAddress } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { holdsPlace, isDesired, isLive } from '../../../model/task-state.ts';
@@ -45,6 +46,7 @@ export function couldPlace(
   service: Service,
   task: Task,
 ): boolean {
+  if (isAddressKept(view, task)) return false;
   const usage = view.derived(clusterUsage);
   if (task.nodeId !== '') {
     const home = usage.get(task.nodeId);
@@ -167,6 +169,19 @@ function fitCheck(
       return obstaclesOn(info).length === 0;
     });
   };
+}
+
+/** Whether another service has the task's static address, and no update takes it away. */
+function isAddressKept(view: StateView, { spec, serviceId }: Task): boolean {
+  if (!spec.networks.some(hasStaticAddress)) return false;
+  return [...view.all('service')].some(
+    (other) =>
+      other.id !== serviceId &&
+      (isPaused(other.updateStatus) || haveSameAddress(releasedTemplate(other).task, spec)) &&
+      [...view.tasksOfService(other.id)].some(
+        (one) => isDesired(one) && holdsPlace(one) && haveSameAddress(one.spec, spec),
+      ),
+  );
 }
 
 /** Whether an update of the task's service takes it off its node or its host ports. */
