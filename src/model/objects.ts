@@ -71,8 +71,13 @@ export interface Cluster {
   readonly unlockKey?: string;
   /** A longer heartbeat period that applied before, and the wall time until which leases may be based on it. */
   readonly formerHeartbeat?: { readonly heartbeatMs: number; readonly until: number };
-  /** Set while fenced tasks wait after a restore or a forced new cluster. `since` is when its first leader began. */
-  readonly recovery?: { readonly since?: number };
+  /** Set while exclusive tasks may have to wait after a restore or a forced new cluster. */
+  readonly recovery?: {
+    /** When its first leader began. */
+    readonly since?: number;
+    /** Set once the former leases have ended: the nodes that may still run unknown tasks. */
+    readonly absent?: readonly NodeId[];
+  };
   /** The secret part of each join token. */
   readonly joinSecrets: { readonly manager: string; readonly worker: string };
   /** Removed nodes, whose certificates are rejected until they would have expired. */

@@ -107,6 +107,8 @@ export interface Draws {
   readonly workloadEveryMs: number;
   readonly registerEveryMs: number;
   readonly faultEveryMs: number;
+  /** How long the survivor of a forced new cluster has been cut off, which makes its state as old as a backup. */
+  readonly survivorLagMs?: number;
   /** Kinds of fault this run injects. */
   readonly faults: ReadonlySet<FaultKind>;
 }
@@ -227,6 +229,14 @@ export function mixDraws(seed: number): Partial<Draws> {
     ballastBytes: 0,
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
+    ...(dice.chance(120) && {
+      managers: 3,
+      managersWork: true,
+      lateManagersMs: 0,
+      faults: new Set<FaultKind>(['force-new-cluster']),
+      faultEveryMs: 6_000,
+      survivorLagMs: dice.oneOf(5_000, 15_000),
+    }),
   };
 }
 

@@ -105,7 +105,10 @@ class Simulation {
     const note = (what: string): void => this.#remember(what);
     this.#mix =
       options.mix === true
-        ? new Mix({ time: this.time, dice: dice.fork(), violation, note }, () => this.machines)
+        ? new Mix(
+            { time: this.time, dice: dice.fork(), draws: this.draws, violation, note },
+            () => this.machines,
+          )
         : null;
     this.#world = {
       ...this.#mix?.hooks,

@@ -370,8 +370,23 @@ export class MembershipFaults {
       : dice.pick(usable);
     if (survivor === undefined) return;
     this.#forced += 1;
-    this.#lost.clear();
-    this.#machines.forceNewCluster(survivor);
+    const force = (): void => {
+      this.#lost.clear();
+      this.#machines.forceNewCluster(survivor);
+    };
+    const { draws, network, time } = this.#world;
+    if (draws.survivorLagMs === undefined) return force();
+    this.#changing += 1;
+    isolate(this.#world, this.#machines, survivor);
+    time.after(draws.survivorLagMs, null, 'a new cluster is forced', () => {
+      this.#changing -= 1;
+      if (this.#healed) return;
+      network.repair();
+      // It goes on with the tasks that the survivor never heard of.
+      const absent = dice.pick(this.#machines.workers);
+      if (absent !== undefined) isolate(this.#world, this.#machines, absent);
+      force();
+    });
   }
 }
 
@@ -404,7 +419,7 @@ function disturb(world: World, machines: Machines): void {
   }
 }
 
-function isolate(world: World, machines: Machines, host: ManagerHost): void {
+function isolate(world: World, machines: Machines, host: ManagerHost | WorkerHost): void {
   for (const { name } of [...machines.managers, ...machines.workers]) {
     if (name === host.name) continue;
     world.network.cut(host.name, name);

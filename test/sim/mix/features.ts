@@ -59,9 +59,15 @@ const themes: readonly (readonly Feature[])[] = [
   [],
 ];
 
+/** For a recovery from an old state: exclusive tasks that start and move in the time that is lost. */
+const recoveryThemes: typeof themes = [
+  ['fence', 'scale', 'bounce', 'drain'],
+  ['identity', 'slotVolume', 'scale', 'bounce', 'drain'],
+];
+
 /** One theme, and a random subset of everything. */
-export function drawFeatures(dice: Dice): Features {
-  const theme = dice.pick(themes) ?? [];
+export function drawFeatures(dice: Dice, isRecovery = false): Features {
+  const theme = dice.pick(isRecovery ? recoveryThemes : themes) ?? [];
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
     all.filter((feature) => theme.includes(feature) || dice.chance(permille));
   return {

@@ -12,7 +12,7 @@ import type { Container } from '../world/runtime.ts';
 /** Above what crash loops can use up in one run. */
 const TASKS_MAX = 4_000;
 
-export type MixWorld = Pick<World, 'time' | 'dice' | 'violation' | 'note'>;
+export type MixWorld = Pick<World, 'time' | 'dice' | 'draws' | 'violation' | 'note'>;
 
 /** Outlives the task and its service. */
 export interface TaskRecord {
@@ -36,6 +36,8 @@ export interface Run {
 
 /** One promise. It reports a breach to the world, and counts the occasions on which it could have found one. */
 export interface PromiseCheck {
+  /** It also holds after a forced new cluster has lost entries. */
+  readonly outlastsLoss?: true;
   committed?(store: Store, changes: readonly Change[]): void;
   started?(run: Run): void;
   stopping?(run: Run): void;
@@ -67,7 +69,7 @@ export class Ledger {
   readonly abandoned = new Set<string>();
   /** The newest committed state. */
   store: Store | null = null;
-  /** A forced new cluster lost entries. The managers cannot keep promises about what they never heard of. */
+  /** A forced new cluster lost entries. Most promises do not cover what the managers never heard of. */
   hasLostEntries = false;
   #index = 0;
 

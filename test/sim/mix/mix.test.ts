@@ -7,14 +7,15 @@ import { MIX_EVENTS } from './mix.ts';
 
 /** A seed keeps its features when the product changes, but not its course. Several therefore aim at each occasion. */
 const SEEDS = [
-  12, 13, 35, 41, 46, 51, 80, 98, 110, 129, 142, 177, 184, 211, 245, 299, 300, 325, 346, 363, 373, 392, 401,
-  427, 447, 477, 1233, 1276, 1471, 1729, 1991,
+  12, 13, 35, 41, 46, 51, 80, 98, 110, 129, 142, 177, 184, 209, 211, 245, 299, 300, 325, 346, 363, 373, 392,
+  401, 427, 447, 477, 1233, 1276, 1471, 1729, 1991,
 ];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',
   'identitySlot',
   'slotVolume',
+  'startAfterRecovery',
   'volumeKept',
   'volumeAbandoned',
   'updateStop',

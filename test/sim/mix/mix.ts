@@ -62,7 +62,8 @@ export class Mix {
         if (run === undefined) return;
         if (container.member.id === container.taskId) run.record.main = container;
         ledger.world.note(`engine: ${event} ${describeRun(run)} ${container.pod?.name ?? ''}`);
-        if (!ledger.hasLostEntries) for (const check of ledger.checks) check[event]?.(run);
+        for (const check of ledger.checks)
+          if (!ledger.hasLostEntries || check.outlastsLoss) check[event]?.(run);
       };
     return { started: report('started'), stopping: report('stopping') };
   }

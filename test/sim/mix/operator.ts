@@ -42,7 +42,7 @@ export class Operator {
     this.#dice = ledger.world.dice;
     this.#ledger = ledger;
     this.#machines = machines;
-    this.#features = drawFeatures(this.#dice);
+    this.#features = drawFeatures(this.#dice, ledger.world.draws.survivorLagMs !== undefined);
     ledger.world.note(`features: ${JSON.stringify(this.#features)}`);
   }
 

@@ -64,7 +64,8 @@ function claimCondition(view: StateView, task: Task): TaskCondition | null {
   const service = isHeldBack(task) ? view.get('service', task.serviceId) : undefined;
   if (service === undefined) return null;
   const holder = lastRival(view, service, task);
-  if (holder === undefined) return recoveryCondition(view, task);
+  const recovery = recoveryCondition(view, task);
+  if (holder === undefined || recovery?.type === 'Blocked') return recovery;
   const node = view.get('node', holder.nodeId);
   const where = node?.description.hostname ?? 'a removed node';
   const who = `task ${holder.id.slice(0, 12)}`;

@@ -70,15 +70,28 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
           one.record === record &&
           namedVolumes(one.container).some(({ source }) => ledger.abandoned.has(source)),
       );
+  /**
+   * A recovery lost `old`, and with it the reason to wait: the setting that made the slot exclusive or, where no fence
+   * ends the task, its node. `node rm` then vouches that the machine is off.
+   */
+  const isUnknowable = (old: Run, next: TaskRecord): boolean =>
+    ledger.hasLostEntries &&
+    ledger.store?.get('task', old.container.taskId)?.nodeId !== old.machine.nodeId &&
+    (!isExclusive(next) ||
+      (!isFenced(old.record) && ledger.store?.get('node', old.machine.nodeId) === undefined));
   return {
+    outlastsLoss: true,
     started(run) {
       const { record } = run;
+      if (ledger.hasLostEntries && isExclusive(record)) ledger.count('check.startAfterRecovery');
       const volumes = isExclusive(record) ? slotVolumes(run) : [];
       if (isExclusive(record))
         take(slotOf(record), record, isFenced(record) ? 'check.fencedSlot' : 'check.identitySlot');
       for (const volume of volumes) take(volume, record, 'check.slotVolume');
       for (const other of ledger.runs()) {
-        if (other.record === record || isReleased(other) || isReleased(run)) continue;
+        // A recovered cluster could place one task a second time.
+        const isSame = other.record === record && other.machine === run.machine;
+        if (isSame || isReleased(other) || isReleased(run) || isUnknowable(other, record)) continue;
         const { state, error } = other.record.task.status;
         const verb = record.task.movedFrom === undefined ? 'starts' : 'is rebalanced to start';
         const both = `${describeRun(run)} ${verb} beside ${describeRun(other)}, recorded as ${state} ${error}`;

@@ -332,3 +332,51 @@ it("a task that was released while its volume's node was down waits there for an
   cluster.settle();
   assert.equal(cluster.up('next').length, 1);
 });
+
+it('a recovered cluster gives nodes time to stop unknown tasks with a stable identity', () => {
+  const cluster = currentCluster();
+  recover(cluster);
+  cluster.setNode('n2', 'down', 'active');
+  cluster.create({ identity: member.identity, mode: replicated(1) });
+  cluster.advance(43_000);
+  assert.equal(cluster.up().length, 0);
+  cluster.advance(1_000);
+  assert.equal(cluster.up().length, 1);
+});
+
+for (const [name, spec] of Object.entries({
+  'a volume that it can reach': member,
+  'a fence that it cannot enforce': fenced,
+}))
+  for (const end of ['back', 'removed'])
+    it(`after a recovery, an absent node holds a task with ${name} until it is ${end}`, () => {
+      const { cluster } = start(spec);
+      cluster.stopsAtOnce = true;
+      const old = images(cluster);
+      changeNode(cluster, 'n2', { description: { fencedRuntimes: [] } });
+      recover(cluster);
+      cluster.setNode('n2', 'down', 'active');
+      cluster.updateImage('new');
+      cluster.advance(90_000);
+      assert.deepEqual(images(cluster), old);
+      const errors = cluster.active().map((task) => withHolds(cluster.store, task).status.error);
+      assert.match(errors.join(), /before the recovery.*swarmd node rm n2/);
+      if (end === 'back') cluster.setNode('n2', 'ready', 'active');
+      else cluster.apply([{ kind: 'delete', table: 'node', id: cluster.node('n2').id, expect: null }]);
+      cluster.advance(20_000);
+      assert.deepEqual(images(cluster), ['new']);
+      assert.equal([...cluster.store.all('cluster')][0]?.recovery, undefined);
+    });
+
+it('a task that was released, but had no node in the recovered state, waits too', () => {
+  const cluster = currentCluster(1);
+  cluster.setNode('n1', 'ready', 'pause');
+  cluster.create({ ...fenced, mode: replicated(1) });
+  cluster.settle();
+  recover(cluster);
+  cluster.setNode('n1', 'ready', 'active');
+  cluster.advance(43_000);
+  assert.equal(cluster.up().length, 0);
+  cluster.advance(1_000);
+  assert.equal(cluster.up().length, 1);
+});
