@@ -48,7 +48,7 @@ export interface FileReader extends Variables {
   readonly directory: string;
   readonly home: string | undefined;
   /** Whether the `.env` of an included project is read. Otherwise a variable that is missed there is a warning. */
-  readonly readsDotEnv: boolean;
+  readonly isProject: boolean;
   /** The files that include the one being read. */
   readonly includers: readonly string[];
 }
@@ -242,7 +242,7 @@ function withDotEnv(directory: string, mark: Mark, at: string, reader: FileReade
   const file = join(directory, '.env');
   const content = reader.readFile(file);
   if (!content.ok) return { environment, formerEnvironment };
-  if (reader.readsDotEnv) return withFiles([file], mark, at, reader);
+  if (reader.isProject) return withFiles([file], mark, at, reader);
   const unread = withVariableFiles(reader, [{ file, content: content.value }]);
   const warned = new Set<string>();
   const warning: Lookup = (name) => {

@@ -43,6 +43,8 @@ export interface StackBind {
 
 export interface LoadContext {
   readonly stack: string;
+  /** Whether the files have Compose's meaning, and not Swarm's. */
+  readonly isProject?: boolean;
   /** Keys under top-level `services`. */
   readonly services: ReadonlySet<string>;
   readonly warnings: Warnings;

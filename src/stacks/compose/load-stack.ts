@@ -77,8 +77,8 @@ export interface LoadStackInput {
   readonly formerEnvironment?: Lookup;
   /** Warnings about the files of those variables, for the caller to report. */
   readonly notes?: readonly string[];
-  /** Whether an included project's `.env` is read, as Compose does. */
-  readonly readsDotEnv?: boolean;
+  /** Whether the files have Compose's meaning, as for `up`, and not Swarm's. */
+  readonly isProject?: boolean;
   readonly readFile: ReadFile;
   /** Absolute directory of the first file; the base of relative paths. */
   readonly directory: string;
@@ -141,6 +141,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   checkVersion(root, warnings);
   const context: LoadContext = {
     stack,
+    isProject: input.isProject === true,
     services: new Set(optional(root, '', 'services', (node, path) => mapping(node, path).entries.keys())),
     warnings,
     environment,
@@ -255,8 +256,8 @@ export function readTree(input: LoadStackInput, warnings: Warnings, errors: Coll
   const stack = chooseName(input, files);
   const environment: Lookup = (name) =>
     input.environment(name) ?? (name === 'COMPOSE_PROJECT_NAME' && stack !== '' ? stack : undefined);
-  const { formerEnvironment = input.environment, readsDotEnv = false } = input;
-  const variables = { environment, formerEnvironment, readsDotEnv };
+  const { formerEnvironment = input.environment, isProject = false } = input;
+  const variables = { environment, formerEnvironment, isProject };
   const reader = { ...variables, readFile, directory, home, warnings, errors, includers: [] };
   const whole = mapping(dropUnset(resolveDocuments(files, reader)), '');
   return { ...withProfiles(whole, activeProfiles(input.profiles, environment)), stack, environment };

@@ -57,7 +57,7 @@ export function loadProject({ files, envFiles = [], env }: Project, text?: strin
           : [{ file: 'reference.json', text }],
       stack: 'stack',
       profiles: ['*'],
-      readsDotEnv: true,
+      isProject: true,
       directory: dirname(files[0]),
       home: HOME,
       readFile: (path) => {

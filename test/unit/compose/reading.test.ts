@@ -137,8 +137,8 @@ describe('an included file', () => {
   };
 
   it('has its .env only if the caller reads such files, and warns otherwise', () => {
-    const [unread, read] = [false, true].map((readsDotEnv) =>
-      load('include: [db/compose.yml]', { files, readsDotEnv }),
+    const [unread, read] = [false, true].map((isProject) =>
+      load('include: [db/compose.yml]', { files, isProject }),
     );
     assert.deepEqual(
       unread?.warnings.map(({ message }) => message),

@@ -47,7 +47,7 @@ export async function findProject(cli: CliEnv, flags: ProjectFlags): Promise<Pro
   const files = { composeFile, envFile, profile: flags.profile ?? [] };
   const input = await readSources(cli, null, files);
   const stack = flags.projectName ?? (input.environment('COMPOSE_PROJECT_NAME') || null);
-  return { input: { ...input, stack, readsDotEnv: true, fallbackName: nameOfDirectory(directory) }, files };
+  return { input: { ...input, stack, isProject: true, fallbackName: nameOfDirectory(directory) }, files };
 }
 
 /** The files that COMPOSE_FILE lists, or else the nearest compose file and its override. */

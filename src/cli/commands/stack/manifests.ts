@@ -38,11 +38,11 @@ export async function loadAnyFormat(
 /** Null for compose files. */
 export async function manifestsOf(
   cli: CliEnv,
-  { sources, readsDotEnv }: LoadStackInput,
+  { sources, isProject }: LoadStackInput,
   { envFile = [], profile = [] }: StackFiles,
 ): Promise<Manifests | null> {
   const manifests = (await import('../../../stacks/formats/detect.ts')).readManifests(sources);
-  if (manifests !== null && (profile.length > 0 || (envFile.length > 0 && readsDotEnv !== true)))
+  if (manifests !== null && (profile.length > 0 || (envFile.length > 0 && isProject !== true)))
     printError(cli, 'warning: --env-file and --profile apply to compose files only');
   return manifests;
 }
