@@ -16,7 +16,8 @@ import { needsRunning } from '../../../model/placement/sharing.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
 import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { isActive } from '../../../model/task-state.ts';
+import { GRACE_PERIOD_MS } from '../../../model/status/service-conditions.ts';
+import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
 import { isDue, laterThan } from '../orchestrator/deadline.ts';
 import {
   eachService,
@@ -27,7 +28,7 @@ import {
   type PlanBuilder,
 } from '../orchestrator/plan-builder.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
-import { byCreation, isOccupied, slotKey, slotsOf, type Slot } from '../orchestrator/slots.ts';
+import { isCreatedByUpdate, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
@@ -145,7 +146,8 @@ function runUpdate(
   // A member that crashes soon after its start must stop the update before it costs a second one.
   const isWatched = service.spec.identity !== undefined && config.monitorMs > config.delayMs;
   const paced = isWatched ? { ...config, delayMs: config.monitorMs } : config;
-  const progress = readProgress(builder, service, status, paced, tasks, ending, mayComplete(view, service));
+  const isOneShot = mayComplete(view, service, status, work);
+  const progress = readProgress(builder, service, status, paced, tasks, ending, isOneShot);
   const stopped = failureAction(builder, view, service, status, config, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
     // The rollback starts at once, and its plan writes the service.
@@ -188,27 +190,30 @@ function runUpdate(
 }
 
 /**
- * Whether exit code 0 is no failure: of a migration, a data container, or a service that had completed before the update.
+ * Whether exit code 0 is no failure: of a migration, a data container, or a service that did not serve before the update.
  * A server that suddenly exits with 0 must still stop its update.
  */
-function mayComplete(view: StateView, service: Service): boolean {
+function mayComplete(view: StateView, service: Service, status: UpdateStatus, work: Work): boolean {
   if (runsOnce(view, service)) return true;
   const { name, task } = service.spec;
   if (task.restart.condition === 'any') return false;
   const sharers = view.derived(sharerIndex).sharersOf(name);
   if (sharers.length > 0) return !sharers.some(({ spec }) => needsRunning(spec.task, name));
-  return completedBefore(view, service);
+  const isEarlier = (one: Task): boolean =>
+    !isCreatedByUpdate(service, status, one) && (one.meta.createdAt < status.startedAt || work.isDirty(one));
+  const earlier = work.slots.map(({ tasks }) => tasks.filter(isEarlier)).filter(({ length }) => length > 0);
+  return earlier.length > 0 && !earlier.some((tasks) => wasServing(tasks, status));
 }
 
-/** Whether the newest task of the previous spec in every slot exited with code 0, and was not restarted. */
-function completedBefore(view: StateView, service: Service): boolean {
-  const previous = [...view.tasksOfService(service.id)].filter(
-    ({ specVersion }) => specVersion === service.previousSpecVersion,
-  );
-  const newest = new Map(previous.sort(byCreation).map((task) => [slotKey(service, task), task]));
-  const hasCompleted = ({ finished, status }: Task): boolean =>
-    finished === true && status.state === 'complete';
-  return newest.size > 0 && newest.values().every(hasCompleted);
+/** Whether a slot with these tasks, oldest first, would have kept running without the update. */
+function wasServing(tasks: readonly Task[], { startedAt }: UpdateStatus): boolean {
+  const last = tasks.at(-1) as Task;
+  if (tasks.some((task) => task !== last && isUp(task))) return true;
+  if (last.nodeId === '' || last.finished === true || hasFailed(last)) return false;
+  const isRetry =
+    last.origin?.kind === 'ended' ||
+    tasks.some((task) => task.specVersion === last.specVersion && hasFailed(task));
+  return !isRetry || startedAt - last.meta.createdAt >= GRACE_PERIOD_MS;
 }
 
 /** Whether the slot's new task finished for good beside an old one (start-first). This update does not retry it. */

@@ -61,9 +61,11 @@ for (const fate of ['rejected', 'failed', 'complete'] as const) {
   });
 }
 
-test('exit code 0 is no failure of a service that had completed before, but is one of a server', () => {
+test('exit code 0 is no failure of a service that had ended before, but is one of a server', () => {
   for (const [before, state] of [
     ['complete', 'completed'],
+    ['failed', 'completed'],
+    ['rejected', 'completed'],
     ['run', 'paused'],
   ] as const) {
     const cluster = new FakeCluster({ nodes: 1 });
