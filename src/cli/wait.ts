@@ -28,6 +28,11 @@ export interface WaitOptions {
   readonly watchMaxMs: number;
   /** Give up after this long; null: never. */
   readonly timeoutMs: number | null;
+  /**
+   * For an atomic deployment: whether the managers have accepted this spec. Until then, they enforce the timeout.
+   * Afterwards it fails only a service that lacks tasks.
+   */
+  readonly isAccepted?: (() => boolean) | undefined;
   /** The update status before the command. If that update had already ended, it is ignored. */
   readonly before?: UpdateStatus | undefined;
   /** The user requested the rollback: wait until its tasks run instead of reporting it as an outcome. */
@@ -120,6 +125,7 @@ export async function waitForService(
   let rollbackCause: Problem | null = null;
   try {
     for (;;) {
+      const isAccepted = options.isAccepted?.();
       const result = await poll(api, ref, options, cli);
       options.onPoll?.(result);
       const { view, service, tasks } = result;
@@ -160,7 +166,8 @@ export async function waitForService(
         const what = isJob(service.spec) ? 'does not succeed' : 'does not come up';
         return { ...failure, kind: 'failing', message: `service ${name} ${what}: ${failure.message}` };
       }
-      if (options.timeoutMs !== null && now - startedAt > options.timeoutMs) {
+      if (options.timeoutMs !== null && now - startedAt > options.timeoutMs && isAccepted !== false) {
+        if (isAccepted === true && view.done >= view.desired) return { kind: 'converged' };
         const why = view.errors.at(-1) ?? { message: `${view.done} of ${view.desired} tasks run` };
         const time = humanDuration(options.timeoutMs);
         return {
@@ -310,11 +317,16 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
   return exitCode;
 }
 
-function outcomeText(outcome: WaitOutcome, hasCompleted: boolean): string {
+function outcomeText(outcome: WaitOutcome, converged: string): string {
   if (outcome.kind !== 'converged') return outcome.kind === 'rollback-paused' ? 'paused' : outcome.kind;
   if (outcome.isScheduled === true) return 'scheduled';
   if (outcome.promotionHint !== undefined) return 'canaries ready';
-  return hasCompleted ? 'completed' : 'running';
+  return converged;
+}
+
+function convergedText({ view, service, tasks }: PollResult): string {
+  if (view.desired === 0) return service.spec.mode.kind === 'global' ? 'no eligible node' : 'running';
+  return tasks.some(({ status }) => status.state === 'running') ? 'running' : 'completed';
 }
 
 /** One line on a service that is not done yet. */
@@ -343,11 +355,10 @@ export async function waitForServices(
   return Promise.all(
     refs.map(async (ref) => {
       const options = optionsOf(ref);
-      let hasCompleted = false;
+      let converged = '';
       const onPoll = (result: PollResult): void => {
-        const { service, tasks, view } = result;
-        // Once it has converged, a service whose tasks do not run has completed them.
-        hasCompleted = view.desired > 0 && !tasks.some(({ status }) => status.state === 'running');
+        const { service } = result;
+        converged = convergedText(result);
         if (!options.quiet)
           progress.update(ref, pendingText(result), service.dependencyStatus?.wait !== undefined);
       };
@@ -359,7 +370,7 @@ export async function waitForServices(
           givenUp,
         });
         if (outcome.kind !== 'converged' && outcome.kind !== 'interrupted') givenUp.add(ref);
-        if (!options.quiet) progress.finish(ref, outcomeText(outcome, hasCompleted));
+        if (!options.quiet) progress.finish(ref, outcomeText(outcome, converged));
         const isNameless =
           outcome.kind === 'rolled-back' || outcome.kind === 'paused' || outcome.kind === 'rollback-paused';
         const named = isNameless ? { ...outcome, message: `service ${ref}: ${outcome.message}` } : outcome;

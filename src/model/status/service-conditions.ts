@@ -283,6 +283,8 @@ function healthWithoutProblem(evidence: Evidence, { state, isFilled }: RolloutVe
     return { type: 'Progressing', reason: 'Completing', message: 'is running, and has yet to complete' };
   if (isAsleep(service.spec))
     return { type: 'Available', reason: 'ScaledToZero', message: 'is scaled to 0 until the next request' };
+  if (desired === 0 && service.spec.mode.kind === 'global')
+    return { type: 'Available', reason: 'ScaledToZero', message: 'has no eligible node' };
   if (desired === 0) return { type: 'Available', reason: 'ScaledToZero', message: 'is scaled to 0' };
   return running === 0 && done.length > 0 ? COMPLETE : runningHealth(evidence);
 }

@@ -69,11 +69,12 @@ function watch(
   api: ApiConnection,
   { stack, services, changed, before }: Deployed,
   { quiet, strict, timeoutMs }: DeployOptions,
+  isAccepted?: () => boolean,
 ): Promise<readonly ServiceOutcome[]> {
   const read = stackReader(api, stack);
   return waitForServices(cli, api, services, (name) => {
     const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
-    return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name), read };
+    return { quiet, strict, watchMaxMs, timeoutMs, isAccepted, before: before.get(name), read };
   });
 }
 
@@ -130,13 +131,19 @@ async function waitForAtomic(
   const { stack } = deployed;
   const decided = new AbortController();
   const interrupt = AbortSignal.any([cli.interrupt, decided.signal]);
-  const progress = watch({ ...cli, interrupt }, withSignal(api, interrupt), deployed, options);
+  let verdict: AtomicDeployment | null = null;
+  const isAccepted = (): boolean => verdict?.state === 'succeeded';
+  const progress = watch({ ...cli, interrupt }, withSignal(api, interrupt), deployed, options, isAccepted);
   const progressEnded = Promise.allSettled([progress]);
-  let verdict: AtomicDeployment | null;
   try {
     verdict = await verdictOf(cli, api, deployed);
-    // A service may still fail after its monitor time, when the managers no longer watch it.
-    if (verdict?.state === 'succeeded') return report(cli, stack, await progress, options.strict);
+    if (verdict?.state === 'succeeded') {
+      // The managers watch neither unchanged services, nor any after its monitor time.
+      const exitCode = report(cli, stack, await progress, options.strict);
+      if (exitCode !== 0)
+        printError(cli, `Stack ${stack} was not rolled back: the services that changed had come up.`);
+      return exitCode;
+    }
   } catch (error) {
     if (!cli.interrupt.aborted) throw error;
     reportInterruption(cli, stack);
@@ -185,7 +192,13 @@ async function waitForRollback(
   const services = await api.call('service.list', { stack });
   const restored = services.filter(({ pendingDelete }) => !pendingDelete);
   const before = new Map(restored.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
-  const results = await watch(cli, api, { ...deployed, services: [...before.keys()], before }, options);
+  const results = await watch(
+    cli,
+    api,
+    { ...deployed, services: [...before.keys()], before },
+    options,
+    () => true,
+  );
   report(cli, stack, results, false);
   printError(cli, `Stack ${stack} was rolled back. To check: swarmd stack history ${stack}`);
 }

@@ -3,6 +3,7 @@
  * Invariants: only the services that the deployment changed or restarts count. One that waits, for a node or for a
  * dependency, fails only at the deadline, or when that dependency has failed.
  */
+import type { ServiceSpec } from '../../../model/spec.ts';
 import { isNodeUp, type Service, type Task, isRollback } from '../../../model/objects.ts';
 import {
   type SlotTally,
@@ -10,7 +11,7 @@ import {
   rolloutVerdict,
   fillsSlot,
 } from '../../../model/status/rollout-verdict.ts';
-import { isPaused } from '../../../model/status/service-status.ts';
+import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
@@ -20,7 +21,7 @@ import { readinessOf } from '../../planning/dependencies/readiness.ts';
 import { owesRestart } from '../../planning/dependencies/restarts.ts';
 import { isDue } from '../../planning/orchestrator/deadline.ts';
 import { nodeVerdict } from '../../planning/orchestrator/global.ts';
-import { byCreation, slotKey } from '../../planning/orchestrator/slots.ts';
+import { byCreation, slotKey, slotsOf } from '../../planning/orchestrator/slots.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
@@ -44,10 +45,15 @@ export function atomicVerdict(
 ): Verdict {
   let wakeAt = Infinity;
   const late: Service[] = [];
-  for (const [service, since] of watchedServices(view, stack, atomic)) {
+  const before = new Map(
+    servicesOf(view, revisionOf(view, stack, atomic.previous)).map((spec) => [spec.name, spec]),
+  );
+  for (const [service, since] of watchedServices(view, stack, atomic, before)) {
     const tasks = currentTasks(view, service);
     const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));
-    const failure = failureOf(service, rollout, tasks, since);
+    const failure = lostEveryNode(view, service, before.get(service.spec.name))
+      ? 'its new placement leaves it no eligible node'
+      : failureOf(service, rollout, tasks, since);
     if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
     if (!isReady(view, service, rollout, nowMs)) late.push(service);
     else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
@@ -62,11 +68,13 @@ export function atomicVerdict(
 }
 
 /** The services that count, each with the time from which its failures do. */
-function watchedServices(view: StateView, stack: string, atomic: AtomicDeployment): Map<Service, number> {
+function watchedServices(
+  view: StateView,
+  stack: string,
+  atomic: AtomicDeployment,
+  before: ReadonlyMap<string, ServiceSpec>,
+): Map<Service, number> {
   const revision = revisionOf(view, stack, atomic.revision);
-  const before = new Map(
-    servicesOf(view, revisionOf(view, stack, atomic.previous)).map((spec) => [spec.name, spec]),
-  );
   const since = new Map<string, number>();
   const replaced = new Set<string>();
   const followers = new Map<string, string[]>();
@@ -107,6 +115,14 @@ function reasonOf(task: Task | undefined): string {
   return text === '' ? '' : `: ${text}`;
 }
 
+/** Whether a global service must leave every node, although its old spec would not. No slot is left that could fail. */
+function lostEveryNode(view: StateView, service: Service, old: ServiceSpec | undefined): boolean {
+  if (old === undefined || service.spec.mode.kind !== 'global') return false;
+  const hasNode = (spec: ServiceSpec): boolean =>
+    [...view.all('node')].map(nodeVerdict(view, { ...service, spec })).some((verdict) => verdict !== 'stop');
+  return !hasNode(service.spec) && hasNode(old);
+}
+
 function failureOf(
   service: Service,
   { state }: RolloutVerdict,
@@ -145,7 +161,12 @@ function isReady(view: StateView, service: Service, rollout: RolloutVerdict, now
 
 function tallySlots(view: StateView, service: Service, tasks: readonly Task[]): SlotTally {
   const { mode } = service.spec;
-  const healthy = tasks.filter((task) => fillsSlot(service, task) && (hasEnded(task) || isUp(task)));
+  // An earlier run of the same spec does not count.
+  const lastRuns = new Set(slotsOf(view, service).map(({ finished }) => finished));
+  const isDone = (task: Task): boolean => isJob(service.spec) || lastRuns.has(task);
+  const healthy = tasks.filter(
+    (task) => fillsSlot(service, task) && (hasEnded(task) ? isDone(task) : isUp(task)),
+  );
   const done = new Set(healthy.map((task) => slotKey(service, task)));
   if (mode.kind === 'replicated') return { done: done.size, desired: mode.replicas };
   if (mode.kind === 'replicated-job') return { done: done.size, desired: mode.totalCompletions };
@@ -155,10 +176,17 @@ function tallySlots(view: StateView, service: Service, tasks: readonly Task[]): 
 }
 
 /** When the service's new tasks will have been up for its monitor time; Infinity if they have. */
-function monitoredUntil({ spec, specVersion }: Service, tasks: readonly Task[], nowMs: number): number {
+function monitoredUntil(
+  { spec, specVersion, updateStatus }: Service,
+  tasks: readonly Task[],
+  nowMs: number,
+): number {
   const { monitorMs } = spec.update;
+  // The update may yet count the exit as a failure.
+  const isUnderReview = ({ status }: Task): boolean =>
+    status.state === 'complete' && isUpdating(updateStatus);
   const ends = tasks
-    .filter((task) => task.specVersion === specVersion && isUp(task))
+    .filter((task) => task.specVersion === specVersion && (isUp(task) || isUnderReview(task)))
     .map((task) => task.update?.runningAt ?? task.meta.updatedAt)
     .filter((since) => !isDue(since, monitorMs, nowMs))
     .map((since) => since + monitorMs);

@@ -170,3 +170,54 @@ it('the earlier run of a migration does not count when its spec returns', async 
   await cluster.run(2);
   assert.equal(atomicOf(cluster)?.state, 'watching');
 });
+
+for (const condition of ['none', 'on-failure']) {
+  const text = (image: string): string =>
+    `services: {w: {image: ${image}, deploy: {replicas: 2, restart_policy: {condition: ${condition}}}}}`;
+
+  for (const [first, others, state, image] of [
+    ['crash', ['once'], 'succeeded', 'once'],
+    ['once', ['crash'], 'rolled-back', 'once'],
+    ['once', ['crash', 'once2'], 'succeeded', 'once2'],
+    ['server', ['once', 'once'], 'rolled-back', 'server'],
+  ] as const) {
+    it(`${first}, then ${others.join(' and ')}, with restart condition ${condition}: ${state}`, async () => {
+      const cluster = await deployed(text(first));
+      for (const other of others) {
+        await cluster.apply(target(text(other)), ATOMIC);
+        await cluster.run(20);
+      }
+      assert.deepEqual(
+        [atomicOf(cluster)?.state, images(cluster), cluster.service('shop_w').updateStatus?.state],
+        [state, [image], 'completed'],
+      );
+    });
+  }
+}
+
+it('the earlier run of a one-shot service does not count when its spec returns', async () => {
+  const text = (image: string): string =>
+    `services: {w: {image: ${image}, deploy: {restart_policy: {condition: none}}}}`;
+  const cluster = await deployed(text('once1'));
+  await cluster.apply(target(text('once2')));
+  await cluster.run(10);
+  cluster.crashes = () => true;
+  await cluster.apply(target(text('once1')), ATOMIC);
+  await cluster.run(3);
+  assert.deepEqual([atomicOf(cluster)?.state, images(cluster)], ['rolled-back', ['once2']]);
+});
+
+it('a global service may have no node, but not lose all that it had', async () => {
+  const text = (constraint: string): string =>
+    `services: {g: {image: g, deploy: {mode: global, placement: {constraints: [${constraint}]}}}}`;
+  for (const [before, state, running] of [
+    ['', 'rolled-back', 1],
+    ['node.labels.a==c', 'succeeded', 0],
+  ] as const) {
+    const cluster = await deployed(text(before));
+    await cluster.apply(target(text('node.labels.a==b')), ATOMIC);
+    await cluster.run(10);
+    const tasks = cluster.store.all('task').filter(({ status }) => status.state === 'running');
+    assert.deepEqual([atomicOf(cluster)?.state, tasks.length], [state, running]);
+  }
+});

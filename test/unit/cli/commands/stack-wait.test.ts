@@ -1,0 +1,66 @@
+/** The outcome that `stack deploy --atomic` reports, against the managers' verdict. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { waitForStack } from '../../../../src/cli/commands/stack/wait.ts';
+import { TestCli } from '../../../support/cli.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
+import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
+
+const TIMEOUT_MS = 4_000;
+
+async function redeploy(before: string, after: string) {
+  const cluster = new StackCluster();
+  await cluster.elect();
+  await cluster.apply(target(`services: {${before}}`));
+  await cluster.run(1);
+  await cluster.apply(target(`services: {${after}}`), { atomicTimeoutMs: TIMEOUT_MS });
+  const clock = new ManualClock(cluster.log.nowMs);
+  let printed = '';
+  const cli = new TestCli().cliEnv((_, text) => {
+    printed += text;
+  });
+  const services = cluster.store.all('service').map(({ spec }) => spec.name);
+  const waiting = waitForStack(
+    { ...cli, clock },
+    { call: cluster.call.bind(cluster) } as never,
+    { stack: 'shop', services, changed: new Set(['shop_w']), before: new Map(), revision: 2 },
+    { atomic: true, detach: false, timeoutMs: TIMEOUT_MS } as never,
+  );
+  for (let second = 0; second < 30; second++) {
+    await cluster.run(1);
+    clock.advance(1_000);
+  }
+  return { outcome: [await waiting, cluster.store.get('stack', 'shop')?.atomic?.state], printed };
+}
+
+test('a monitor period may outlast the timeout', async () => {
+  const { outcome, printed } = await redeploy(
+    'w: {image: a}',
+    'w: {image: b, deploy: {update_config: {monitor: 12s}}}',
+  );
+  assert.deepEqual(outcome, [0, 'succeeded']);
+  assert.match(printed, /shop_w: running\n$/);
+});
+
+test('a service that does not come up in time is rolled back', async () => {
+  const { outcome, printed } = await redeploy('w: {image: a}', 'w: {image: stuck}');
+  assert.deepEqual(outcome, [1, 'rolled-back']);
+  assert.match(printed, /not up in time/);
+  assert.doesNotMatch(printed, /did not settle/);
+});
+
+test('an unchanged service that is down fails the command, which says that the deployment stays', async () => {
+  const { outcome, printed } = await redeploy(
+    'w: {image: a}, x: {image: stuck}',
+    'w: {image: b}, x: {image: stuck}',
+  );
+  assert.deepEqual(outcome, [1, 'succeeded']);
+  assert.match(printed, /shop_x did not settle[^]*was not rolled back/);
+});
+
+test('a global service without a node is not reported as running', async () => {
+  const deploy = 'deploy: {mode: global, placement: {constraints: [node.labels.a==b]}}';
+  const { outcome, printed } = await redeploy(`w: {image: a, ${deploy}}`, `w: {image: b, ${deploy}}`);
+  assert.deepEqual(outcome, [0, 'succeeded']);
+  assert.match(printed, /shop_w: no eligible node\n$/);
+});
