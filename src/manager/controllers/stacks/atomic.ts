@@ -132,7 +132,10 @@ function failureOf(
   // A scheduled job has nothing to start until its next run.
   if (service.spec.schedule !== undefined) return null;
   const { message, startedAt = 0 } = service.updateStatus ?? {};
-  if (state === 'paused') return `${message}${reasonOf(all.findLast(hasFailed))}`;
+  if (state === 'paused') {
+    const cause = all.findLast((task) => hasFailed(task) || task.update?.failedAt !== undefined);
+    return `${message}${cause?.status.state === 'complete' ? ': it ended with exit code 0' : reasonOf(cause)}`;
+  }
   if (isRollback(service.updateStatus) && startedAt >= since) return 'its update was rolled back';
   const ends = new Map<string, number>();
   for (const task of all) {

@@ -24,6 +24,7 @@ const images = ({ store }: StackCluster): string[] =>
 
 const failures: readonly [name: string, text: string, seconds: number, message: RegExp][] = [
   ['an update pauses', next('{image: crash}'), 3, /^service shop_db: update paused.*non-zero exit/],
+  ['a server exits', next('{image: once}'), 3, /^service shop_db: update paused.*exit code 0$/],
   [
     'an update rolls back',
     next('{image: crash, deploy: {update_config: {failure_action: rollback}}}'),
