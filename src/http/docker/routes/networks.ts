@@ -4,12 +4,13 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { containerNames, type InspectedContainer } from '../../../model/attached-container.ts';
 import { predefinedNetwork } from '../../../model/network/predefined-networks.ts';
 import type { Network } from '../../../model/objects.ts';
-import { type NetworkDriver, type NetworkSpec } from '../../../model/spec.ts';
+import type { NetworkSpec } from '../../../model/spec.ts';
 import { connectWithNames, networksChanged } from '../../client-attach.ts';
 import { withEcho } from '../convert/echo.ts';
 import { DockerError, managerError, NOT_A_MANAGER } from '../errors.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import { type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
+import { networkFromDocker } from '../convert/network.ts';
 import { networkToDocker } from '../convert/objects.ts';
 import { type DockerResponse, type DockerRequest, param, readBody, type SwarmCalls } from '../request.ts';
 import { type DockerNetworkCreate, networkConnect, networkCreate } from '../schema.ts';
@@ -19,7 +20,6 @@ import { compact, omitEmptyObject, omitZero } from '../convert/values.ts';
 const filterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
 /** Marks the engine bridges that carry cluster networks, which are hidden from users. */
 const OWN_BRIDGE_LABEL = 'swarmd.network';
-const drivers = ['overlay', 'host', 'bridge', 'macvlan', 'ipvlan', 'null'] as const;
 
 /** A network as the engine lists it. */
 interface EngineNetwork {
@@ -270,60 +270,6 @@ function networkEcho({ IPAM: ipam = {} }: DockerNetworkCreate): object {
     compact<object>({ IPRange: omitZero(six?.IPRange), Gateway: omitZero(six?.Gateway) }),
   );
   return { IPAMOptions: omitEmptyObject(ipam.Options), IPv6Config };
-}
-
-function networkFromDocker(body: DockerNetworkCreate): NetworkSpec {
-  const { encrypted, ...others } = body.Options ?? {};
-  // The docker CLI enables the option with an empty value. Other values are kept so that clients read them back.
-  const driverOptions = [undefined, '', 'false'].includes(encrypted) ? others : body.Options;
-  const configs = body.IPAM?.Config ?? [];
-  const six = configs.filter(({ Subnet }) => Subnet?.includes(':') === true);
-  const four = configs.filter((config) => !six.includes(config));
-  rejectUnsupported(body, four.length, six.length);
-  return compact<NetworkSpec>({
-    name: body.Name ?? '',
-    labels: body.Labels ?? {},
-    driver: driverOf(omitZero(body.Driver) ?? 'overlay'),
-    internal: body.Internal ?? false,
-    attachable: body.Attachable ?? false,
-    ingress: body.Ingress ?? false,
-    driverOptions,
-    subnet: omitZero(four[0]?.Subnet),
-    gateway: omitZero(four[0]?.Gateway),
-    ipRange: omitZero(four[0]?.IPRange),
-    ipv6: omitZero(body.EnableIPv6),
-    subnet6: omitZero(six[0]?.Subnet),
-    encrypted: encrypted === undefined ? undefined : encrypted !== 'false',
-    dockerEcho: undefined,
-  });
-}
-
-function driverOf(name: string): NetworkDriver {
-  const driver = drivers.find((known) => known === name);
-  if (driver !== undefined) return driver;
-  throw new DockerError(400, `network driver ${name} is not known to swarmd; use ${drivers.join(', ')}`);
-}
-
-/** Rejects settings that swarmd would otherwise silently ignore. */
-function rejectUnsupported(body: DockerNetworkCreate, fours: number, sixes: number): void {
-  const { IPAM: ipam = {} } = body;
-  if (fours > 1 || sixes > 1)
-    throw new DockerError(400, 'a network of swarmd has one subnet of each IP version');
-  if (body.ConfigOnly === true || omitZero(body.ConfigFrom?.Network) !== undefined) {
-    throw new DockerError(
-      400,
-      'config-only networks and ConfigFrom are not supported by swarmd; give the options',
-    );
-  }
-  if ((omitZero(ipam.Driver) ?? 'default') !== 'default') {
-    throw new DockerError(
-      400,
-      `swarmd allocates addresses itself; the IPAM driver ${ipam.Driver} is not supported`,
-    );
-  }
-  if ((ipam.Config ?? []).some((config) => Object.keys(config.AuxiliaryAddresses ?? {}).length > 0)) {
-    throw new DockerError(400, 'auxiliary addresses are not supported by swarmd; set an IP range');
-  }
 }
 
 /** Removes a network of the cluster. */
