@@ -1,6 +1,7 @@
 /** Formats the settings of a task's main container for `service inspect --pretty`. */
 import { maskUrl } from '../model/access/masks.ts';
 import type { ContainerSpec, Mount, HealthCheck, HookAction, Probe } from '../model/spec.ts';
+import { defaultContainerSpec } from '../model/defaults.ts';
 import { formatBytes, formatDuration } from '../model/quantities.ts';
 import { containerEntries } from '../model/settings/entries.ts';
 import { containerSettings } from '../model/settings/container.ts';
@@ -73,7 +74,7 @@ const ownEntries = containerEntries.filter(
 
 export function containerLines(container: ContainerSpec): Line[] {
   const { mounts, probes, dns } = container;
-  return withPlainLines(ownEntries, container, [
+  const lines = [
     line(containerSettings.env, container.env.join(' ')),
     line(containerSettings.expandVariables, container.expandVariables === true ? 'true' : ''),
     line(containerSettings.user, container.user),
@@ -101,6 +102,8 @@ export function containerLines(container: ContainerSpec): Line[] {
     ),
     line(containerSettings.hosts, container.hosts?.join(', ')),
     line(containerSettings.dns.parts.nameservers, dns?.nameservers.join(', ')),
+    line(containerSettings.dns.parts.search, dns?.search.join(', ')),
+    line(containerSettings.dns.parts.options, dns?.options.join(', ')),
     line(containerSettings.healthCheck, healthText(container.healthCheck)),
     line(
       containerSettings.hooks.parts.postStart,
@@ -113,5 +116,6 @@ export function containerLines(container: ContainerSpec): Line[] {
     line(containerSettings.probes.parts.startup, probeText(probes?.startup)),
     line(containerSettings.probes.parts.readiness, probeText(probes?.readiness)),
     line(containerSettings.probes.parts.liveness, probeText(probes?.liveness)),
-  ]);
+  ];
+  return withPlainLines(ownEntries, container, lines, defaultContainerSpec);
 }

@@ -8,6 +8,7 @@ import type { Network } from '../model/objects.ts';
 import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, ServiceSpec } from '../model/spec.ts';
 import type { StackView } from '../model/stack/api.ts';
 import { hostAndPort } from '../model/network/port-addresses.ts';
+import { defaultServiceSpec } from '../model/defaults.ts';
 import { formatBytes, formatDuration } from '../model/quantities.ts';
 import { autoUpdateFacts } from './auto-update.ts';
 import { autoscaleFacts } from './autoscale.ts';
@@ -23,7 +24,7 @@ import { taintText } from '../model/placement/taints.ts';
 import { serviceEntries } from '../model/settings/entries.ts';
 import { containerSettings } from '../model/settings/container.ts';
 import { serviceSettings, endpointSettings } from '../model/settings/service.ts';
-import { resourceSettings, placementSettings } from '../model/settings/placement.ts';
+import { limitSettings, resourceSettings, placementSettings } from '../model/settings/placement.ts';
 import { taskSettings } from '../model/settings/task.ts';
 import { type Line, line, pairsText, withPlainLines } from './setting-lines.ts';
 
@@ -63,7 +64,7 @@ export function amounts(amount: ResourceAmount | undefined): string {
   return [
     amount?.nanoCpus === undefined ? '' : `${amount.nanoCpus / 1e9} CPU`,
     amount?.memoryBytes === undefined ? '' : formatBytes(amount.memoryBytes),
-    amount?.pids === undefined ? '' : `${amount.pids} processes`,
+    amount?.pids === undefined || amount.pids < 0 ? '' : `${amount.pids} processes`,
     ...Object.entries(amount?.generic ?? {}).map(([kind, count]) => `${kind}=${count}`),
   ]
     .filter((part) => part !== '')
@@ -156,6 +157,10 @@ export function serviceLines(
       task.logDriver && withDetails(task.logDriver.name || 'default', [pairsText(task.logDriver.options)]),
     ),
     line(resourceSettings.limits, amounts(limits)),
+    line(
+      limitSettings.swapBytes,
+      limits?.swapBytes === -1 ? 'unlimited' : limits?.swapBytes && formatBytes(limits.swapBytes),
+    ),
     line(resourceSettings.reservations, amounts(reservations)),
     line(placementSettings.constraints, placement.constraints.join(', ')),
     line(
@@ -186,7 +191,9 @@ export function serviceLines(
     ...policyLines(spec.networkPolicy ?? {}),
   ];
   return nonEmpty([
-    ...(spec.selector === undefined ? withPlainLines(serviceEntries, spec, lines) : lines),
+    ...(spec.selector === undefined
+      ? withPlainLines(serviceEntries, spec, lines, defaultServiceSpec)
+      : lines),
     ['Created:', new Date(service.meta.createdAt).toISOString()],
   ]);
 }

@@ -2,6 +2,7 @@
 import { type Entry, valueAt } from '../model/settings/entries.ts';
 import type { ValueType } from '../model/settings/values.ts';
 import { written } from '../stacks/compose/export/settings.ts';
+import { unless } from '../stacks/compose/export/values.ts';
 
 /** A label and its value; one that is absent or empty is not shown. */
 export type Line = readonly [label: string, value: string | number | undefined];
@@ -10,12 +11,17 @@ export function line(setting: { readonly line: { readonly label: string } }, tex
   return [`${setting.line.label}:`, text];
 }
 
-/** `lines`, and then one for each plain setting that declares a label and is not among them. */
-export function withPlainLines(entries: readonly Entry[], subject: object, lines: readonly Line[]): Line[] {
+/** `lines`, and then one for each plain setting that declares a label, is not among them and is not the default. */
+export function withPlainLines(
+  entries: readonly Entry[],
+  subject: object,
+  lines: readonly Line[],
+  defaults?: object,
+): Line[] {
   const others = entries.flatMap(({ line: declared, value, path }): Line[] =>
     declared === undefined || value === undefined || lines.some(([label]) => label === `${declared.label}:`)
       ? []
-      : [line({ line: declared }, plainText(value, valueAt(subject, path)))],
+      : [line({ line: declared }, plainText(value, unless(valueAt(subject, path), valueAt(defaults, path))))],
   );
   return [...lines, ...others];
 }

@@ -30,7 +30,7 @@ export function changedArtifacts(
   flags: FlagReader,
   before: readonly Artifact[] | undefined,
 ): readonly Artifact[] | undefined {
-  const kept = flags.kept('artifact', before ?? [], ({ source }) => source);
+  const kept = flags.withoutFields('artifact', before ?? [], ({ source, target }) => ({ source, target }));
   const all = [...kept, ...flags.added('artifact', parseArtifact)];
   return all.length === 0 ? undefined : all;
 }

@@ -9,7 +9,7 @@ import {
   tolerationText,
 } from '../../model/placement/taints.ts';
 import { UsageError } from '../command.ts';
-import { commaPairs, type FlagReader } from './values.ts';
+import { commaPairs, type FlagReader, withAdded } from './values.ts';
 import { compact } from '../../base/compact.ts';
 
 function parseToleration(flag: string, text: string): Toleration {
@@ -37,8 +37,10 @@ function parseTaint(text: string): Taint {
 
 /** Applies `--taint-rm` and `--taint-add`. A new taint replaces one with the same key and effect. */
 export function changeTaints(flags: FlagReader, before: readonly Taint[]): Taint[] {
-  const removed = flags.list('taint-rm').map((text) => parseToleration('taint-rm', text));
-  const kept = before.filter((taint) => !removed.some((one) => tolerates(one, taint)));
+  const kept = flags.without('taint', before, (text) => {
+    const removed = parseToleration('taint-rm', text);
+    return (taint) => tolerates(removed, taint);
+  });
   const all = [...kept, ...flags.list('taint-add').map(parseTaint)];
   return [...new Map(all.map((taint) => [`${taint.key}:${taint.effect}`, taint])).values()];
 }
@@ -79,10 +81,12 @@ interface ListFlag<T> {
 
 function changed<T>(flags: FlagReader, list: ListFlag<T>, before: readonly T[] = []): T[] | undefined {
   const { name, parse, idOf, removedId = (text) => idOf(parse(`${name}-rm`, text)) } = list;
-  const entries = new Set(flags.list(`${name}-rm`).map(removedId));
+  const kept = flags.without(name, before, (text) => {
+    const removed = removedId(text);
+    return (entry) => idOf(entry) === removed;
+  });
   const added = flags.added(name, parse);
-  for (const entry of added) entries.add(idOf(entry));
-  const all = [...before.filter((entry) => !entries.has(idOf(entry))), ...added];
+  const all = withAdded(kept, added, idOf);
   return all.length === 0 ? undefined : all;
 }
 

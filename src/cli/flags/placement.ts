@@ -6,6 +6,8 @@ import { changeRules } from './placement-rules.ts';
 import { changedList } from './settings.ts';
 import { compact } from '../../base/compact.ts';
 
+const KINDS = ['affinity', 'anti-affinity'] as const;
+
 /** Applies the placement flags of `create` or `update` to `before`. */
 export function changePreferences(flags: FlagReader, before: Placement): Placement {
   const { affinities = [], preferredConstraints = [], ...rest } = changeRules(flags, before);
@@ -18,15 +20,20 @@ export function changePreferences(flags: FlagReader, before: Placement): Placeme
   };
 }
 
-function termsOf(flags: FlagReader, suffix: '' | '-add' | '-rm'): AffinityTerm[] {
-  return (['affinity', 'anti-affinity'] as const).flatMap((kind) =>
+function termsOf(flags: FlagReader, suffix: '' | '-add'): AffinityTerm[] {
+  return KINDS.flatMap((kind) =>
     flags.list(`${kind}${suffix}`).map((text) => parseTerm(`${kind}${suffix}`, kind, text)),
   );
 }
 
 function withoutRemoved(flags: FlagReader, terms: readonly AffinityTerm[]): readonly AffinityTerm[] {
-  const removed = termsOf(flags, '-rm').map(termKey);
-  return terms.filter((term) => !removed.includes(termKey(term)));
+  let kept = terms;
+  for (const kind of KINDS)
+    kept = flags.without(kind, kept, (text) => {
+      const removed = termKey(parseTerm(`${kind}-rm`, kind, text));
+      return (term) => termKey(term) === removed;
+    });
+  return kept;
 }
 
 /** Identifies a term for removal, regardless of `required`. */

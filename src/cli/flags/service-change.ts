@@ -10,6 +10,7 @@ import type {
 } from '../../model/spec.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import { mergeHostIps } from '../../stacks/compose/service/ports.ts';
+import { keepEquivalent } from '../../stacks/plan/equivalent.ts';
 import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import { changeCapabilities } from '../../stacks/compose/service/capabilities.ts';
 import { changedArtifacts } from './artifact.ts';
@@ -23,6 +24,7 @@ import {
   parsePublish,
   parseUlimit,
   type FlagReader,
+  withAdded,
 } from './values.ts';
 import { changePreferences } from './placement.ts';
 import { withVariableFlags } from './variables.ts';
@@ -59,7 +61,9 @@ export function changeSpec(input: ChangeInput): ServiceSpec {
     container: changeCapabilityLists(flags, changeImage(flags, spec.task.container)),
     forceUpdate: spec.task.forceUpdate + (flags.bool('force') === true ? 1 : 0),
   };
-  return withSharedFlags({ ...input, spec: { ...spec, mode: changeMode(flags, spec.mode), task } });
+  const changed = withSharedFlags({ ...input, spec: { ...spec, mode: changeMode(flags, spec.mode), task } });
+  // Unlike a file, flags can choose the order of networks.
+  return flags.has('network-add') ? changed : keepEquivalent(changed, input.spec);
 }
 
 /** Applies the flags that mean the same to `create` and `update`. */
@@ -134,22 +138,23 @@ function changeTask(input: ChangeInput): TaskSpec {
   const { task } = spec;
   const driver = flags.text('log-driver');
   const options = keyValues('log-opt', flags.list('log-opt'));
-  const removedGeneric = new Set(flags.list('generic-resource-rm'));
-  const resources = resourcesOf(
-    flags,
-    task.resources,
-    flags.added('generic-resource', (_flag, text) => text),
-  );
+  const dropped = Object.keys(task.logDriver?.options ?? {}).filter((key) => !Object.hasOwn(options, key));
+  if (flags.has('log-opt') && dropped.length > 0)
+    flags.warnings.add(`--log-opt replaces all options, and removes ${dropped.join(', ')}`);
+  const { reservations } = task.resources;
   const generic = Object.fromEntries(
-    Object.entries(resources.reservations?.generic ?? {}).filter(([kind]) => !removedGeneric.has(kind)),
+    flags.withoutKeys('generic-resource', Object.entries(reservations?.generic ?? {}), ([kind]) => kind),
   );
   return {
     ...task,
     container: changeContainer(input),
-    resources:
-      removedGeneric.size === 0
-        ? resources
-        : { ...resources, reservations: { ...resources.reservations, generic } },
+    resources: resourcesOf(
+      flags,
+      reservations?.generic
+        ? { ...task.resources, reservations: { ...reservations, generic } }
+        : task.resources,
+      flags.added('generic-resource', (_flag, text) => text),
+    ),
     placement: changePlacement(flags, task.placement),
     networks: changeNetworks(input, task),
     ...(driver === undefined && Object.keys(options).length === 0
@@ -159,8 +164,10 @@ function changeTask(input: ChangeInput): TaskSpec {
 }
 
 function changeNetworks({ flags, ids }: ChangeInput, task: TaskSpec): TaskSpec['networks'] {
-  const removed = new Set<string>(flags.list('network-rm').map((name) => ids.networks.get(name) ?? name));
-  const kept = task.networks.filter((network) => !removed.has(network.target));
+  const kept = flags.without('network', task.networks, (text) => {
+    const name = /(?:^|,)name=([^,]*)/.exec(text)?.[1] ?? text;
+    return ({ target }) => target === (ids.networks.get(name) ?? name);
+  });
   const added = flags.added('network', (flag, text) => networkOf(flag, text, ids));
   for (const { target } of added) {
     if (!kept.some((network) => network.target === target)) continue;
@@ -171,15 +178,13 @@ function changeNetworks({ flags, ids }: ChangeInput, task: TaskSpec): TaskSpec['
 }
 
 function changePlacement(flags: FlagReader, placement: Placement): Placement {
-  const removedPreferences = flags
-    .list('placement-pref-rm')
-    .map((text) => parsePreference('placement-pref-rm', text).spread);
+  const kept = flags.without('placement-pref', placement.preferences, (text) => {
+    const removed = parsePreference('placement-pref-rm', text);
+    return ({ spread }) => spread === removed.spread;
+  });
   return {
     ...changePreferences(flags, placement),
-    preferences: [
-      ...placement.preferences.filter((preference) => !removedPreferences.includes(preference.spread)),
-      ...flags.added('placement-pref', parsePreference),
-    ],
+    preferences: [...kept, ...flags.added('placement-pref', parsePreference)],
   };
 }
 
@@ -187,7 +192,7 @@ function changeContainer(input: ChangeInput): ContainerSpec {
   const { flags, spec, ids, environment } = input;
   const { container } = spec.task;
   const addedEnv = flags.added('env', (_flag, text) => text);
-  const addedMounts = flags.added('mount', parseMount);
+  const mounts = flags.withoutFields('mount', container.mounts, ({ target, source }) => ({ target, source }));
   return compact({
     ...container,
     ...privilegesOf(flags, container.privileges, ids),
@@ -197,17 +202,23 @@ function changeContainer(input: ChangeInput): ContainerSpec {
     healthCheck: healthOf(flags, container.healthCheck),
     ...changeContainerLists(flags, container),
     env: envLines(
-      [...flags.kept('env', container.env, (line) => line.split('=', 1)[0] ?? ''), ...addedEnv],
+      [...flags.withoutKeys('env', container.env, (line) => line.split('=', 1)[0] ?? ''), ...addedEnv],
       // Only added names are looked up in the environment; stored lines stay as they are.
       (name) => (addedEnv.includes(name) ? environment(name) : undefined),
     ),
-    mounts: [...flags.kept('mount', container.mounts, ({ target }) => target, addedMounts), ...addedMounts],
+    mounts: withAdded(mounts, flags.added('mount', parseMount), ({ target }) => target),
     secrets: [
-      ...flags.kept('secret', container.secrets, ({ name }) => name),
+      ...flags.withoutFields('secret', container.secrets, ({ name, file }) => ({
+        source: name,
+        target: file.name,
+      })),
       ...flags.added('secret', (flag, text) => fileReference<SecretId>(flag, text, ids.secrets)),
     ],
     configs: [
-      ...flags.kept('config', container.configs, ({ name }) => name),
+      ...flags.withoutFields('config', container.configs, ({ name, file }) => ({
+        source: name,
+        target: file.name,
+      })),
       ...flags.added('config', (flag, text) => fileReference<ConfigId>(flag, text, ids.configs)),
     ],
   });
@@ -220,20 +231,15 @@ function changeContainerLists(flags: FlagReader, container: ContainerSpec): Part
     search: changedList(flags, 'dns-search', container.dns?.search ?? []),
     options: changedList(flags, 'dns-option', container.dns?.options ?? []),
   };
-  const removedHosts = new Set(
-    flags.list('host-rm').map((text) => (text.includes(':') ? parseHostLine('host-rm', text) : text)),
-  );
   const hosts = [
-    ...(container.hosts ?? []).filter(
-      (line) => !removedHosts.has(line) && !removedHosts.has(line.split(' ')[1] ?? ''),
-    ),
+    ...flags.without('host', container.hosts ?? [], (text) => {
+      const removed = /:|^[^=]+=./.test(text) ? parseHostLine('host-rm', text) : text;
+      return (line) => line === removed || line.split(' ')[1] === removed;
+    }),
     ...flags.added('host', parseHostLine),
   ];
-  const addedLimits = flags.added('ulimit', parseUlimit);
-  const ulimits = [
-    ...flags.kept('ulimit', container.ulimits ?? [], ({ name }) => name, addedLimits),
-    ...addedLimits,
-  ];
+  const keptLimits = flags.withoutKeys('ulimit', container.ulimits ?? [], ({ name }) => name);
+  const ulimits = withAdded(keptLimits, flags.added('ulimit', parseUlimit), ({ name }) => name);
   return {
     ...(flags.changes('host') && { hosts }),
     ...(['dns', 'dns-search', 'dns-option'].some((name) => flags.changes(name)) && { dns }),
@@ -241,22 +247,25 @@ function changeContainerLists(flags: FlagReader, container: ContainerSpec): Part
   };
 }
 
-/** `--publish-rm` takes the target port, with or without protocol, or the whole `published:target`. */
+/** `[PUBLISHED:]TARGET[/PROTOCOL]` means every port with that target. The other forms of `--publish` mean what they add. */
+function portMatcher(text: string): (port: PortConfig) => boolean {
+  const [, target, protocol = 'tcp'] = /^(?:[0-9]+:)?([0-9]+)(?:\/(tcp|udp|sctp))?$/.exec(text) ?? [];
+  if (target !== undefined) return (port) => port.targetPort === Number(target) && port.protocol === protocol;
+  const removed = parsePublish('publish-rm', text);
+  return (port) =>
+    removed.some(
+      (one) =>
+        one.publishMode === port.publishMode &&
+        (one.hostIps === undefined || one.hostIps.join() === port.hostIps?.join()) &&
+        sameMapping({ ...one, publishedPort: one.publishedPort || port.publishedPort }, port),
+    );
+}
+
 function changePorts(flags: FlagReader, before: readonly PortConfig[]): readonly PortConfig[] {
-  const removals = flags.list('publish-rm').map((text) => {
-    const match = /^(?:([0-9]+):)?([0-9]+)(?:\/(tcp|udp|sctp))?$/.exec(text);
-    if (match === null)
-      throw new UsageError(
-        `--publish-rm: invalid target port "${text}": expected a value such as 80 or 80/udp`,
-      );
-    return { target: Number(match[2]), protocol: match[3] ?? 'tcp' };
-  });
   const added = flags.added('publish', parsePublish).flat();
-  const kept = before.filter(
-    (port) =>
-      !removals.some((removal) => removal.target === port.targetPort && removal.protocol === port.protocol) &&
-      !added.some((other) => sameMapping(other, port)),
-  );
+  const kept = flags
+    .without('publish', before, portMatcher)
+    .filter((port) => !added.some((other) => sameMapping(other, port)));
   return [...kept, ...mergeHostIps(added)];
 }
 

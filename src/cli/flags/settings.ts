@@ -6,7 +6,7 @@ import {
   parseUtilizationTarget,
 } from '../../model/quantities.ts';
 import { allEntries, valueAt, withSetting } from '../../model/settings/entries.ts';
-import type { Options, Scalar, ValueType } from '../../model/settings/values.ts';
+import type { Member, Options, Scalar, ValueType } from '../../model/settings/values.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import { parseTaskCount } from '../../model/workload/rollout-limits.ts';
 import { UsageError } from '../command.ts';
@@ -40,6 +40,7 @@ function changedValue(flags: FlagReader, flag: string, type: ValueType, current:
     case 'boolean':
       return flags.bool(flag);
     case 'integer':
+      if (given === String(type.min)) return type.min;
       return type.max === undefined ? flags.count(flag) : flags.integer(flag, type.min, type.max);
     case 'duration':
       return flags.durationMs(flag);
@@ -59,13 +60,13 @@ function changedValue(flags: FlagReader, flag: string, type: ValueType, current:
 }
 
 export function changedList(flags: FlagReader, name: string, before: readonly string[] = []): string[] {
-  const kept = flags.kept(name, before, String);
+  const kept = flags.without(name, before, (text) => (item) => item === text);
   return [...new Set([...kept, ...flags.list(`${name}-add`)]), ...flags.list(name)];
 }
 
 function changedMap(flags: FlagReader, name: string, before: Labels = {}): Labels {
   const added = flags.added(name, (flag, text) => Object.entries(keyValues(flag, [text]))).flat();
-  return Object.fromEntries([...flags.kept(name, Object.entries(before), ([key]) => key), ...added]);
+  return Object.fromEntries([...flags.withoutKeys(name, Object.entries(before), ([key]) => key), ...added]);
 }
 
 /** `off`, or a list of `key=value`, `on` and bare values of the short member. */
@@ -87,7 +88,7 @@ function changedOptions(flag: string, given: string, type: Options, current: obj
     const member = named ?? members.find(({ field }) => field === short);
     const text = named ? rest.join('=') : first.trim();
     const isOff = member?.off === true && text === 'off';
-    const value = member && !isOff ? parseScalar(flag, text, member.value) : undefined;
+    const value = member && !isOff ? parseMember(flag, text, member) : undefined;
     if (member !== undefined && (isOff || value !== undefined)) result[member.field] = value;
     else if (member?.value.kind === 'integer')
       throw new UsageError(`--${flag}: "${part}" needs a whole number of ${member.value.min} or more`);
@@ -97,6 +98,11 @@ function changedOptions(flag: string, given: string, type: Options, current: obj
   if (missing === undefined) return compact(result);
   // The example is in the syntax of compose files.
   throw new UsageError(`--${flag} needs ${missing.usage}, ${missing.needed?.split(', such as')[0]}`);
+}
+
+function parseMember(flag: string, text: string, { value, digits }: Member): unknown {
+  if (digits === undefined) return parseScalar(flag, text, value);
+  return digits.test(text) ? Number(text) : undefined;
 }
 
 const PLACEHOLDERS: Partial<Record<Scalar['kind'], string>> = {

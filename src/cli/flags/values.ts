@@ -11,6 +11,8 @@ import { VOLUME_OPTIONS, volumeSettings } from './volume.ts';
 /** Typed access to a command's parsed options, by flag name. */
 export class FlagReader {
   readonly #values: Readonly<Record<string, unknown>>;
+  /** For the command to print, such as that a `--NAME-rm` flag matched nothing. */
+  readonly warnings = new Set<string>();
 
   constructor(values: Readonly<Record<string, unknown>>) {
     this.#values = values;
@@ -31,15 +33,43 @@ export class FlagReader {
     return [name, `${name}-add`].flatMap((flag) => this.list(flag).map((text) => parse(flag, text)));
   }
 
-  /** The items that neither `--NAME-rm` names nor one of `replacements` replaces. */
-  kept<T>(
+  /** The items that no value of `--NAME-rm` matches. */
+  without<T>(name: string, items: readonly T[], matcher: (text: string) => (item: T) => boolean): T[] {
+    const removed = this.list(`${name}-rm`).flatMap((text) => {
+      const found = items.filter(matcher(text));
+      const warning = `--${name}-rm: nothing matches "${text}"`;
+      // A change that is retried after a conflict may find it.
+      if (found.length > 0) this.warnings.delete(warning);
+      else this.warnings.add(warning);
+      return found;
+    });
+    return items.filter((item) => !removed.includes(item));
+  }
+
+  /** The items that `--NAME-rm` names neither as `KEY` nor as `KEY=VALUE`. */
+  withoutKeys<T>(name: string, items: readonly T[], keyOf: (item: T) => string): T[] {
+    return this.without(name, items, (text) => (item) => [text, text.split('=', 1)[0]].includes(keyOf(item)));
+  }
+
+  /**
+   * The items that `--NAME-rm` names neither by their first field nor as in `--NAME-add`. There, every one of these fields
+   * that is given must match, and other options are ignored.
+   */
+  withoutFields<T>(
     name: string,
     items: readonly T[],
-    idOf: (item: T) => string,
-    replacements: readonly T[] = [],
+    fieldsOf: (item: T) => Record<string, string | undefined>,
   ): T[] {
-    const removed = new Set([...this.list(`${name}-rm`), ...replacements.map(idOf)]);
-    return items.filter((item) => !removed.has(idOf(item)));
+    return this.without(name, items, (text) => (item) => {
+      const fields = fieldsOf(item);
+      const given = splitPairs(text)
+        .map(([key, value]) => [MOUNT_KEYS[key] ?? key, value] as const)
+        .filter(([key]) => Object.hasOwn(fields, key));
+      return (
+        text === Object.values(fields)[0] ||
+        (given.length > 0 && given.every(([key, value]) => fields[key] === value))
+      );
+    });
   }
 
   /** Whether a list flag adds or removes anything. */
@@ -117,6 +147,12 @@ export class FlagReader {
   }
 }
 
+/** `added` comes last, and replaces the items with its ids. */
+export function withAdded<T>(items: readonly T[], added: readonly T[], idOf: (item: T) => string): T[] {
+  const replaced = new Set(added.map(idOf));
+  return [...items.filter((item) => !replaced.has(idOf(item))), ...added];
+}
+
 function camelCase(flag: string): string {
   return flag.replace(/-([a-z])/g, (_whole, letter: string) => letter.toUpperCase());
 }
@@ -142,16 +178,19 @@ export function keyValues(flag: string, entries: readonly string[]): Record<stri
 
 /** `a=b,c="d,e"` as pairs; a word without `=` has the value ''. */
 export function commaPairs(flag: string, text: string): Map<string, string> {
-  const pairs = new Map<string, string>();
-  for (const field of text.match(/(?:"[^"]*"|[^,])+/g) ?? []) {
+  const pairs = new Map(splitPairs(text));
+  if (pairs.has('')) throw new UsageError(`--${flag}: "${text}" has an empty part`);
+  return pairs;
+}
+
+function splitPairs(text: string): [string, string][] {
+  return (text.match(/(?:"[^"]*"|[^,])+/g) ?? []).map((field) => {
     const clean =
       field.startsWith('"') && field.endsWith('"') ? field.slice(1, -1) : field.replaceAll('"', '');
     const equals = clean.indexOf('=');
     const key = (equals < 0 ? clean : clean.slice(0, equals)).trim().toLowerCase();
-    if (key === '') throw new UsageError(`--${flag}: "${text}" has an empty part`);
-    pairs.set(key, equals < 0 ? '' : clean.slice(equals + 1).trim());
-  }
-  return pairs;
+    return [key, equals < 0 ? '' : clean.slice(equals + 1).trim()];
+  });
 }
 
 /** `--publish [127.0.0.1:]8080:80`, or `published=8080,target=80,protocol=tcp,mode=ingress,host-ip=::1,proxy-protocol=v2`. */

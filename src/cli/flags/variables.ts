@@ -19,8 +19,14 @@ export function withVariableFlags(flags: FlagReader, ids: IdsByName, task: TaskS
     kind: string,
     uses: readonly Use[],
   ): Use[] => {
-    const removed = new Set([...flags.list(`env-${kind}-rm`), ...added, ...plain]);
-    return uses.filter(({ variable, file }) => variable !== true || !removed.has(file.name));
+    const removed = new Set([...added, ...plain]);
+    return flags
+      .without(
+        `env-${kind}`,
+        uses,
+        (text) => (use) => use.variable === true && use.file.name === nameOf(text),
+      )
+      .filter(({ variable, file }) => variable !== true || !removed.has(file.name));
   };
   return {
     ...task,

@@ -126,8 +126,9 @@ export const containerSettings = {
       value: boolean,
       flag: flag('containers', '-t, --tty', 'allocate a pseudo-terminal'),
       key: 'tty',
+      line: { label: 'TTY', group: 'Container' },
     },
-    openStdin: { value: boolean, key: 'stdin_open' },
+    openStdin: { value: boolean, key: 'stdin_open', line: { label: 'Open stdin', group: 'Container' } },
     readOnly: {
       value: boolean,
       flag: flag('containers', '--read-only', 'mount the root file system read-only'),
@@ -144,6 +145,7 @@ export const containerSettings = {
       value: text,
       flag: flag('containers', '--stop-signal <signal>', 'signal that stops a task'),
       key: 'stop_signal',
+      line: { label: 'Stop signal', group: 'Container' },
     },
     stopGraceMs: {
       value: duration(),
@@ -153,6 +155,7 @@ export const containerSettings = {
         'time between that signal and SIGKILL (default: 10s)',
       ),
       key: 'stop_grace_period',
+      line: { label: 'Stop grace period', group: 'Container' },
     },
     healthCheck: {
       key: 'healthcheck',
@@ -207,10 +210,12 @@ export const containerSettings = {
         search: {
           flag: flag('network', '--dns-search <domain>', 'search domain', 'add-rm'),
           key: 'dns_search',
+          line: { label: 'DNS search', group: 'Network' },
         },
         options: {
           flag: flag('network', '--dns-option <option>', 'resolver option', 'add-rm'),
           key: 'dns_opt',
+          line: { label: 'DNS options', group: 'Network' },
         },
       },
     },
@@ -313,19 +318,33 @@ export const containerSettings = {
       'OOM killer preference: -1000 (killed last) to 1000 (killed first)',
     ),
     key: 'oom_score_adj',
+    line: { label: 'OOM score', group: 'Resources' },
     access: 'grant',
     docker: true,
   },
-  shmSizeBytes: { value: bytes, key: 'shm_size', absent: 0, access: 'safe' },
+  shmSizeBytes: {
+    value: bytes,
+    key: 'shm_size',
+    line: { label: 'Shared memory', group: 'Resources' },
+    absent: 0,
+    access: 'safe',
+  },
   devices: { key: 'devices', access: 'grant' },
   deviceRequests: { access: 'grant' },
   ipc: {
     value: choice('none', 'private', 'shareable', 'host'),
     key: 'ipc',
+    line: { label: 'IPC namespace', group: 'Container' },
     irregular: ['key'],
     access: 'grant',
   },
-  pid: { value: choice('host'), key: 'pid', irregular: ['key'], access: 'grant' },
+  pid: {
+    value: choice('host'),
+    key: 'pid',
+    line: { label: 'PID namespace', group: 'Container' },
+    irregular: ['key'],
+    access: 'grant',
+  },
   // Safe, because they reach only the task's own address, or run inside it.
   probes: {
     key: 'x-probes',

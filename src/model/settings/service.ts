@@ -43,6 +43,12 @@ import {
   textMap,
 } from './values.ts';
 
+const scaleCount = { value: integer(1, REPLICAS_MAX), digits: /^[1-9]\d{0,5}$/ };
+const trafficTarget = {
+  value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX),
+  digits: /^\d{1,7}(\.\d{1,3})?$/,
+};
+
 export const endpointSettings = {
   mode: {
     value: choice('vip', 'dnsrr'),
@@ -72,6 +78,7 @@ export const endpointSettings = {
       'none, or client-ip to route each client to the same task',
     ),
     key: 'deploy.x-session-affinity',
+    line: { label: 'Session affinity', group: 'Network' },
     access: 'safe',
   },
   exposed: {
@@ -168,8 +175,8 @@ export const serviceSettings = {
   rebalance: {
     value: options<RebalanceConfig>({
       members: {
-        maxMoves: { key: 'max_moves', value: integer(1, REPLICAS_MAX) },
-        margin: { key: 'margin', value: integer(2, REPLICAS_MAX) },
+        maxMoves: { key: 'max_moves', value: integer(1, REPLICAS_MAX), digits: /^(?!0+$)\d{1,6}$/ },
+        margin: { key: 'margin', value: integer(2, REPLICAS_MAX), digits: /^(?!0*[01]$)\d{1,6}$/ },
         cooldownMs: { key: 'cooldown', value: duration() },
       },
       defaults: defaultRebalanceConfig,
@@ -180,6 +187,7 @@ export const serviceSettings = {
       'move tasks to nodes that join or return: on, off, or max-moves=1,margin=2,cooldown=1m',
     ),
     key: 'deploy.x-rebalance',
+    line: { label: 'Rebalance', group: 'Placement' },
     access: 'safe',
   },
   // Safe, because removing a grant turns it off.
@@ -227,19 +235,15 @@ export const serviceSettings = {
   autoscale: {
     value: options<AutoscaleConfig>({
       members: {
-        min: { key: 'min', value: integer(0, REPLICAS_MAX) },
-        max: {
-          key: 'max',
-          value: integer(1, REPLICAS_MAX),
-          needed: 'the maximum number of tasks, such as max: 10',
-        },
+        min: { key: 'min', value: integer(0, REPLICAS_MAX), digits: /^(0|[1-9]\d{0,5})$/ },
+        max: { key: 'max', ...scaleCount, needed: 'the maximum number of tasks, such as max: 10' },
         cpu: { key: 'cpu', value: target('cpus'), off: true },
         memory: { key: 'memory', value: target('bytes'), off: true },
-        rps: { key: 'rps', value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX), off: true },
-        concurrency: { key: 'concurrency', value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX), off: true },
+        rps: { key: 'rps', ...trafficTarget, off: true },
+        concurrency: { key: 'concurrency', ...trafficTarget, off: true },
         idleAfterMs: { key: 'idle_after', value: duration(IDLE_AFTER_MS_MIN, IDLE_AFTER_MS_MAX) },
-        growMax: { key: 'grow_max', value: integer(1, REPLICAS_MAX), off: true },
-        shrinkMax: { key: 'shrink_max', value: integer(1, REPLICAS_MAX), off: true },
+        growMax: { key: 'grow_max', ...scaleCount, off: true },
+        shrinkMax: { key: 'shrink_max', ...scaleCount, off: true },
         shrinkAfterMs: { key: 'shrink_after', value: duration(SHRINK_AFTER_MS_MIN, SHRINK_AFTER_MS_MAX) },
       },
       defaults: defaultAutoscaleConfig,

@@ -23,17 +23,24 @@ export const restartSettings = {
       value: integer(0),
       flag: flag('updates', '--restart-max-attempts <count>', 'restarts before giving up (0: no limit)'),
       key: 'deploy.restart_policy.max_attempts',
+      line: { label: 'Restart attempts', group: 'Updates and restarts' },
     },
     windowMs: {
       value: duration(),
       flag: flag('updates', '--restart-window <duration>', 'window in which restarts are counted'),
       key: 'deploy.restart_policy.window',
+      line: { label: 'Restart window', group: 'Updates and restarts' },
     },
   }),
   backoff: {
     value: options<RestartBackoff>({
       members: {
-        factor: { key: 'factor', value: number(1, 1_000), needed: 'a factor' },
+        factor: {
+          key: 'factor',
+          value: number(1, 1_000),
+          needed: 'a factor',
+          digits: /^\d{1,4}(\.\d{1,6})?$/,
+        },
         maxDelayMs: { key: 'max_delay', value: duration(), needed: 'the longest delay' },
         resetAfterMs: { key: 'reset_after', value: duration() },
       },
@@ -109,6 +116,7 @@ export const taskSettings = {
       'keep or stop the tasks on a node that cannot reach any manager',
     ),
     key: 'deploy.x-when-cut-off',
+    line: { label: 'When cut off', group: 'Placement' },
     access: 'safe',
   },
   apiAccess: {

@@ -87,7 +87,7 @@ export const rollbackSettings = settingsOf('rollback');
 export const canaryAnalysis = options<CanaryAnalysis>({
   members: {
     periodMs: { key: 'period', value: duration() },
-    requestsMin: { key: 'min_requests', value: integer(1) },
+    requestsMin: { key: 'min_requests', value: integer(1), digits: /^\d{1,9}(\.\d{1,6})?$/ },
     errorMarginPercent: { key: 'error_margin', value: percentage },
     latencyRatioMax: { key: 'latency_ratio', value: number(1, 1000) },
   },

@@ -21,6 +21,8 @@ export interface Member<V = unknown> {
   readonly needed?: string;
   /** In a flag, `KEY=off` removes it. */
   readonly off?: true;
+  /** The numbers that a released flag passes on. Others exit with 125, and those that the manager refuses with 1. */
+  readonly digits?: RegExp;
 }
 
 /** A few named scalars: `--flag a=1,b=2` or `--flag off`, and a mapping in a compose file. */

@@ -3,6 +3,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { digestOf, keepAutoUpdatedImage, shortDigest } from '../../model/follow/auto-update.ts';
 import { withoutDigest } from '../../model/image-reference.ts';
 import type { ServiceChange } from './diff.ts';
+import { keepEquivalent } from './equivalent.ts';
 
 export function keepAutoUpdates(planned: readonly ServiceChange[]): {
   readonly changes: readonly ServiceChange[];
@@ -18,7 +19,12 @@ export function keepAutoUpdates(planned: readonly ServiceChange[]): {
       warnings.push(
         `service ${spec.name} keeps its image, because ${shortDigest(digestOf(image))} was rolled back; to try it again: swarmd service update --image ${withoutDigest(image)} ${spec.name}`,
       );
-    return { ...change, kind: deepEqual(spec, change.existing.spec) ? 'unchanged' : 'update', spec };
+    const stored = keepEquivalent(spec, change.existing.spec);
+    return {
+      ...change,
+      kind: deepEqual(stored, change.existing.spec) ? 'unchanged' : 'update',
+      spec: stored,
+    };
   });
   return { changes, warnings };
 }

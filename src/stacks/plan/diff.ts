@@ -13,6 +13,7 @@ import type { Config, Network, Secret, Service } from '../../model/objects.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
+import { keepEquivalent } from './equivalent.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
 
@@ -146,7 +147,10 @@ export function planServices(
     // Keep the fields stored for Docker clients, so that they do not count as a change.
     const { dockerEcho } = found.spec;
     const echo = dockerEcho === undefined ? {} : { dockerEcho };
-    const spec = keepScaledReplicas({ ...resolved.value, task, ...echo }, found.spec);
+    const spec = keepScaledReplicas(
+      keepEquivalent({ ...resolved.value, task, ...echo }, found.spec),
+      found.spec,
+    );
     changes.push({ kind: deepEqual(spec, found.spec) ? 'unchanged' : 'update', spec, existing: found });
   }
   return { changes, problems };

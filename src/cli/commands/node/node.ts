@@ -209,11 +209,10 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         printForecast(cli, forecast, undefined);
         return 0;
       }
-      const removed = new Set(flags.list('label-rm'));
       const added = keyValues('label-add', flags.list('label-add'));
       const updated = await retryOnConflict(async () => {
         const { id, meta, spec: before } = await inspectNode(api, args[0] ?? '');
-        const kept = Object.entries(before.labels).filter(([name]) => !removed.has(name));
+        const kept = flags.withoutKeys('label', Object.entries(before.labels), ([name]) => name);
         const spec: NodeSpec = {
           ...before,
           availability: availability ?? before.availability,
@@ -225,6 +224,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         return await api.call('node.update', { ref: id, version: meta.version, spec });
       });
       printLine(cli, args[0] ?? '');
+      printWarnings(cli, flags.warnings);
       printWarnings(cli, updated.warnings);
       if (availability === 'drain') await followDrain(cli, api, updated, flags.bool('wait') === true);
       return 0;

@@ -43,7 +43,11 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
   if (flags.bool('rollback') === true && flags.bool('dry-run') === true) {
     throw new UsageError('--dry-run cannot be used with --rollback', fullName(command));
   }
-  if (flags.bool('rollback') === true) return rollback(cli, command, ref);
+  if (flags.bool('rollback') === true) {
+    for (const name of ignoredByRollback(command))
+      printWarnings(cli, [`--${name} is ignored with --rollback`]);
+    return rollback(cli, command, ref);
+  }
   return withApi(command, cli, async (api) => {
     const isForecast = flags.bool('dry-run') === true;
     const ids = await fetchIds(api, isForecast ? [] : flags.list('network-add'));
@@ -55,6 +59,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
     if (isForecast) {
       const { service, spec } = await changed();
       const forecast = await api.call('service.forecast', { service: service.id, spec });
+      printWarnings(cli, flags.warnings);
       printForecast(cli, forecast, undefined);
       return 0;
     }
@@ -68,6 +73,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
       const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
       const updated = await api.call('service.update', params);
+      printWarnings(cli, flags.warnings);
       printWarnings(cli, updated.warnings);
       warnOfSelection(cli, updated);
       if (flags.has('user')) await warnOfRootProcesses(cli, api, [spec]);
@@ -80,6 +86,15 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
       await reportRoutes(cli, api, { service: service.id }, flags.bool('quiet') === true);
     return exitCode;
   });
+}
+
+/** The given flags that `service rollback` does not have. */
+function ignoredByRollback(command: SwarmdCommand): string[] {
+  const used = command.parent?.commands.find((one) => one.name() === 'rollback')?.options ?? [];
+  return command.options
+    .filter((option) => !option.hidden && command.getOptionValueSource(option.attributeName()) === 'cli')
+    .map((option) => option.name())
+    .filter((name) => name !== 'rollback' && !used.some((option) => option.name() === name));
 }
 
 async function waitUnlessDetached(

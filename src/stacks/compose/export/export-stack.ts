@@ -13,6 +13,7 @@ import { STACK_IMAGE_LABEL } from '../../../model/objects.ts';
 import { containersOf, mapContainers } from '../../../model/pod.ts';
 import { mapRouteFiles } from '../../../model/routes/files.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../model/spec.ts';
+import { normalForm } from '../../plan/equivalent.ts';
 import { keyOf } from '../field-names.ts';
 import { loadStack } from '../load-stack.ts';
 import { Declarations } from './declarations.ts';
@@ -68,7 +69,7 @@ function differencesFrom(text: string, services: readonly ServiceSpec[], declare
   }
   return services.flatMap((spec) => {
     const [was, is] = [spec, loaded.get(spec.name)].map(
-      (one) => one && comparable(one, declared.unversioned),
+      (one) => one && comparable(normalForm(one), declared.unversioned),
     );
     const keys = [...new Set(differingPaths(was, is, '').map(keyOf))].sort();
     if (keys.length === 0) return [];
