@@ -11,6 +11,8 @@ import { isAvailable } from '../orchestrator/slots.ts';
 import { withCompanions } from '../replacement/companions.ts';
 import { reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
+import { dirtyCheck } from '../update/dirty.ts';
+import { resumesFailure } from '../update/start.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
 
@@ -22,7 +24,22 @@ function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: S
 
 /** For services that are about to be stored. */
 export function serviceStopWarnings(view: StateView, services: readonly Service[]): string[] {
-  return [...services.flatMap((next) => noNodeWarnings(view, next)), ...newFenceWarnings(view, services)];
+  return [
+    ...services.flatMap((next) => [...noNodeWarnings(view, next), ...resumeWarnings(view, next)]),
+    ...newFenceWarnings(view, services),
+  ];
+}
+
+/** No refusal, since any update resumes a paused one, as in Docker. */
+function resumeWarnings(view: StateView, { id, spec, updateStatus }: Service): string[] {
+  const before = view.get('service', id);
+  if (before === undefined || updateStatus !== undefined || !resumesFailure(before, spec)) return [];
+  const isDirty = dirtyCheck(view, before);
+  return [...view.tasksOfService(id)].some((task) => isAvailable(view, task) && isDirty(task))
+    ? [
+        `this resumes the failed update of ${spec.name}, which replaces its remaining old tasks; to go back: swarmd service rollback ${spec.name}`,
+      ]
+    : [];
 }
 
 function newFenceWarnings(view: StateView, services: readonly Service[]): string[] {

@@ -9,6 +9,7 @@ import { keepScaledReplicas } from '../../../model/autoscale.ts';
 import { withRejectedDigest } from '../../../model/follow/auto-update.ts';
 import { joinTimes } from '../../../model/network/name-claims.ts';
 import type { Service } from '../../../model/objects.ts';
+import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { isJob, isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { holdChange } from '../orchestrator/hold.ts';
@@ -58,12 +59,20 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
   };
 }
 
-/** Scaling during an unfinished update keeps its rollback target. Otherwise a failure would restore the failing spec. */
+/** Whether `spec` leaves the tasks of a paused update as they failed, as scaling or a label does. */
+export function resumesFailure({ spec: before, updateStatus }: Service, spec: ServiceSpec): boolean {
+  const rolledOut = (one: ServiceSpec): unknown => [taskSpecOf(one), one.endpoint];
+  return updateStatus?.state === 'paused' && deepEqual(rolledOut(before), rolledOut(spec));
+}
+
+/** Scaling or resuming an unfinished update keeps its rollback target. Otherwise a rollback would restore the failing spec. */
 function withOpenTarget(service: Service, changed: Service): Service {
   const { spec, previousSpec, updateStatus } = service;
-  const isOpen = updateStatus?.state === 'updating' || updateStatus?.state === 'paused';
-  if (!isOpen || previousSpec === undefined || isRestart(service) || !isScaling(spec, changed.spec))
-    return changed;
+  const continues =
+    updateStatus?.state === 'updating'
+      ? isScaling(spec, changed.spec)
+      : resumesFailure(service, changed.spec);
+  if (!continues || previousSpec === undefined || isRestart(service)) return changed;
   return withFormerOf({ ...service, previousSpec: { ...previousSpec, mode: changed.spec.mode } }, changed);
 }
 

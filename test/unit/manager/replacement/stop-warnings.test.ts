@@ -107,3 +107,21 @@ services:
     });
     assert.equal(warnings?.join().replace(/^tasks of (.*) have to leave .*/, '$1'), names);
   });
+
+for (const [change, warns, restored] of [
+  ['image: crash, deploy: {replicas: 3}', true, 'good'],
+  ['image: crash, deploy: {replicas: 2, labels: {a: b}}', true, 'good'],
+  ['image: fixed, deploy: {replicas: 2}', false, 'crash'],
+] as const)
+  test(`"${change}" during a paused update ${warns ? 'warns' : 'does not warn'}, and rolls back to ${restored}`, async () => {
+    const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+    const deploy = (keys: string) => cluster.apply(target(`services: {web: {${keys}}}`));
+    await deploy('image: good, deploy: {replicas: 2}');
+    await cluster.run(2);
+    await deploy('image: crash, deploy: {replicas: 2}');
+    await cluster.run(10);
+    assert.equal(cluster.service('shop_web').updateStatus?.state, 'paused');
+    const { warnings } = await deploy(change);
+    assert.equal(/resumes the failed update of shop_web/.test(warnings.join()), warns);
+    assert.equal(cluster.service('shop_web').previousSpec?.task.container.image.split(':')[0], restored);
+  });
