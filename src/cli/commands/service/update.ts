@@ -263,7 +263,8 @@ async function scaleOne(
     printForecast(cli, await api.call('service.forecast', { service: service.id, spec }), undefined);
     return service;
   }
-  await api.call('service.update', { ref: service.id, version: service.meta.version, spec });
+  const scaled = await api.call('service.update', { ref: service.id, version: service.meta.version, spec });
+  printWarnings(cli, scaled.warnings);
   printLine(cli, `${ref} scaled to ${replicas}`);
   return service;
 }
