@@ -23,7 +23,14 @@ import { isDue } from './deadline.ts';
 import { patchTask, type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { isAvailable } from './slots.ts';
 import { fitsNow } from '../scheduler/replaced.ts';
-import { couldPlace, couldPlaceGroup, draftSuccessor, possibleNode } from '../scheduler/successor-fit.ts';
+import {
+  addressHolders,
+  couldPlace,
+  couldPlaceGroup,
+  draftSuccessor,
+  portHolders,
+  possibleNode,
+} from '../scheduler/successor-fit.ts';
 import { claimIndex } from '../../state/claim-index.ts';
 import { clusterLevel, reportedLevel } from '../../state/feature-levels.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
@@ -31,6 +38,7 @@ import type { StateView } from '../../state/view.ts';
 import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
 import { awaitsRecovery } from '../replacement/recovery.ts';
 import { withCompanions } from '../replacement/companions.ts';
+import { containersOf } from '../../../model/pod.ts';
 import type { NodeId } from '../../../model/ids.ts';
 
 /** Whether the task's node has prepared it, and its restart delay is over. */
@@ -44,7 +52,7 @@ export function isPrepared(builder: PlanBuilder, task: Task): boolean {
 }
 
 /**
- * Why `old` keeps running; null if it may stop. `blocked`: no node could take the successor, or a claim is in its way.
+ * Why `old` keeps running; null if it may stop. `blocked`: no node could take the successor, or another task is in its way.
  * @param successor absent if it has not been created yet.
  */
 export function reasonToKeep(
@@ -67,10 +75,35 @@ export function reasonToKeep(
   // The update was start-first until now. Nothing holds this task back, so waiting would make the two overlap.
   if (isReleased(successor)) return null;
   if (foundNoNode(successor)) builder.blocked.add(service.id);
-  if (isPrepared(builder, successor)) return null;
-  const mayTakePlace =
-    needsPlace(builder, view, successor) && awaitedPuller(builder, view, old, successor) === undefined;
-  return mayTakePlace ? null : 'unprepared';
+  if (!isPrepared(builder, successor) && !mayTakePlace(builder, view, old, successor)) return 'unprepared';
+  const holders = [
+    ...addressHolders(view, draft),
+    ...portHolders(view, draft, successor.nodeId || (successor.prepull?.nodeId ?? old.nodeId)),
+    ...volumeHolders(view, service, old, successor),
+  ];
+  if (holders.every((holder) => canLeave(builder, view, holder))) return null;
+  builder.blocked.add(service.id);
+  return 'blocked';
+}
+
+function mayTakePlace(builder: PlanBuilder, view: StateView, old: Task, successor: Task): boolean {
+  return needsPlace(builder, view, successor) && awaitedPuller(builder, view, old, successor) === undefined;
+}
+
+/** Whether the update of another service's task has its images. Any slot counts, so that a swap cannot deadlock. */
+function canLeave(builder: PlanBuilder, view: StateView, holder: Task): boolean {
+  const service = view.get('service', holder.serviceId);
+  if (service === undefined || !isDesired(holder) || !isAvailable(view, holder)) return true;
+  const draft = draftSuccessor(service, holder, builder.context.nowMs);
+  const imagesOf = ({ spec }: Task): string => String(containersOf(spec).map(({ image }) => image));
+  return [...view.tasksOfService(service.id)].some(
+    (next) =>
+      next.specVersion !== holder.specVersion &&
+      imagesOf(next) === imagesOf(draft) &&
+      isDesired(next) &&
+      (isPrepared(builder, next) ||
+        (mayTakePlace(builder, view, holder, next) && couldPlace(builder, view, service, draft))),
+  );
 }
 
 function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task): boolean {
@@ -104,9 +137,14 @@ function meetsClaim(builder: PlanBuilder, view: StateView, service: Service, old
     if (endMs < Infinity) wakeBy(builder, endMs);
     return true;
   }
+  return volumeHolders(view, service, old, task).some((rival) => !leavesVolumes(view, rival, task));
+}
+
+/** The tasks of other services that claim a volume of `task`. */
+function volumeHolders(view: StateView, service: Service, old: Task, task: Task): IteratorObject<Task> {
   const placed = task.nodeId === '' ? { ...task, nodeId: old.nodeId } : task;
-  return rivalsOf(view, view.derived(claimIndex), service, placed).some(
-    (rival) => rival.serviceId !== service.id && isDesired(rival) && !leavesVolumes(view, rival, task),
+  return rivalsOf(view, view.derived(claimIndex), service, placed).filter(
+    (rival) => rival.serviceId !== service.id && isDesired(rival),
   );
 }
 

@@ -172,15 +172,36 @@ function fitCheck(
 }
 
 /** Whether another service has the task's static address, and no update takes it away. */
-function isAddressKept(view: StateView, { spec, serviceId }: Task): boolean {
-  if (!spec.networks.some(hasStaticAddress)) return false;
-  return [...view.all('service')].some(
-    (other) =>
-      other.id !== serviceId &&
-      (isPaused(other.updateStatus) || haveSameAddress(releasedTemplate(other).task, spec)) &&
-      [...view.tasksOfService(other.id)].some(
-        (one) => isDesired(one) && holdsPlace(one) && haveSameAddress(one.spec, spec),
-      ),
+function isAddressKept(view: StateView, task: Task): boolean {
+  return addressHolders(view, task)
+    .flatMap(({ serviceId }) => view.get('service', serviceId) ?? [])
+    .some(
+      (other) => isPaused(other.updateStatus) || haveSameAddress(releasedTemplate(other).task, task.spec),
+    );
+}
+
+/** The tasks of other services that have the task's static address. */
+export function addressHolders(view: StateView, { spec, serviceId }: Task): Task[] {
+  if (!spec.networks.some(hasStaticAddress)) return [];
+  return [...view.all('task')].filter(
+    (one) =>
+      one.serviceId !== serviceId &&
+      one.spec.networks.some(hasStaticAddress) &&
+      isDesired(one) &&
+      holdsPlace(one) &&
+      haveSameAddress(one.spec, spec),
+  );
+}
+
+/** The tasks of other services on the node whose updates free one of the task's host ports. */
+export function portHolders(view: StateView, task: Task, nodeId: Task['nodeId']): Task[] {
+  const wanted = hostPortKeys(task);
+  if (wanted.length === 0 || nodeId === '') return [];
+  return [...view.tasksOfNode(nodeId)].filter(
+    (one) =>
+      one.serviceId !== task.serviceId &&
+      hostPortKeys(one).some((key) => wanted.includes(key)) &&
+      givesUpPlace(view, one),
   );
 }
 

@@ -39,10 +39,6 @@ function on(service: string, more: Partial<ServiceDependency> = {}): Partial<Ser
 
 function start(specs: Record<string, Partial<ServiceSpec>>): FakeCluster {
   const cluster = currentCluster(1);
-  // Room that one service frees lets another go on in the next plan, so the updater is not held to a single one.
-  cluster.planners = cluster.planners.map((plan) =>
-    plan === planUpdates ? (view, context) => plan(view, context) : plan,
-  );
   cluster.apply([{ kind: 'create', table: 'network', object: network }]);
   for (const [name, spec] of Object.entries(specs))
     cluster.create({ name, mode: replicated(1), ...spec }, name);
@@ -76,9 +72,27 @@ for (const [what, place] of Object.entries(places))
     ] as const)
       it(`is updated if the dependant ${how}`, () => {
         const cluster = both();
+        // `a` can count on the room only once the stop of `b` is in the state. That takes two plans, and no third.
+        if (what === 'room')
+          cluster.planners = cluster.planners.flatMap((plan) =>
+            plan === planUpdates ? [plan.bind(null), plan] : plan,
+          );
         deploy(cluster, { a: place(2), b: place(next) });
         assert.deepEqual(versions(cluster), ['new', 'new']);
         for (const name of ['a', 'b']) assert.equal(cluster.service(name).updateStatus?.state, 'completed');
+      });
+
+    for (const next of [3, 1])
+      it(`keeps both old tasks if the dependant cannot pull its image for place ${next}`, () => {
+        const cluster = both();
+        cluster.fate = ({ serviceId, spec }) =>
+          serviceId === 'b' && spec.container.image === 'new' ? 'hang' : 'run';
+        deploy(cluster, { a: place(2), b: place(next) });
+        assert.deepEqual(versions(cluster), ['old', 'old']);
+        cluster.fate = ({ serviceId, spec }) =>
+          serviceId === 'b' && spec.container.image === 'new' ? 'rejected' : 'run';
+        cluster.advance(60_000);
+        assert.deepEqual(versions(cluster), ['old', 'old']);
       });
 
     it('keeps the order, and both old tasks, if the dependant does not give it up', () => {

@@ -8,8 +8,9 @@ import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { AWAITS_SUBNET_ERROR } from '../../../../src/model/status/texts.ts';
 import type { FakeCluster, TaskFate } from '../../../support/fakes/cluster.ts';
-import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
+import { makeNetwork, makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, images, replicated } from '../../../support/fixtures/rollout.ts';
+import { credentialActions } from '../../../../src/manager/calls/credentials.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { ownSet } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
@@ -54,12 +55,15 @@ const needingPlaces: typeof kinds = {
   'host port, global': { endpoint, mode: { kind: 'global' } },
   'host port, start-first': { endpoint, update: { ...defaultUpdateConfig, order: 'start-first' } },
   'host port, surge': { endpoint, update: { ...defaultUpdateConfig, maxSurge: 1, maxUnavailable: 1 } },
+  reservation: { task: makeTaskSpec({ resources: { reservations: { nanoCpus: 3e9, memoryBytes: 0 } } }) },
+  'replica limit': { task: makeTaskSpec({ placement: { maxReplicasPerNode: 1 } }) },
 };
 
 for (const [kind, settings] of Object.entries({ ...kinds, ...needingPlaces }))
   for (const fate of ['rejected', 'hang'] as const)
     it(`an update (${kind}) that cannot prepare (${fate}) pauses, stops nothing, and can resume`, () => {
       const cluster = failedUpdate(settings, fate);
+      if (kind in needingPlaces) assert.ok(cluster.tasks().some(({ prepull }) => prepull !== undefined));
       assert.equal(cluster.service().updateStatus?.state, 'paused');
       cluster.update((spec) => spec);
       finishOneByOne(cluster);
@@ -332,6 +336,39 @@ it('a task keeps its host port for as long as the pull of its successor makes pr
   assert.deepEqual([cluster.up(), requests()], [[], []]);
   reportPull(cluster, next(), 'rejected');
   assert.equal(next().status.state, 'assigned', 'a late report changes nothing');
+});
+
+it('a task keeps its static address until the image of its successor is pulled', () => {
+  const cluster = currentCluster();
+  const network = makeNetwork('net', { subnet: '172.30.0.0/24' });
+  cluster.apply([{ kind: 'create', table: 'network', object: network }]);
+  const task = makeTaskSpec({ networks: [{ target: network.id, aliases: [], ipv4Address: '172.30.0.200' }] });
+  cluster.create({ mode: replicated(1), task });
+  cluster.settle();
+  const old = cluster.up();
+  cluster.fate = ({ spec }) => (spec.container.image === 'typo' ? 'rejected' : 'run');
+  cluster.updateImage('typo');
+  cluster.advance(90_000);
+  assert.deepEqual([cluster.service().updateStatus?.state, cluster.up()], ['paused', old]);
+  cluster.updateImage('new');
+  cluster.advance(90_000);
+  assert.deepEqual([images(cluster), cluster.up()[0]?.networks], [['new'], old[0]?.networks]);
+});
+
+it("a node has the new registry's credentials only while it pulls ahead", () => {
+  const { cluster } = pulling();
+  const auth = Buffer.from('{"username":"u","password":"p"}').toString('base64url');
+  const sent = () =>
+    ownSet(cluster.store, cluster.node('n1')).flatMap(({ kind, value }) =>
+      kind === 'credential' ? Object.entries(value.auths) : [],
+    );
+  cluster.updateImage('registry.example/app');
+  cluster.apply(credentialActions(cluster.store, cluster.service(), auth));
+  cluster.settle();
+  assert.deepEqual([cluster.up().length, sent()], [1, [['registry.example', auth]]]);
+  cluster.rollback();
+  cluster.settle();
+  assert.deepEqual(sent(), []);
 });
 
 it('an older node is not asked to pull ahead', () => {
