@@ -12,7 +12,7 @@ import { drainHold } from './budgets.ts';
 import { goneAt, isExclusive, lastRival, reachableVolume } from './claims.ts';
 import { recoveryCondition } from './recovery.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
-import { AWAITS_PREPULL_MESSAGE } from '../../../model/status/texts.ts';
+import { AWAITS_PREPULL_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../../model/status/texts.ts';
 
 export function withHolds(view: StateView, task: TaskView): TaskView {
   const message = drainHold(view, task);
@@ -28,17 +28,33 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
       : task.status;
   // The hold may have outlasted the task's turn and its restart delay.
   const others = conditionsOf(task).filter(
-    ({ reason }) => reason !== 'AwaitingTurn' && reason !== 'BackingOff',
+    ({ reason }) =>
+      reason !== 'AwaitingTurn' &&
+      reason !== 'BackingOff' &&
+      (reason !== 'Preparing' || hold.reason !== 'AwaitingProvider'),
   );
   return { ...task, status, conditions: [...others, hold] };
 }
 
-/** The claim, the pull or the paused update that keeps the task from starting; null if none does. */
+/** The claim, the pull, the provider or the paused update that keeps the task from starting; null if none does. */
 export function startCondition(view: StateView, task: Task): TaskCondition | null {
   const claim = claimCondition(view, task);
   return claim?.type === 'Blocked'
     ? claim
-    : (pauseCondition(view, task) ?? prepullCondition(view, task) ?? claim);
+    : (pauseCondition(view, task) ?? prepullCondition(view, task) ?? providerCondition(view, task) ?? claim);
+}
+
+/** The node knows only that a provider has not started, not that a claim blocks it. */
+function providerCondition(view: StateView, task: Task): TaskCondition | null {
+  if (task.status.state !== 'preparing' || !isDesired(task)) return null;
+  for (const { service, taskId } of task.providers ?? []) {
+    const provider = view.get('task', taskId);
+    const hold = provider && startCondition(view, provider);
+    if (hold?.type !== 'Blocked' && hold?.reason !== 'AwaitingProvider') continue;
+    const message = `${AWAITS_PROVIDER_MESSAGE}: ${service} is blocked; see "swarmd service ps ${service}"`;
+    return { type: 'Waiting', reason: 'AwaitingProvider', message };
+  }
+  return null;
 }
 
 function prepullCondition(view: StateView, task: Task): TaskCondition | null {

@@ -112,15 +112,6 @@ function explanation(
     return 'Rejected';
   const awaitsData = wanted.some((task) => lacksVolume(ledger, task));
   if (awaitsData && health?.reason === 'SlowStart') return 'VolumeDeleted';
-  const isClaimed = (name: string): boolean =>
-    listTasks(store, { service: null, node: null, stack: null }).some(
-      ({ serviceAnnotations, conditions = [] }) =>
-        serviceAnnotations.name === name && conditions.some(({ reason }) => reason === 'Claimed'),
-    );
-  const awaited = wanted.flatMap(
-    ({ status }) => /waiting for (\S+) to start/.exec(status.message)?.[1] ?? [],
-  );
-  if (awaited.some(isClaimed)) return 'ProviderClaimed';
   const isNodeClosed = [...store.all('node')].some(
     ({ spec }) => spec.availability === 'pause' || spec.taints !== undefined,
   );

@@ -380,3 +380,20 @@ it('a task that was released, but had no node in the recovered state, waits too'
   cluster.advance(1_000);
   assert.equal(cluster.up().length, 1);
 });
+
+it('a sharer says that its provider is blocked by a claim', () => {
+  const { cluster } = start(member);
+  cluster.fate = ({ serviceId }) => (serviceId === 'web' ? 'hang' : 'run');
+  cluster.create({ ...member, name: 'next', mode: replicated(1) }, 'next');
+  const task = makeTaskSpec({ shares: [{ kind: 'network', service: 'next' }] });
+  cluster.create({ name: 'web', mode: replicated(1), task }, 'web');
+  cluster.settle();
+  const sharer = () => withHolds(cluster.store, cluster.active('web')[0] ?? assert.fail());
+  cluster.report(sharer(), 'preparing');
+  assert.equal(sharer().conditions?.[0]?.reason, 'AwaitingProvider');
+  assert.match(sharer().conditions?.[0]?.message ?? '', /next is blocked/);
+  cluster.stopsAtOnce = true;
+  cluster.remove();
+  cluster.advance(60_000);
+  assert.equal(sharer().conditions, undefined);
+});
