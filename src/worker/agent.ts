@@ -440,8 +440,9 @@ export class Agent {
       if (signal.aborted) return;
       const link = this.#link;
       if (!this.#state.complete || link === null) continue;
-      const needs = { ...needsOf(this.#assignments.tables), neededAmong: link.neededAmong.bind(link) };
       for (const runtime of runtimes) {
+        // Tasks may have arrived during the previous runtime's turn.
+        const needs = { ...needsOf(this.#assignments.tables), neededAmong: link.neededAmong.bind(link) };
         await runtime.collectGarbage?.(needs, signal).catch((error: unknown) => {
           log.debug('garbage collection failed', { runtime: runtime.kind, error: errorMessage(error) });
         });

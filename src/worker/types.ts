@@ -19,7 +19,7 @@ import type { Observation } from './core/local-task.ts';
 export interface Needs {
   readonly images: ReadonlySet<string>;
   readonly services: ReadonlySet<string>;
-  /** The tasks assigned to this node. */
+  /** The tasks that this node is assigned or pulls for, and the containers of their pods. */
   readonly tasks: ReadonlySet<string>;
   /** Asks which of these the services that this node does not know still need. Absent: it knows all. */
   readonly neededAmong?: (names: NeededNames) => Promise<NeededNames>;

@@ -25,6 +25,7 @@ import type {
   AssignmentMessage,
 } from '../../model/session/messages.ts';
 import type { MemberRecord } from '../../model/network/policy-members.ts';
+import { splitPod } from './pod.ts';
 import type { Needs, RoutingState } from '../types.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../../model/routes/records.ts';
 
@@ -240,9 +241,12 @@ export function routingOf(tables: AssignmentTables): RoutingState {
 /**
  * What garbage collection must keep: for this node's tasks, and for those that services or rollbacks may start here.
  */
-export function needsOf({ task, service }: AssignmentTables): Needs {
+export function needsOf({ task, prepull, service }: AssignmentTables): Needs {
   const images = new Set<string>();
   for (const { images: named = [] } of service.values()) for (const image of named) images.add(image);
-  for (const { spec } of task.values()) for (const { image } of containersOf(spec)) images.add(image);
-  return { images, services: new Set(service.keys()), tasks: new Set(task.keys()) };
+  const tasks = [...task.values(), ...prepull.values()];
+  for (const { spec } of tasks) for (const { image } of containersOf(spec)) images.add(image);
+  // A runtime learns of a pod only when it is created, which is after the downloads of its containers.
+  const ids = tasks.flatMap((one) => splitPod(one).map((member) => member.task.id));
+  return { images, services: new Set(service.keys()), tasks: new Set(ids) };
 }

@@ -47,7 +47,15 @@ import { isAlive } from './shim.ts';
 import { usageOf } from './stats.ts';
 import { canIsolate } from './sandbox/namespaces.ts';
 import { type OnProgress, SingleFlight } from '../single-flight.ts';
-import type { GraceOf, Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } from '../../types.ts';
+import type {
+  GraceOf,
+  Needs,
+  Runtime,
+  RuntimeTaskState,
+  TaskAddress,
+  TaskPurpose,
+  TaskSetup,
+} from '../../types.ts';
 import type { WatchdogTargets } from '../../fence/types.ts';
 import { ProbeScheduler } from '../../tasks/probe-scheduler.ts';
 
@@ -134,6 +142,13 @@ export class ProcessRuntime implements Runtime {
       this.#awaited.delete(task.id);
       throw error;
     }
+  }
+
+  /** Removes the downloads of tasks that were prepared here, but never created. */
+  async collectGarbage(needs: Needs): Promise<void> {
+    const unneeded = [...this.#awaited.keys()].filter((taskId) => !needs.tasks.has(taskId));
+    for (const taskId of unneeded) this.#awaited.delete(taskId);
+    if (unneeded.length > 0) await this.#removeDownloads();
   }
 
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {

@@ -14,6 +14,7 @@ import { systemRandom } from '../../../../../src/base/random.ts';
 import type { ConfigId, SecretId } from '../../../../../src/model/ids.ts';
 import type { Artifact, ContainerSpec, TaskSpec } from '../../../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../../../src/model/validation/service.ts';
+import { needsOf, noAssignments } from '../../../../../src/worker/core/assignments.ts';
 import { ProcessRuntime } from '../../../../../src/worker/runtime/process/runtime.ts';
 import { eachRecord, makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
 import { skipWithout } from '../../../../support/needs.ts';
@@ -258,6 +259,13 @@ describe('a process task', () => {
     }
     assert.equal(requests, 1);
     assert.deepEqual(await readdir(join(directory, 'data/downloads')), []);
+    const pulled = makeTask({ container: shared });
+    await runtime.prepare(pulled, signal());
+    for (const prepull of [new Map([[pulled.id, pulled]]), new Map()]) {
+      await runtime.collectGarbage(needsOf({ ...noAssignments().tables, prepull }));
+      const kept = await readdir(join(directory, 'data/downloads'));
+      assert.equal(kept.length, prepull.size, 'a pull ahead keeps its downloads only while it is wanted');
+    }
     const wrong = '0'.repeat(64);
     for (const [artifact, code, message] of [
       [
