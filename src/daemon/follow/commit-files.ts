@@ -24,10 +24,7 @@ const HEADER_BYTES = 128;
 /** A reader of `commit` in the repository that `GIT_DIR` names. It reads each file once. */
 export function commitReader(commit: string): ReadFile {
   const files = new Map<string, Result<Uint8Array>>();
-  return (path) => {
-    const file = files.getOrInsertComputed(path, () => readBlob(commit, normalize(path)));
-    return file;
-  };
+  return (path) => files.getOrInsertComputed(path, () => readBlob(commit, normalize(path)));
 }
 
 function readBlob(commit: string, absolute: string): Result<Uint8Array> {

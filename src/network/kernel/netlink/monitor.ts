@@ -67,10 +67,8 @@ function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor |
   try {
     const querySocket = open(NETLINK_ROUTE);
     const names = new Map<number, string>();
-    const deviceName = (index: number): string => {
-      const name = names.getOrInsertComputed(index, () => nameOf(querySocket, index));
-      return name;
-    };
+    const deviceName = (index: number): string =>
+      names.getOrInsertComputed(index, () => nameOf(querySocket, index));
     for (const [protocol, groups, ignored] of [
       [NETLINK_ROUTE, ROUTE_GROUPS, IGNORED],
       [NETLINK_NETFILTER, NFTABLES_GROUPS, []],
