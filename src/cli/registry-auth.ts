@@ -33,6 +33,17 @@ export function registryAuthFor(cli: Caller, image: string): { readonly registry
   return { registryAuth };
 }
 
+/** The proxy variables that Docker's configuration gives every build, in both cases. */
+export function proxyBuildArgs(cli: Caller): Record<string, string> {
+  const proxies = fieldsOf(fieldsOf(field(readConfig(cli), 'proxies'))['default']);
+  const args: Record<string, string> = {};
+  for (const kind of ['http', 'https', 'ftp', 'no', 'all']) {
+    const value = textField(proxies, `${kind}Proxy`);
+    if (value !== '') for (const name of [`${kind}_proxy`, `${kind.toUpperCase()}_PROXY`]) args[name] = value;
+  }
+  return args;
+}
+
 function readConfig({ env, home }: Caller): Fields {
   const path = join(env['DOCKER_CONFIG'] || join(home, '.docker'), 'config.json');
   let text: string;

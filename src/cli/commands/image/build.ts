@@ -15,6 +15,8 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import { printError } from '../../output/format.ts';
 import { listPushed } from './pushed.ts';
+import { prerequisitesOf } from '../../../model/stack/dependencies.ts';
+import { endpointOf } from '../../connection/host.ts';
 
 export interface BuildOptions {
   /** Shows a build's output only if it fails. */
@@ -40,8 +42,23 @@ export async function requireClusterImages(api: ApiConnection): Promise<void> {
   );
 }
 
-/** The builds in the order of the file, except that one whose image is another's context comes before that. */
-export function inBuildOrder(builds: readonly ServiceBuild[]): Map<ServiceBuild, BuildRecipe> {
+/** The builds in the order of the file, except that a service's dependencies come before it. */
+export function dependenciesFirst({ builds, services }: StackPlan): ServiceBuild[] {
+  const unvisited = new Map(services.map((spec) => [spec.name, spec]));
+  const visit = (name: string): string[] => {
+    const spec = unvisited.get(name);
+    unvisited.delete(name);
+    return [...(spec === undefined ? [] : [...prerequisitesOf(spec)].flatMap(visit)), name];
+  };
+  const order = builds.flatMap(({ service }) => visit(service));
+  return builds.toSorted((a, b) => order.indexOf(a.service) - order.indexOf(b.service));
+}
+
+/** The builds in their order, except that one whose image is another's context, or among its `bases`, comes before that. */
+export function inBuildOrder(
+  builds: readonly ServiceBuild[],
+  bases?: ReadonlyMap<ServiceBuild, readonly string[]>,
+): Map<ServiceBuild, BuildRecipe> {
   const ordered = new Map<ServiceBuild, BuildRecipe>();
   const visit = (build: ServiceBuild, path: readonly ServiceBuild[]): void => {
     const { recipe } = build;
@@ -50,6 +67,13 @@ export function inBuildOrder(builds: readonly ServiceBuild[]): Map<ServiceBuild,
     if (path.includes(build)) {
       const cycle = [...path.slice(path.indexOf(build)), build].map(({ key }) => key).join(' -> ');
       throw buildError(build, `additional_contexts form a cycle: ${cycle}`);
+    }
+    const used = new Set(bases?.get(build)?.map(imageName));
+    for (const base of builds) {
+      const names = [base.image, ...('tags' in base.recipe ? base.recipe.tags : [])];
+      // An image may be built on its own earlier version.
+      if (base !== build && !path.includes(base) && names.some((name) => used.has(imageName(name))))
+        visit(base, [...path, build]);
     }
     const contexts = Object.entries(recipe.additionalContexts).map(([name, place]) => {
       if (!place.startsWith('service:')) return [name, place] as const;
@@ -74,7 +98,7 @@ export async function buildImages(
   options: BuildOptions,
 ): Promise<StackPlan> {
   if (plan.builds.length === 0) return plan;
-  const builds = inBuildOrder(plan.builds);
+  const builds = inBuildOrder(dependenciesFirst(plan));
   await requireClusterImages(api);
   if (options.dryRun === true) return await previewBuilds(cli, api, plan);
   if (!(await mayCall(api, 'image.push'))) {
@@ -116,14 +140,21 @@ async function runBuilds(
 ): Promise<void> {
   const { chooseBuilder, requireSources } = await import('./builders.ts');
   const { withEngineSocket } = await import('./engine-socket.ts');
+  const { baseImages, readDockerfile } = await import('./dockerfile.ts');
+  const bases = new Map<ServiceBuild, string[]>();
   for (const [build, recipe] of builds) {
-    await requireSources(recipe).catch((cause: unknown) => {
+    try {
+      await requireSources(recipe);
+      bases.set(build, baseImages(await readDockerfile(recipe), recipe.args));
+    } catch (cause) {
       throw buildError(build, errorMessage(cause), cause);
-    });
+    }
   }
+  const { body } = await cli.queryEngine(endpointOf(command, cli), '/version', {}, cli.interrupt);
+  const platform = `linux/${(body as { Arch?: string } | null)?.Arch ?? ''}`;
   const builder = await chooseBuilder(cli);
   await withEngineSocket(cli, command, async (socketPath) => {
-    for (const [build, recipe] of builds) {
+    for (const [build, recipe] of inBuildOrder([...builds.keys()], bases)) {
       let held = '';
       const onOutput = (colored: string): void => {
         const text = stripVTControlCharacters(colored).replace(/\r\n?/g, '\n');
@@ -132,7 +163,7 @@ async function runBuilds(
       };
       if (!quiet) printError(cli, `Building ${build.image}`);
       try {
-        await builder(cli, { image: build.image, recipe, socketPath, onOutput });
+        await builder(cli, { image: build.image, recipe, socketPath, platform, onOutput });
       } catch (error) {
         cli.interrupt.throwIfAborted();
         cli.terminal.stderr.write(held);

@@ -1,20 +1,22 @@
 /** The two builders: BuildKit through `docker buildx`, and the engine's classic builder through its API. */
 import { spawn } from 'node:child_process';
-import { readFile, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { errorMessage } from '../../../base/errors.ts';
 import { type BuildRecipe, isRemoteContext } from '../../../stacks/compose/service/build.ts';
-import { imageReferenceProblem } from '../../../model/image-reference.ts';
 import type { CliEnv } from '../../context.ts';
-import { registryAuthFor } from '../../registry-auth.ts';
+import { proxyBuildArgs, registryAuthFor } from '../../registry-auth.ts';
 import { PACKED_DOCKERFILE, packContext, readIgnored } from './context.ts';
 import { postToEngine } from './engine-socket.ts';
+import { baseImages, readDockerfile, withPlatformArgs } from './dockerfile.ts';
 
 export interface BuildJob {
   readonly image: string;
   readonly recipe: BuildRecipe;
   /** Leads to the engine that builds. */
   readonly socketPath: string;
+  /** That engine's platform: `linux/amd64`. */
+  readonly platform: string;
   onOutput(text: string): void;
 }
 
@@ -139,7 +141,9 @@ const buildWithEngine: Builder = async (cli, job) => {
   const { context, dockerfileInline } = recipe;
   const isRemote = isRemoteContext(context);
   const path = dockerfileInline === undefined ? resolve(context, recipe.dockerfile) : null;
-  const dockerfile = dockerfileInline ?? (isRemote || path === null ? '' : await readFile(path, 'utf8'));
+  const platforms = { BUILD: job.platform, TARGET: recipe.platform ?? job.platform };
+  const { dockerfile, args: automatic } = withPlatformArgs(await readDockerfile(recipe), platforms);
+  const args = { ...automatic, ...proxyBuildArgs(cli), ...recipe.args };
   const [needed] = [
     ...buildKitKeys(recipe),
     ...(isRemote && dockerfileInline !== undefined ? ['dockerfile_inline with a URL'] : []),
@@ -148,7 +152,7 @@ const buildWithEngine: Builder = async (cli, job) => {
   if (needed !== undefined) throw new Error(`\`${needed.trim()}\` needs BuildKit; ${INSTALL_BUILDX}`);
   const query = new URLSearchParams({
     ...(isRemote ? { remote: context, dockerfile: recipe.dockerfile } : { dockerfile: PACKED_DOCKERFILE }),
-    buildargs: JSON.stringify(recipe.args),
+    buildargs: JSON.stringify(args),
     labels: JSON.stringify(recipe.labels),
     cachefrom: JSON.stringify(recipe.cacheFrom),
     target: recipe.target ?? '',
@@ -164,7 +168,7 @@ const buildWithEngine: Builder = async (cli, job) => {
   const request = {
     socketPath: job.socketPath,
     path: `/build?${query.toString()}`,
-    headers: { 'X-Registry-Config': registryConfig(cli, dockerfile) },
+    headers: { 'X-Registry-Config': registryConfig(cli, baseImages(dockerfile, args)) },
     body: isRemote ? undefined : packContext(context, await readIgnored(context, path), dockerfile),
     signal: cli.interrupt,
   };
@@ -177,10 +181,10 @@ const buildWithEngine: Builder = async (cli, job) => {
 };
 
 /** The user's logins for the registries of the base images. */
-function registryConfig(cli: CliEnv, dockerfile: string): string {
+function registryConfig(cli: CliEnv, images: readonly string[]): string {
   const logins: Record<string, unknown> = {};
-  for (const [, image = ''] of dockerfile.matchAll(/^\s*FROM\s+(?:--\S+\s+)*(\S+)/gim)) {
-    const { registryAuth } = imageReferenceProblem(image) === null ? registryAuthFor(cli, image) : {};
+  for (const image of images) {
+    const { registryAuth } = registryAuthFor(cli, image);
     if (registryAuth === undefined) continue;
     const login = JSON.parse(Buffer.from(registryAuth, 'base64url').toString()) as { serveraddress: string };
     logins[login.serveraddress] = login;
