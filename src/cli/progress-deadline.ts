@@ -12,6 +12,7 @@ import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
 import { isGlobal } from '../model/workload/service-mode.ts';
+import { mayStartSlowly } from '../model/workload/slow-start.ts';
 
 /** Failures in one slot that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
@@ -19,6 +20,8 @@ export const SLOT_FAILURES_MAX = 5;
 export const UNSCHEDULABLE_MS = 60_000;
 /** The same limit for a task that has started but is not ready. */
 export const NOT_READY_MS = 600_000;
+/** The same limit for a slow starter, from when its health check has used up its retries. */
+export const SLOW_START_MS = 120_000;
 
 /** How long a dependency must have failed. The managers may not yet have seen the change that repairs it. */
 export const DEPENDENCY_FAILED_MS = 2_000;
@@ -157,5 +160,7 @@ function isRunningJobTask({ jobIteration, status: { state } }: Task): boolean {
 function deadlineMs(task: Task): number | null {
   const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
   if (blocked === undefined) return null;
-  return blocked.reason === 'NotReady' ? NOT_READY_MS : UNSCHEDULABLE_MS;
+  if (blocked.reason !== 'NotReady') return UNSCHEDULABLE_MS;
+  const hasProbes = task.spec.container.probes !== undefined;
+  return mayStartSlowly(task, task.status) && !hasProbes ? SLOW_START_MS : NOT_READY_MS;
 }

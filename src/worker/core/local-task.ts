@@ -21,6 +21,8 @@ export interface Observation {
   readonly health?: 'starting' | 'healthy' | 'unready' | 'unhealthy';
   /** Why it is not healthy. */
   readonly reason?: string;
+  /** What its health check last printed, if that makes it unhealthy. */
+  readonly checkOutput?: string;
   /** Pods only: an operation that some of its containers still need. */
   readonly needs?: 'create' | 'start' | 'stop';
   /** Pods only, while starting: a description of the container it is waiting for. */

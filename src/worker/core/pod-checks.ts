@@ -36,13 +36,14 @@ const WORST_FIRST = ['unhealthy', 'unready', 'starting'] as const;
 
 /** `seen` with the health of its running containers. The runtime's own health check counts too; the worse result wins. */
 export function withHealth(seen: Observation, containers: readonly ContainerHealth[]): Observation {
-  if (containers.length === 0 || seen.health === 'unhealthy') return seen;
+  if (containers.length === 0 || (seen.health === 'unhealthy' && seen.reason !== undefined)) return seen;
   const worst = WORST_FIRST.flatMap((health) => containers.filter((one) => one.health === health))[0];
   const { needs, waitsFor, ...settled } = seen;
   const reason = worst?.reason
     ? { reason: worst.name === '' ? worst.reason : `sidecar ${worst.name}: ${worst.reason}` }
     : {};
   if (worst?.health === 'unhealthy') return { ...settled, health: 'unhealthy', ...reason };
+  if (seen.health === 'unhealthy') return seen;
   const starting = seen.main === 'created' ? containers.find(({ isStarted }) => !isStarted) : undefined;
   if (starting !== undefined && needs === 'start')
     return { ...settled, waitsFor: `sidecar ${starting.name}` };

@@ -149,3 +149,16 @@ export function probeName(action: ProbeAction): string {
         .replace(/^(.{60}).+/s, (_all, start: string) => start.replace(/\S*$/, '…'));
   }
 }
+
+/** How much of a command's output is kept. */
+export const OUTPUT_CHARACTERS_MAX = 200;
+
+/** The last lines of a check's output, for a task's status. */
+export function lastLines(output: string): string[] {
+  // A word that was cut may be the end of a secret, which could no longer be recognized and removed.
+  const whole =
+    output.length < OUTPUT_CHARACTERS_MAX
+      ? output
+      : output.slice(-OUTPUT_CHARACTERS_MAX).replace(/^\S*/, '…');
+  return whole.trim().split(/\s*[\r\n]\s*/);
+}

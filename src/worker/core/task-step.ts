@@ -31,6 +31,7 @@ import type { TaskId } from '../../model/ids.ts';
 import { AWAITS_PORT_MESSAGE, progressText } from '../../model/status/texts.ts';
 import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
 import { isPod } from '../../model/pod.ts';
+import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 
 /** The next step of a task. */
 export type Advance =
@@ -225,7 +226,13 @@ function exited(local: LocalTask, observed: Observation, context: StepContext): 
 
 function running(local: LocalTask, observed: Observation, context: StepContext): Advance | null {
   if (observed.health === 'unhealthy') {
-    return { kind: 'record', local: { ...local, verdict: observed.reason ?? 'unhealthy container' } };
+    const { checkOutput } = observed;
+    const reason =
+      observed.reason ?? `unhealthy container${checkOutput === undefined ? '' : `: ${checkOutput}`}`;
+    // Probes, hooks and sidecars give a reason, and their failure is final.
+    if (observed.reason === undefined && local.task !== null && mayStartSlowly(local.task, local.status))
+      return running(local, { ...observed, health: 'unready', reason }, context);
+    return { kind: 'record', local: { ...local, verdict: reason } };
   }
   const isUp = observed.health !== 'starting' && observed.health !== 'unready';
   if (local.status.state === 'starting' && isUp) {

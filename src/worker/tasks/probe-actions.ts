@@ -6,11 +6,14 @@ import type { Clock } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Probe, ProbeAction } from '../../model/spec.ts';
-import { PROBE_TIMEOUT_MS, probeName, type ProbeResult } from '../core/probes.ts';
+import {
+  lastLines,
+  OUTPUT_CHARACTERS_MAX,
+  PROBE_TIMEOUT_MS,
+  probeName,
+  type ProbeResult,
+} from '../core/probes.ts';
 import type { Runtime, TaskAddress } from '../types.ts';
-
-/** How much of a command's output is kept. */
-const OUTPUT_CHARACTERS_MAX = 200;
 
 /** What probes need from a runtime. */
 export type Probed = Pick<Runtime, 'open' | 'addressOf'>;
@@ -174,8 +177,6 @@ async function runCommand(
     signal.removeEventListener('abort', onAbort);
   }
   if (code === 0) return '';
-  // A word that was cut may be the end of a secret, which could no longer be recognized and removed.
-  const whole = output.length < OUTPUT_CHARACTERS_MAX ? output : output.replace(/^\S*/, '…');
-  const last = whole.trim().split('\n').at(-1) ?? '';
+  const last = lastLines(output).at(-1) ?? '';
   return last === '' ? `exit code ${code}` : `exit code ${code}, ${last}`;
 }

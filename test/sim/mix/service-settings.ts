@@ -12,6 +12,7 @@ import type {
 } from '../../../src/model/spec.ts';
 import type { Dice } from '../draws.ts';
 import { maybe, type Patch, type Recipe } from './recipe.ts';
+import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
 
 export const STACK = 'shop';
 export const NETWORK = 'net' as NetworkId;
@@ -336,7 +337,10 @@ export function newRecipe(
   settings: readonly ServiceSetting[],
 ): Recipe<ServiceSpec> {
   const { name } = subject;
-  const labels = { app: name, ...(name.startsWith(`${STACK}_`) && { [STACK_LABEL]: STACK }) };
+  const labels = {
+    app: name,
+    ...(name.startsWith(`${STACK}_`) && { [STACK_LABEL]: STACK, [SLOW_START_LABEL]: 'true' }),
+  };
   const runs = task({
     container: { image: 'app:1', labels, stopGraceMs: 3_000 },
     restart: { delayMs: 1_000 },

@@ -385,6 +385,35 @@ test('a task with a health check is RUNNING only when healthy, and is stopped wh
   assert.equal(bench.last(task.id)?.healthy, undefined);
 });
 
+test('a slow starter may be unhealthy until its check first passes, and reports what that printed', () => {
+  const bench = new Bench();
+  const task = {
+    ...makeTask({}),
+    serviceAnnotations: { name: 'web', labels: { 'swarmd.slow-start': 'true' } },
+  };
+  const seen = (health: 'healthy' | 'unhealthy'): Observation => {
+    const observed = { ...(bench.held.get(task.id) as Observation), health, checkOutput: 'no database' };
+    bench.held.set(task.id, observed);
+    return observed;
+  };
+  const status = () => [bench.last(task.id)?.state, bench.last(task.id)?.error];
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create');
+  bench.pending.delete(task.id);
+  bench.perform(task.id, 'start');
+  bench.feed({ kind: 'done', taskId: task.id, operation: 'start', observed: seen('unhealthy') });
+  assert.deepEqual(status(), ['starting', 'unhealthy container: no database']);
+  assert.equal(bench.pending.has(task.id), false);
+  for (const health of ['healthy', 'unhealthy'] as const) {
+    seen(health);
+    bench.feed({ kind: 'changed', taskId: task.id });
+    bench.succeed(task.id);
+    assert.deepEqual(status(), ['running', '']);
+  }
+  done(bench, task.id, 'stop');
+  assert.deepEqual(status(), ['failed', 'task: non-zero exit (143): unhealthy container: no database']);
+});
+
 test('a task that fails its readiness probe starts, keeps running, and reports the reason', () => {
   const bench = new Bench();
   const task = makeTask();

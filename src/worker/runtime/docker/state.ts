@@ -7,6 +7,7 @@ import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import { POD_LABEL, PORTS_LABEL } from './container-options.ts';
 import type { EarlyPort, RuntimeTaskState } from '../../types.ts';
 import { sharedMounts } from './shared.ts';
+import { lastLines } from '../../core/probes.ts';
 
 /** Whether the container has processes. */
 export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
@@ -29,6 +30,8 @@ export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo):
       status === 'starting' || status === 'healthy' || status === 'unhealthy' ? status : undefined;
     const networks = Object.keys(info.NetworkSettings.Networks ?? {});
     const running = { ...base, phase: 'running', container, networks, error: '' } as const;
+    const checkOutput = health === 'unhealthy' ? checkOutputOf(info) : '';
+    if (checkOutput !== '') return { ...running, health: 'unhealthy', checkOutput };
     return health === undefined ? running : { ...running, health };
   }
   // One that is being removed has the status "removing" and exit code 0, even if it never ran.
@@ -42,6 +45,14 @@ export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo):
     error: State.OOMKilled ? 'out of memory' : State.Error,
     ...(Number.isNaN(finishedAtMs) ? {} : { finishedAtMs }),
   };
+}
+
+/** The engine ends a long output with dots, possibly within a secret. */
+function checkOutputOf({ State }: Dockerode.ContainerInspectInfo): string {
+  const output = State.Health?.Log?.at(-1)?.Output ?? '';
+  return lastLines(output)
+    .join(' | ')
+    .replace(/\S*\.\.\.$/, '…');
 }
 
 function earlyPortsOf({ Config }: Dockerode.ContainerInspectInfo): EarlyPort[] {
