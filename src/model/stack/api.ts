@@ -12,6 +12,8 @@ export interface StackTarget {
   readonly revision: number | null;
   /** Removes the services that the definition does not have, and unused versions of secrets and configs. */
   readonly prune: boolean;
+  /** Also runs again the services whose tasks have ended for good, and resumes paused updates. */
+  readonly retry?: boolean;
 }
 
 /** One changed setting. An absent value was not set, or is not set any more. */

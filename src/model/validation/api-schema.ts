@@ -103,6 +103,10 @@ const stackTarget = {
   prune: flag(
     'Remove the services that the definition does not have, and unused versions of secrets and configs.',
   ),
+  retry: z
+    .boolean()
+    .describe('Also run again the services whose tasks have ended for good, and resume paused updates.')
+    .optional(),
 };
 
 const override = (about: string): z.ZodType<string | null> =>

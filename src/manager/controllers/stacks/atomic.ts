@@ -30,6 +30,8 @@ import { awaitsPromotion } from '../../../model/canary/status.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
 const CRASHES_MAX = 3;
+/** A rollback removes a new service with its logs, so a client gets this long to read those of its only attempt. */
+const LOG_GRACE_MS = 2_000;
 
 export type Verdict =
   | { readonly kind: 'succeeded' }
@@ -54,6 +56,11 @@ export function atomicVerdict(
     const failure = lostEveryNode(view, service, before.get(service.spec.name))
       ? 'its new placement leaves it no eligible node'
       : failureOf(service, rollout, tasks, since);
+    if (failure !== null && !before.has(service.spec.name)) {
+      const endedAt = tasks.find((task) => hasFailed(task) && task.finished === true)?.meta.updatedAt;
+      if (endedAt !== undefined && !isDue(endedAt, LOG_GRACE_MS, nowMs))
+        return { kind: 'waiting', wakeAt: endedAt + LOG_GRACE_MS };
+    }
     if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
     if (!isReady(view, service, rollout, nowMs)) late.push(service);
     else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));

@@ -20,12 +20,14 @@ import { awaitsPromotion, isCanary } from '../../../model/canary/status.ts';
 /**
  * The changes of a plan, compared with the state before it.
  * @param written the services as the plan stores them, by name.
+ * @param retried the services after their retry, which restarts no dependant.
  */
 export function describeChanges(
   view: StateView,
   plan: DeploymentPlan,
   written: ReadonlyMap<string, Service>,
   pruned: readonly StackFile[],
+  retried: ReadonlyMap<string, Service>,
 ): ObjectChange[] {
   const named = new Map(plan.definition.services.map((spec) => [spec.name, spec]));
   const nextOf = (name: string): Service => assertDefined(written.get(name), 'an updated service is written');
@@ -39,7 +41,9 @@ export function describeChanges(
     const { name } = change.spec;
     if (change.kind === 'create') return { kind: 'service', name, action: 'create', fields: [] };
     const { id, spec } = change.existing;
-    const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, keepsRunning) } : null;
+    const again = retried.get(name);
+    const own = again && { restarts: restartsOf(view, change.existing, again) };
+    const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, keepsRunning) } : own;
     if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [], ...all };
     const fields = serviceFields(namedSpec(view, spec), withNamesOf(named.get(name), change.spec));
     return {

@@ -50,6 +50,7 @@ import {
   takeSnapshot,
 } from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
+import { retriedServices } from './retries.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -110,13 +111,21 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   // A removed service ends every chain that leads to it.
   const removed = plan.removed.map(({ spec }) => ({ ...spec, dependsOn: [] }));
   requireNoCycle(view, [...removed, ...plan.definition.services]);
-  const written = writtenServices(context, plan, request);
+  const updated = writtenServices(context, plan, request);
+  const retried =
+    request.retry === true
+      ? retriedServices(view, plan, updated, context.nowMs())
+      : new Map<string, Service>();
+  const written = new Map(Array.from(updated, ([name, service]) => [name, retried.get(name) ?? service]));
+  const retries = [...retried].flatMap(([name, object]): Action[] =>
+    written.has(name) ? [] : [{ kind: 'update', table: 'service', object, expect: object.meta.version }],
+  );
   const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
   const described: StackChanges = {
     stack,
     revision: view.get('stack', stack)?.revision ?? 0,
     digest: planDigest(view, request, plan),
-    changes: describeChanges(view, plan, written, pruned),
+    changes: describeChanges(view, plan, updated, pruned, retried),
     warnings: [
       ...plan.warnings,
       ...followWarnings(view, request),
@@ -134,23 +143,25 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
         return id === undefined ? change : { ...change, id };
       }),
     }),
-    objectActions: changes,
+    objectActions: () => [...changes(), ...retries],
     actions: () =>
-      withRenewals(view, request, plan, withRevisions(context, request, plan, pruned, changes())),
+      withRenewals(view, request, plan, withRevisions(context, request, plan, pruned, changes()), retries),
   };
 }
 
-/** Adds the new registry credentials of the services that stay as they are. Those alone make no revision. */
+/** Adds the retries and new registry credentials of the services that keep their specs. Those alone make no revision. */
 function withRenewals(
   view: StateView,
   { stack: name, registryAuth = {} }: DeploymentRequest,
   plan: DeploymentPlan,
   actions: readonly Action[],
+  retries: readonly Action[],
 ): Action[] {
   const auths = new Map(Object.entries(registryAuth));
   const renewals = plan.services.flatMap((one) =>
     one.kind === 'unchanged' ? credentialActions(view, one.existing, auths.get(one.spec.name) ?? null) : [],
   );
+  renewals.push(...retries);
   const stack = view.get('stack', name);
   const needsSubject = actions.length === 0 && renewals.length > 0 && stack !== undefined;
   return [...(needsSubject ? [stackAction(stack, stack)] : actions), ...renewals];

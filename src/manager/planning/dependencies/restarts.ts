@@ -62,6 +62,16 @@ export function restarted(service: Service, nowMs: number): Service {
   return withDependencyStatus({ ...rest, specVersion }, { restartVersion: specVersion });
 }
 
+/** The dependant, for which this change of a dependency is no update. Null if it would not restart because of it. */
+export function withoutRestartAfter(dependant: Service, before: Service, after: Service): Service | null {
+  const known = new Map(seenBy(dependant));
+  if (known.get(before.spec.name) !== digestOf(before)) return null;
+  known.set(before.spec.name, digestOf(after));
+  return withDependencyStatus(dependant, {
+    seen: Array.from(known, ([service, digest]) => ({ service, digest })),
+  });
+}
+
 /** The names of those `specs` that restart, directly or in turn, because of these updates. */
 export function restartedAfter(
   updates: readonly (readonly [before: Service, after: Service])[],

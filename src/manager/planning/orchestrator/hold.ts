@@ -33,6 +33,11 @@ export function holdChange(before: Service, after: Service, kind: 'update' | 'ro
   return withHold(after, isFree ? undefined : { released });
 }
 
+/** `after`, which restarts the tasks of `before`, held like an update. */
+export function holdRestart(before: Service, after: Service): Service {
+  return withHold(after, holdsNewTasks(before) ? {} : { released: releasedTemplate(before) });
+}
+
 function isBetweenRuns({ scheduleStatus: status }: Service): boolean {
   return status !== undefined && (status.lastRun === undefined || status.lastRun.endedAt !== undefined);
 }

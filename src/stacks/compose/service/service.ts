@@ -46,6 +46,7 @@ import { readExposed, readSelector } from './selector.ts';
 import { serviceEntries } from '../../../model/settings/entries.ts';
 import { readSettings } from './settings.ts';
 import { compact } from '../../../base/compact.ts';
+import { withProjectLifecycle } from '../project/lifecycle.ts';
 
 export function readService(
   name: string,
@@ -96,7 +97,7 @@ export function readService(
     }),
   };
   const preemption = optional(deploy, `${path}.deploy`, 'x-preemption', choice(['lower', 'never']));
-  return {
+  const spec: ServiceSpec = {
     ...plain,
     name: `${context.stack}_${name}`,
     labels: {
@@ -119,6 +120,7 @@ export function readService(
       routes: readRoutes(service, path, context, declared),
     }),
   };
+  return context.isProject === true ? withProjectLifecycle(spec, service, deploy) : spec;
 }
 
 function readLogging(

@@ -1,0 +1,68 @@
+/**
+ * Starts again what has stopped in a stack, as `docker compose up` does (ADR 98).
+ * Invariant: no spec changes, so a retry makes no revision and keeps every rollback target.
+ */
+import { type Service, STACK_LABEL } from '../../../model/objects.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
+import { hasFailed } from '../../../model/task-state.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
+import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
+import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
+import { holdRestart } from '../../planning/orchestrator/hold.ts';
+import { slotsOf } from '../../planning/orchestrator/slots.ts';
+import { dirtyCheck } from '../../planning/update/dirty.ts';
+import { startUpdate } from '../../planning/update/start.ts';
+import { dependencyIndex } from '../../state/dependency-index.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
+import type { StateView } from '../../state/view.ts';
+
+/** The services that retrying changes, by name. `written` are those that the plan writes anyway. */
+export function retriedServices(
+  view: StateView,
+  plan: DeploymentPlan,
+  written: ReadonlyMap<string, Service>,
+  nowMs: number,
+): Map<string, Service> {
+  const changed = new Map<string, Service>();
+  const latest = (one: Service): Service => changed.get(one.spec.name) ?? written.get(one.spec.name) ?? one;
+  for (const change of plan.services) {
+    if (change.kind === 'create') continue;
+    const before = latest(change.existing);
+    const after = retried(view, before, nowMs);
+    if (after === before) continue;
+    changed.set(after.spec.name, after);
+    for (const id of view.derived(dependencyIndex).watchers.get(after.spec.name)) {
+      const dependant = view.get('service', id);
+      if (dependant?.spec.labels[STACK_LABEL] !== plan.definition.name) continue;
+      if (plan.removed.includes(dependant)) continue;
+      const spared = withoutRestartAfter(latest(dependant), before, after);
+      if (spared !== null) changed.set(spared.spec.name, spared);
+    }
+  }
+  return changed;
+}
+
+function retried(view: StateView, service: Service, nowMs: number): Service {
+  const { spec, updateStatus, canaryStatus } = service;
+  if (isJob(spec)) return hasGivenUp(view, service) ? startUpdate(service, spec, nowMs) : service;
+  if (canaryStatus === undefined && hasStoppedSlot(view, service))
+    return holdRestart(service, restarted(service, nowMs));
+  return isPaused(updateStatus) ? startUpdate(service, spec, nowMs) : service;
+}
+
+function hasGivenUp(view: StateView, { id, jobIteration }: Service): boolean {
+  return [...view.tasksOfService(id)].some(
+    (task) => task.jobIteration === jobIteration && task.finished === true && hasFailed(task),
+  );
+}
+
+/** Whether a slot has ended for good, and no update will replace its task. */
+function hasStoppedSlot(view: StateView, service: Service): boolean {
+  const isDirty = dirtyCheck(view, service);
+  // A new task of a data container would replace all that share its volumes.
+  const isShared = view.derived(sharerIndex).sharersOf(service.spec.name).length > 0;
+  return slotsOf(view, service).some(
+    ({ finished }) =>
+      finished !== null && !isDirty(finished) && !(isShared && finished.status.state === 'complete'),
+  );
+}

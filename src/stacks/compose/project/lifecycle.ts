@@ -1,0 +1,22 @@
+/** When the tasks of a Compose project end and restart (ADR 98). */
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
+import { SLOW_START_LABEL } from '../../../model/workload/slow-start.ts';
+import { get } from '../yaml/reader.ts';
+import type { MappingNode } from '../yaml/tree.ts';
+
+/** The spec with a project's defaults. Compose's `no` would also leave a server down after a drain or a reboot. */
+export function withProjectLifecycle(
+  spec: ServiceSpec,
+  service: MappingNode,
+  deploy: MappingNode,
+): ServiceSpec {
+  if (isJob(spec) || spec.selector !== undefined) return spec;
+  const { labels, task } = spec;
+  const hasPolicy = (get(service, 'restart') ?? get(deploy, 'restart_policy')) !== undefined;
+  return {
+    ...spec,
+    labels: { [SLOW_START_LABEL]: 'true', ...labels },
+    task: hasPolicy ? task : { ...task, restart: { ...task.restart, condition: 'on-failure' } },
+  };
+}

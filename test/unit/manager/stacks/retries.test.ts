@@ -1,0 +1,101 @@
+/** The lifecycle of a Compose project: what ends, and what the next `up` starts again. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { toDefinition } from '../../../../src/stacks/compose/definition.ts';
+import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
+import { load } from '../../../support/fixtures/stack-files.ts';
+
+class Project extends StackCluster {
+  constructor() {
+    super(LEVEL_0_3);
+  }
+
+  /** Resolves to the tasks that the plan says restart. */
+  async up(services: string, retry = true): Promise<string[]> {
+    const definition = toDefinition(load(`services: {${services}}`, { stack: 'shop', isProject: true }));
+    const { changes } = await this.apply({ stack: 'shop', definition, revision: null, prune: false, retry });
+    await this.run(20);
+    return changes.flatMap(({ restarts = [] }) => restarts);
+  }
+
+  states(key: string): string[] {
+    return [...this.store.tasksOfService(this.service(`shop_${key}`).id)]
+      .toSorted((a, b) => a.meta.createdAt - b.meta.createdAt)
+      .map(({ status }) => status.state);
+  }
+}
+
+test('only a project without a restart policy gets on-failure', () => {
+  const text =
+    'services: {a: {image: a}, b: {image: a, restart: always}, c: {image: a, deploy: {restart_policy: {delay: 1s}}}}';
+  const conditions = (isProject: boolean) =>
+    load(text, { isProject }).services.map(({ task }) => task.restart.condition);
+  assert.deepEqual(conditions(true), ['on-failure', 'any', 'any']);
+  assert.deepEqual(conditions(false), ['any', 'any', 'any']);
+});
+
+test('a one-shot runs once for each up, which makes no revision and restarts no dependant', async () => {
+  const project = new Project();
+  const text = 'seed: {image: once}, web: {image: web, links: [seed]}';
+  await project.up(text);
+  assert.deepEqual(await project.up(text, false), []);
+  assert.deepEqual(project.states('seed'), ['complete']);
+  assert.deepEqual(await project.up(text), ['shop_seed.1']);
+  assert.deepEqual([project.states('seed'), project.states('web')], [['complete', 'complete'], ['running']]);
+  assert.equal(project.service('shop_seed').updateStatus?.state, 'completed');
+  assert.deepEqual(await project.history(), ['1 deploy']);
+});
+
+test('a one-shot runs again only after its dependencies', async () => {
+  const project = new Project();
+  const seed = 'seed: {image: once, depends_on: [db]}';
+  await project.up(`${seed}, db: {image: db}`);
+  await project.up(`${seed}, db: {image: stuck}`);
+  assert.deepEqual(project.states('seed'), ['complete']);
+  await project.up(`${seed}, db: {image: db2}`);
+  assert.deepEqual(project.states('seed'), ['complete', 'complete']);
+});
+
+for (const mode of ['replicated', 'replicated-job'])
+  test(`a ${mode} migration that failed is tried again, and releases its dependant`, async () => {
+    const project = new Project();
+    const text = `migrate: {image: once, restart: "no", deploy: {mode: ${mode}}}, web: {image: web, depends_on: {migrate: {condition: service_completed_successfully}}}`;
+    project.crashes = () => true;
+    await project.up(text);
+    project.crashes = () => false;
+    await project.up(text);
+    assert.deepEqual(
+      [project.states('migrate'), project.states('web')],
+      [['failed', 'complete'], ['running']],
+    );
+  });
+
+test('a service that recovered from a paused update keeps its task, and is no longer paused', async () => {
+  const project = new Project();
+  await project.up('web: {image: a}');
+  project.crashes = ({ origin, spec }) => spec.container.image === 'b' && origin?.kind !== 'ended';
+  await project.up('web: {image: b}');
+  assert.equal(project.service('shop_web').updateStatus?.state, 'paused');
+  assert.deepEqual(await project.up('web: {image: b}'), []);
+  assert.equal(project.service('shop_web').updateStatus, undefined);
+  assert.deepEqual(project.states('web'), ['shutdown', 'failed', 'running']);
+});
+
+test('a data container does not run again', async () => {
+  const project = new Project();
+  const text = 'data: {image: once, volumes: [/data]}, web: {image: web, volumes_from: [data]}';
+  await project.up(text);
+  await project.up(text);
+  assert.deepEqual(project.states('data'), ['complete']);
+});
+
+test('a seed that an earlier release kept restarting ends, and a service with a policy keeps its task', async () => {
+  const project = new Project();
+  const text = 'seed: {image: once}, db: {image: db, restart: always}';
+  await project.apply(target(`services: {${text}}`));
+  await project.run(12);
+  await project.up(text);
+  assert.equal(project.service('shop_seed').updateStatus?.state, 'completed');
+  assert.deepEqual([project.states('seed').at(-1), project.states('db')], ['complete', ['running']]);
+});
