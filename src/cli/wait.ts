@@ -14,6 +14,8 @@ import { StackProgress } from './output/stack-progress.ts';
 import { humanDuration } from '../presentation/format.ts';
 import { dueText } from '../presentation/schedule.ts';
 import { promotionHint } from '../presentation/canary.ts';
+import { FailureOutput } from './failure-output.ts';
+import { hasEnded } from '../model/task-state.ts';
 
 export const POLL_MS = 200;
 
@@ -41,6 +43,10 @@ export interface WaitOptions {
   readonly isRun?: boolean;
   /** Reads the service in place of three calls for it alone. Throws NOT_FOUND. */
   readonly read?: (ref: string) => Promise<ServiceState>;
+  /** Collects the output of a failing task, for a caller that knows secrets or reports it itself. */
+  readonly output?: FailureOutput | undefined;
+  /** A service whose tasks are this old is not monitored. */
+  readonly provenAfterMs?: number | undefined;
   /** Sees each poll. */
   readonly onPoll?: (result: PollResult) => void;
   /** The services that the same command has given up on. A service that requires one is not waited for. */
@@ -50,8 +56,11 @@ export interface WaitOptions {
 export type WaitOutcome =
   /** `isScheduled`: a job that has nothing to do before it is due. `promotionHint`: its canaries are ready. */
   | { readonly kind: 'converged'; readonly isScheduled?: true; readonly promotionHint?: string }
-  /** `failing`: its tasks keep failing or cannot be scheduled. */
-  | (Problem & { readonly kind: 'rolled-back' | 'paused' | 'rollback-paused' | 'timeout' | 'failing' })
+  /** `failing`: its tasks keep failing or cannot be scheduled. `output`: the last log lines of such a task. */
+  | (Problem & {
+      readonly kind: 'rolled-back' | 'paused' | 'rollback-paused' | 'timeout' | 'failing';
+      readonly output?: readonly string[];
+    })
   /** It waits for a dependency whose own outcome has the cause. */
   | (Problem & { readonly kind: 'blocked' })
   | { readonly kind: 'interrupted' };
@@ -118,6 +127,19 @@ export async function waitForService(
   ref: string,
   options: WaitOptions,
 ): Promise<WaitOutcome> {
+  const { output = new FailureOutput(cli, api) } = options;
+  const outcome = await pollUntilOutcome(cli, api, ref, { ...options, output });
+  if (outcome.kind === 'converged' || outcome.kind === 'interrupted' || outcome.kind === 'blocked')
+    return outcome;
+  return { ...outcome, output: await output.lines() };
+}
+
+async function pollUntilOutcome(
+  cli: CliEnv,
+  api: ApiConnection,
+  ref: string,
+  options: WaitOptions,
+): Promise<WaitOutcome> {
   const screen = new ProgressScreen(cli, options.quiet);
   const startedAt = cli.clock.monotonicMs();
   const stability = new StabilityWindow();
@@ -129,6 +151,7 @@ export async function waitForService(
       const result = await poll(api, ref, options, cli);
       options.onPoll?.(result);
       const { view, service, tasks } = result;
+      options.output?.observe(service, tasks);
       const now = cli.clock.monotonicMs();
       const { name, mode } = service.spec;
       const due = options.isRun === true ? null : dueText(service);
@@ -152,7 +175,7 @@ export async function waitForService(
       if (stableMs === null) screen.show(view, '');
       else {
         const left = view.desired === 0 ? 0 : Math.min(monitorMs(service), options.watchMaxMs) - stableMs;
-        if (left <= 0) {
+        if (left <= 0 || isProven(tasks, options, cli.clock.nowMs())) {
           screen.show(view, `verify: service ${name} converged`);
           return { kind: 'converged' };
         }
@@ -206,6 +229,17 @@ class StabilityWindow {
     this.#running = running;
     return running === null ? null : nowMs - this.#since;
   }
+}
+
+/** Whether monitoring would show nothing new: each task has ended, or has been running for a while and is no restart. */
+function isProven(tasks: readonly Task[], { provenAfterMs }: WaitOptions, nowMs: number): boolean {
+  return (
+    provenAfterMs !== undefined &&
+    tasks.every(
+      (task) =>
+        hasEnded(task) || (task.origin?.kind !== 'ended' && nowMs - task.meta.updatedAt >= provenAfterMs),
+    )
+  );
 }
 
 /** How long running tasks are monitored before they count as stable. Completed jobs need no monitoring. */
@@ -304,6 +338,7 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
     if (outcome.promotionHint !== undefined) printError(cli, outcome.promotionHint);
   } else {
     printError(cli, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
+    if (outcome.kind !== 'blocked') for (const line of outcome.output ?? []) printError(cli, line);
     if (outcome.kind === 'failing' || outcome.kind === 'timeout')
       printError(cli, `The service stays as it is. To check: swarmd service ps ${name}`);
     if (outcome.kind === 'paused')
@@ -325,7 +360,8 @@ function outcomeText(outcome: WaitOutcome, converged: string): string {
 }
 
 function convergedText({ view, service, tasks }: PollResult): string {
-  if (view.desired === 0) return service.spec.mode.kind === 'global' ? 'no eligible node' : 'running';
+  if (view.desired === 0 && !tasks.some(({ finished }) => finished))
+    return service.spec.mode.kind === 'global' ? 'no eligible node' : 'running';
   return tasks.some(({ status }) => status.state === 'running') ? 'running' : 'completed';
 }
 

@@ -47,7 +47,13 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
 async function up(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const flags = command.opts<UpFlags>();
   const prune = flags.removeOrphans === true;
-  const options = { ...deployOptionsOf(cli, command), prune, detach: !flags.wait, showDiff: true };
+  const options = {
+    ...deployOptionsOf(cli, command),
+    prune,
+    detach: !flags.wait,
+    showDiff: true,
+    retry: true,
+  };
   const { input, files } = await findProject(cli, flags);
   const loaded = await loadAnyFormat(cli, command, input, files);
   reportWarnings(cli, loaded, options.strict);

@@ -34,6 +34,8 @@ export interface DeployOptions {
   readonly digest?: string | undefined;
   /** Prints the diff instead of a line per object, and applies only the plan that was printed. */
   readonly showDiff?: boolean;
+  /** Also runs again what has ended, and resumes paused updates. */
+  readonly retry?: boolean;
   /** One line for the history. */
   readonly note?: string;
   /** The package that the files come from. */

@@ -19,15 +19,17 @@ import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { appliedLines, dryRunLines, victimLines } from '../../../presentation/stack-changes.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
-import { warningText } from './compose-files.ts';
+import { warningLines } from './warning-lines.ts';
+import { prepareRetry } from './retry.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { requireStacks, storesStacks } from './managers.ts';
 import { type Deployed, waitForStack } from './wait.ts';
 
 /** Prints the notes and warnings about the files; with `strict`, throws if there are warnings. */
 export function reportWarnings(cli: CliEnv, plan: StackPlan, strict: boolean): void {
-  for (const note of plan.warnings) if (note.isNotApplicable) printError(cli, `note: ${warningText(note)}`);
-  const lines = plan.warnings.filter(({ isNotApplicable }) => !isNotApplicable).map(warningText);
+  for (const note of warningLines(plan.warnings.filter(({ isNotApplicable }) => isNotApplicable)))
+    printError(cli, `note: ${note}`);
+  const lines = warningLines(plan.warnings.filter(({ isNotApplicable }) => !isNotApplicable));
   if (strict && lines.length > 0) {
     throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);
   }
@@ -81,7 +83,7 @@ export async function targetOf(
   api: ApiConnection,
   plan: StackPlan,
   existing: readonly Service[],
-  { prune, withImages, package: from }: DeployOptions,
+  { prune, withImages, package: from, retry }: DeployOptions,
 ): Promise<StackTarget> {
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, existing);
@@ -90,7 +92,8 @@ export async function targetOf(
     ...toDefinition({ ...plan, services }),
     ...(from === undefined ? {} : { package: from }),
   };
-  return { stack: plan.name, definition, revision: null, prune };
+  const retries = retry === true && (await prepareRetry(cli, api, services, existing));
+  return { stack: plan.name, definition, revision: null, prune, ...(retries && { retry: true }) };
 }
 
 /** Takes the stack to `target`, whose services are `services`, from `existing`. Resolves to null in a dry run. */
@@ -125,6 +128,7 @@ export async function applyTarget(
     changed: new Set(changed.map(({ name }) => name)),
     before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
     revision: revision === plan.revision ? null : revision,
+    secrets: target.definition?.secrets.map(({ data }) => Buffer.from(data, 'base64').toString()) ?? [],
     hasRoutes: services.some(({ routes }) => routes !== undefined),
   };
 }

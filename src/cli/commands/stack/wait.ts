@@ -15,6 +15,8 @@ import {
 } from '../../wait.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { withSignal } from '../../connection/host.ts';
+import { FailureOutput } from '../../failure-output.ts';
+import { hasEnded, hasFailed } from '../../../model/task-state.ts';
 
 /** How long an unchanged service is monitored, so that a crash loop is noticed. */
 const STEADY_MS = 5_000;
@@ -31,6 +33,8 @@ export interface Deployed {
   readonly revision: number | null;
   /** Whether a service of the stack has a route. */
   readonly hasRoutes?: boolean;
+  /** The contents of the stack's secrets, which are hidden in the output of a failed task. */
+  readonly secrets?: readonly string[];
 }
 
 /** Waits unless the options say not to, or nothing was deployed. Resolves to the exit code. */
@@ -54,7 +58,25 @@ async function waitForOutcome(
 ): Promise<number> {
   const revision = options.atomic ? await watchedRevision(api, deployed) : null;
   if (revision !== null) return await waitForAtomic(cli, api, { ...deployed, revision }, options);
-  return report(cli, deployed.stack, await watch(cli, api, deployed, options), options.strict);
+  const results = await watch(cli, api, deployed, options);
+  const isUp = results.every(({ outcome }) => outcome.kind === 'converged');
+  const services = isUp && options.retry === true ? await failedMeanwhile(api, deployed) : [];
+  const again = await watch(cli, api, { ...deployed, services }, options);
+  return report(cli, deployed.stack, [...results, ...again], options.strict);
+}
+
+/** The services that had come up, and lost a task while the command waited for the others. */
+async function failedMeanwhile(api: ApiConnection, { stack, services }: Deployed): Promise<string[]> {
+  const states = await readStack(api, stack);
+  return services.filter((name) => {
+    const { service, tasks = [] } = states.get(name) ?? {};
+    const { running = 0, desired = 0 } = service?.taskCounts ?? {};
+    const last = tasks
+      .filter(hasEnded)
+      .toSorted((a, b) => a.meta.createdAt - b.meta.createdAt)
+      .at(-1);
+    return running < desired && last !== undefined && hasFailed(last);
+  });
 }
 
 /** The revision that the managers watch. A command that changed nothing joins the watch of an interrupted one. */
@@ -67,37 +89,48 @@ async function watchedRevision(api: ApiConnection, deployed: Deployed): Promise<
 function watch(
   cli: CliEnv,
   api: ApiConnection,
-  { stack, services, changed, before }: Deployed,
-  { quiet, strict, timeoutMs }: DeployOptions,
+  { stack, services, changed, before, secrets }: Deployed,
+  { quiet, strict, timeoutMs, retry }: DeployOptions,
   isAccepted?: () => boolean,
+  outputs?: ReadonlyMap<string, FailureOutput>,
 ): Promise<readonly ServiceOutcome[]> {
   const read = stackReader(api, stack);
   return waitForServices(cli, api, services, (name) => {
     const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
-    return { quiet, strict, watchMaxMs, timeoutMs, isAccepted, before: before.get(name), read };
+    const provenAfterMs = retry === true && !changed.has(name) ? STEADY_MS : undefined;
+    const output = outputs?.get(name) ?? new FailureOutput(cli, api, secrets);
+    return {
+      quiet,
+      strict,
+      watchMaxMs,
+      provenAfterMs,
+      output,
+      timeoutMs,
+      isAccepted,
+      before: before.get(name),
+      read,
+    };
   });
+}
+
+async function readStack(api: ApiConnection, stack: string): Promise<Map<string, ServiceState>> {
+  const services = await api.call('service.list', { stack });
+  const [tasks, nodes] = await Promise.all([
+    api.call('task.list', { service: null, node: null, stack }),
+    api.call('node.list', {}),
+  ]);
+  const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
+  const present = services.filter(({ pendingDelete }) => !pendingDelete);
+  return new Map(
+    present.map((service) => [service.spec.name, { service, tasks: byService.get(service.id) ?? [], nodes }]),
+  );
 }
 
 /** Reads the whole stack once for all services that poll at the same time, so that large stacks cost no more calls. */
 function stackReader(api: ApiConnection, stack: string): (name: string) => Promise<ServiceState> {
-  const readAll = async (): Promise<Map<string, ServiceState>> => {
-    const services = await api.call('service.list', { stack });
-    const [tasks, nodes] = await Promise.all([
-      api.call('task.list', { service: null, node: null, stack }),
-      api.call('node.list', {}),
-    ]);
-    const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
-    const present = services.filter(({ pendingDelete }) => !pendingDelete);
-    return new Map(
-      present.map((service) => [
-        service.spec.name,
-        { service, tasks: byService.get(service.id) ?? [], nodes },
-      ]),
-    );
-  };
-  let inFlight: ReturnType<typeof readAll> | null = null;
+  let inFlight: ReturnType<typeof readStack> | null = null;
   return async (name) => {
-    inFlight ??= readAll().finally(() => {
+    inFlight ??= readStack(api, stack).finally(() => {
       inFlight = null;
     });
     const state = (await inFlight).get(name);
@@ -133,10 +166,20 @@ async function waitForAtomic(
   const interrupt = AbortSignal.any([cli.interrupt, decided.signal]);
   let verdict: AtomicDeployment | null = null;
   const isAccepted = (): boolean => verdict?.state === 'succeeded';
-  const progress = watch({ ...cli, interrupt }, withSignal(api, interrupt), deployed, options, isAccepted);
+  const outputs = new Map(
+    deployed.services.map((name) => [name, new FailureOutput(cli, api, deployed.secrets)]),
+  );
+  const progress = watch(
+    { ...cli, interrupt },
+    withSignal(api, interrupt),
+    deployed,
+    options,
+    isAccepted,
+    outputs,
+  );
   const progressEnded = Promise.allSettled([progress]);
   try {
-    verdict = await verdictOf(cli, api, deployed);
+    verdict = await verdictOf(cli, api, deployed, outputs);
     if (verdict?.state === 'succeeded') {
       // The managers watch neither unchanged services, nor any after its monitor time.
       const exitCode = report(cli, stack, await progress, options.strict);
@@ -160,6 +203,8 @@ async function waitForAtomic(
     return 1;
   }
   printError(cli, `Error: ${verdict.message}`);
+  const lines = await Promise.all(outputs.values().map((output) => output.lines()));
+  for (const line of lines.flat()) printError(cli, line);
   if (verdict.state === 'rollback-failed')
     printError(cli, `Stack ${stack} could not be rolled back. To check: swarmd stack ps ${stack}`);
   else await waitForRollback(cli, api, deployed, options);
@@ -171,11 +216,16 @@ async function verdictOf(
   { clock, interrupt: signal }: CliEnv,
   api: ApiConnection,
   { stack, revision }: Deployed,
+  outputs: ReadonlyMap<string, FailureOutput>,
 ): Promise<AtomicDeployment | null> {
   for (;;) {
     const { atomic } = await api.call('stack.inspect', { stack });
     if (atomic?.revision !== revision) return null;
     if (atomic.state !== 'watching') return atomic;
+    for (const [name, { service, tasks }] of await readStack(api, stack)) {
+      outputs.get(name)?.observe(service, tasks);
+      outputs.get(name)?.keep();
+    }
     await sleep(clock, POLL_MS, signal);
   }
 }

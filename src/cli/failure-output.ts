@@ -1,0 +1,130 @@
+/**
+ * The last log lines of the task that keeps a service from coming up.
+ * Invariant: reading them never fails a command, and delays it by a bounded time.
+ */
+import { stripVTControlCharacters } from 'node:util';
+import { timeLimit } from '../base/abort.ts';
+import { errorMessage } from '../base/errors.ts';
+import { isCommonWord } from '../model/access/masks.ts';
+import { indexValues, withoutValues } from '../model/access/value-search.ts';
+import type { ServiceView } from '../model/api.ts';
+import type { Task } from '../model/objects.ts';
+import { isUpToDate } from '../model/task-currency.ts';
+import { hasEnded } from '../model/task-state.ts';
+import { shortId } from '../presentation/format.ts';
+import { holdsCredential } from '../stacks/plan/fields.ts';
+import type { ApiConnection, CliEnv } from './context.ts';
+
+const LINES_MAX = 15;
+const LINE_CHARACTERS_MAX = 400;
+const READ_MS = 5_000;
+
+/** Follows one service across the polls of a wait. */
+export class FailureOutput {
+  readonly #cli: CliEnv;
+  readonly #api: ApiConnection;
+  readonly #secrets: readonly string[];
+  /** The service at the first poll, whose spec a rollback replaces, and the tasks that were history by then. */
+  #first: { readonly service: ServiceView; readonly past: ReadonlySet<string> } | null = null;
+  #task: Task | null = null;
+  #kept: Promise<string[]> | null = null;
+
+  /** @param secrets values to hide, besides the task's variables and arguments that look like credentials. */
+  constructor(cli: CliEnv, api: ApiConnection, secrets: readonly string[] = []) {
+    this.#cli = cli;
+    this.#api = api;
+    this.#secrets = secrets;
+  }
+
+  observe(current: ServiceView, tasks: readonly Task[]): void {
+    this.#first ??= {
+      service: current,
+      past: new Set(tasks.flatMap((task) => (isHistory(current, task) ? task.id : []))),
+    };
+    const { service, past } = this.#first;
+    if (tasks.some((task) => task.id === this.#task?.id && task.status.state === 'running'))
+      this.#task = null;
+    for (const task of tasks.toSorted((a, b) => a.meta.createdAt - b.meta.createdAt)) {
+      if (past.has(task.id) || troubleOf(task) < (this.#task === null ? 1 : troubleOf(this.#task))) continue;
+      if (task.jobIteration === service.jobIteration && isUpToDate(service, task)) this.#task = task;
+    }
+  }
+
+  /** Reads the lines of the first task with an error now, because a rollback may remove it. */
+  keep(): void {
+    const task = this.#task;
+    if (task !== null && task.status.error !== '') this.#kept ??= this.#read(task).catch(() => []);
+  }
+
+  /** Empty if no task is to blame, or it printed nothing. The caller must escape control characters. */
+  async lines(): Promise<string[]> {
+    const task = this.#task;
+    if (task === null) return [];
+    const kept = (await this.#kept) ?? [];
+    try {
+      const lines = await this.#read(task);
+      return lines.length > 0 ? lines : kept;
+    } catch (error) {
+      return kept.length > 0 ? kept : [`No output of ${titleOf(task)}: ${errorMessage(error)}`];
+    }
+  }
+
+  async #read(task: Task): Promise<string[]> {
+    const { clock, interrupt } = this.#cli;
+    using limit = timeLimit(clock, READ_MS, () => new Error('its node did not answer in time'), interrupt);
+    const params = { ref: task.id, follow: false, tail: LINES_MAX, sinceMs: null };
+    let text = '';
+    for await (const batch of this.#api.serviceLogs(params, { signal: limit.signal })) {
+      if (batch.kind === 'notice') throw new Error(batch.message);
+      for (const { line, partial } of batch.records) text += partial === true ? line : `${line}\n`;
+    }
+    // Nobody asked for these lines, and the output of a deployment often ends up in a public log.
+    const hidden = indexValues([...this.#secrets, ...credentialsOf(task)]);
+    const shown = withoutValues(stripVTControlCharacters(text), [hidden], {
+      isKnown: isCommonWord,
+    }).trimEnd();
+    if (shown === '') return [];
+    const lines = shown.split(/\r*\n/).slice(-LINES_MAX);
+    return [
+      `Last output of ${titleOf(task)}:`,
+      ...lines.map(
+        (line) =>
+          `  | ${line.slice(0, LINE_CHARACTERS_MAX).replaceAll('\t', '  ')}${line.length > LINE_CHARACTERS_MAX ? '…' : ''}`,
+      ),
+    ];
+  }
+}
+
+/** Whether the task has ended, and explains neither an empty slot nor a paused update. */
+function isHistory({ updateStatus }: ServiceView, task: Task): boolean {
+  const hasPaused = updateStatus?.state === 'paused' && task.update?.failedAt !== undefined;
+  return hasEnded(task) && task.desiredState === 'shutdown' && task.finished !== true && !hasPaused;
+}
+
+/** 2: it ended when it should not have. 1: its program runs, but is not ready. */
+function troubleOf({ status, finished, update, desiredState, jobIteration }: Task): number {
+  if (status.state === 'failed') return 2;
+  if (status.state !== 'complete') return status.state === 'starting' && status.container?.pid ? 1 : 0;
+  const isRestarted = desiredState === 'shutdown' && finished !== true && jobIteration === undefined;
+  return isRestarted || update?.failedAt !== undefined ? 2 : 0;
+}
+
+function titleOf({ id, serviceAnnotations }: Task): string {
+  return `${serviceAnnotations.name} (task ${shortId(id, false)})`;
+}
+
+/** The values that a diff hides too, and the passwords in URLs. */
+function credentialsOf({ spec: { container } }: Task): string[] {
+  const words = [...(container.command ?? []), ...(container.args ?? [])];
+  const flagged = words.filter(
+    (_, i) => /^--[\w-]+$/.test(words[i - 1] ?? '') && holdsCredential(words[i - 1]),
+  );
+  const assigned = [...container.env, ...words.filter((word) => /[=:]/.test(word))].filter(holdsCredential);
+  return [
+    ...flagged,
+    ...assigned.flatMap((entry) => [
+      entry.slice(entry.indexOf('=') + 1),
+      /:\/\/[^\s/:@]*:([^\s@]+)@/.exec(entry)?.[1] ?? '',
+    ]),
+  ];
+}
