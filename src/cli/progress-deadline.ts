@@ -12,7 +12,7 @@ import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
 import { isGlobal } from '../model/workload/service-mode.ts';
-import { mayStartSlowly } from '../model/workload/slow-start.ts';
+import { isOverdue } from '../model/workload/slow-start.ts';
 
 /** Failures in one slot that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
@@ -161,6 +161,5 @@ function deadlineMs(task: Task): number | null {
   const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
   if (blocked === undefined) return null;
   if (blocked.reason !== 'NotReady') return UNSCHEDULABLE_MS;
-  const hasProbes = task.spec.container.probes !== undefined;
-  return mayStartSlowly(task, task.status) && !hasProbes ? SLOW_START_MS : NOT_READY_MS;
+  return isOverdue(task) ? SLOW_START_MS : NOT_READY_MS;
 }

@@ -48,7 +48,7 @@ export interface PodPlace {
 
 /** A task's state as reported by its runtime. */
 export interface RuntimeTaskState
-  extends Pick<Observation, 'reason' | 'needs' | 'waitsFor' | 'main' | 'running'> {
+  extends Pick<Observation, 'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running'> {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;

@@ -16,7 +16,7 @@ import {
 import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import { type Service, STACK_LABEL, type Task, type TaskStatus } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
-import { AWAITS_PORT_MESSAGE, EXIT_UNCONFIRMED } from '../../model/status/texts.ts';
+import { AWAITS_PORT_MESSAGE, EXIT_UNCONFIRMED, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
 import { taskStateOwner } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -25,6 +25,7 @@ const PARSED_WORDS = [
   'task: non-zero exit',
   'out of memory',
   EXIT_UNCONFIRMED,
+  UNHEALTHY_ERROR,
   AWAITS_PORT_MESSAGE,
   ...Object.keys(taskStateOwner),
 ].join('\n');

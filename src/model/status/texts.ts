@@ -252,3 +252,6 @@ export function rejectionText(reason: string): string {
 export function isRejectionText(message: string): boolean {
   return message.startsWith(REJECTION);
 }
+
+/** Begins the error of a task whose health check fails. */
+export const UNHEALTHY_ERROR = 'unhealthy container';

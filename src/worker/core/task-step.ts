@@ -28,7 +28,7 @@ import { isSettled } from './pod.ts';
 import { beginRebuild, isIncomplete, rebuildOperation } from './rebuild.ts';
 import { awaitedProvider, lendsVolumes } from './sharing.ts';
 import type { TaskId } from '../../model/ids.ts';
-import { AWAITS_PORT_MESSAGE, progressText } from '../../model/status/texts.ts';
+import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
 import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
 import { isPod } from '../../model/pod.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
@@ -228,7 +228,7 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
   if (observed.health === 'unhealthy') {
     const { checkOutput } = observed;
     const reason =
-      observed.reason ?? `unhealthy container${checkOutput === undefined ? '' : `: ${checkOutput}`}`;
+      observed.reason ?? `${UNHEALTHY_ERROR}${checkOutput === undefined ? '' : `: ${checkOutput}`}`;
     // Probes, hooks and sidecars give a reason, and their failure is final.
     if (observed.reason === undefined && local.task !== null && mayStartSlowly(local.task, local.status))
       return running(local, { ...observed, health: 'unready', reason }, context);

@@ -158,11 +158,11 @@ test('up builds the project and starts it in order', async () => {
   database = await runningIds('teamnotes_db', 1);
 });
 
-test('an unchanged up restarts nothing', async () => {
+test('an unchanged up runs only the migration again', async () => {
   const web = await runningIds('teamnotes_web', 3);
   await succeeds('up', '-d');
   assert.deepEqual(await runningIds('teamnotes_web', 3), web);
-  assert.equal(migrationRuns(), 1);
+  assert.equal(migrationRuns(), 2);
   assert.equal((await manager.call('stack.history', { stack: 'teamnotes' })).length, 1);
 });
 
@@ -172,7 +172,7 @@ test('a change migrates the database before the web tier needs it', async () => 
   const output = await succeeds('up');
   assert.match(output, /teamnotes_web[^]*image/);
   await expectNotes('milk|f\nbread|f\n');
-  assert.equal(migrationRuns(), 2);
+  assert.equal(migrationRuns(), 3);
   const failed = (await manager.tasks('teamnotes_web')).filter(({ status }) => status.state === 'failed');
   assert.deepEqual(failed, []);
 });
@@ -198,7 +198,7 @@ test('a failed update is rolled back as a whole', async () => {
   writeWebTier('no_such_column');
   const { code, stdout, stderr } = await swarmd('up', '--atomic');
   assert.equal(code, 1, `${stdout}${stderr}`);
-  assert.match(stderr, /teamnotes_web/);
+  assert.match(stderr, /teamnotes_web.*unhealthy container: .*no_such_column/);
   const history = await manager.call('stack.history', { stack: 'teamnotes' });
   assert.deepEqual(
     history.map(({ cause }) => cause),

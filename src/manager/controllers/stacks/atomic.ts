@@ -27,6 +27,7 @@ import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
+import { isOverdue } from '../../../model/workload/slow-start.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
 const CRASHES_MAX = 3;
@@ -57,7 +58,8 @@ export function atomicVerdict(
       ? 'its new placement leaves it no eligible node'
       : failureOf(service, rollout, tasks, since);
     if (failure !== null && !before.has(service.spec.name)) {
-      const endedAt = tasks.find((task) => hasFailed(task) && task.finished === true)?.meta.updatedAt;
+      const endedAt = tasks.find((task) => isOverdue(task) || (hasFailed(task) && task.finished === true))
+        ?.meta.updatedAt;
       if (endedAt !== undefined && !isDue(endedAt, LOG_GRACE_MS, nowMs))
         return { kind: 'waiting', wakeAt: endedAt + LOG_GRACE_MS };
     }
@@ -149,6 +151,7 @@ function failureOf(
     if (task.specVersion !== service.specVersion || task.meta.createdAt < since) continue;
     if (hasFailed(task) && task.finished === true)
       return `a task failed and is not restarted${reasonOf(task)}`;
+    if (isOverdue(task)) return `a task does not become healthy${reasonOf(task)}`;
     const isRestarted =
       task.status.state === 'complete' && !isJob(service.spec) && !isActive(task) && task.finished !== true;
     if (!hasFailed(task) && !isRestarted) continue;

@@ -15,6 +15,7 @@ import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, isCreatedByUpdate, slotKey } from '../orchestrator/slots.ts';
+import { isOverdue } from '../../../model/workload/slow-start.ts';
 
 /** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
 export interface UpdateProgress {
@@ -98,12 +99,14 @@ function nextMark(
   config: UpdateConfig,
   turnAt: number,
   context: PlanContext,
+  isPatient: boolean,
 ): TaskUpdateMark {
   const { nowMs } = context;
   if (mark.failedAt !== undefined) return mark;
   if (mark.runningAt === undefined) {
     if (isUp(task)) return { ...mark, runningAt: nowMs };
-    const stuck = isActive(task) && nowMs >= startDeadline(task, turnAt, context);
+    const stuck =
+      isActive(task) && (nowMs >= startDeadline(task, turnAt, context) || (!isPatient && isOverdue(task)));
     return endedByItself(task) || stuck ? { ...mark, failedAt: nowMs } : mark;
   }
   if (!endedByItself(task)) return mark;
@@ -129,6 +132,8 @@ export function readProgress(
   const created = [...tasks].filter((task) => isCreatedByUpdate(service, status, task)).sort(byCreation);
   const roomAt = lastTurn(created, config, nowMs);
   const preparedAt = lastPreparation(created, config, nowMs);
+  // Failing for a slow starter would neither spare another slot nor restore this one.
+  const isPatient = (status.slots ?? 1) <= 1 && config.failureAction !== 'rollback';
   const attempted = new Set<string>();
   let busy = 0;
   let resting = 0;
@@ -145,7 +150,7 @@ export function readProgress(
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)
-        : nextMark(task, mark, config, turnAt, builder.context);
+        : nextMark(task, mark, config, turnAt, builder.context, isPatient);
     if (next !== mark) patchTask(builder, task, { update: next });
     if (next.failedAt !== undefined) {
       failed.add(task.id);

@@ -16,7 +16,8 @@ export function withProjectLifecycle(
   const hasPolicy = (get(service, 'restart') ?? get(deploy, 'restart_policy')) !== undefined;
   return {
     ...spec,
-    labels: { [SLOW_START_LABEL]: 'true', ...labels },
+    // An unhealthy canary must fail its trial.
+    labels: spec.canary === undefined ? { [SLOW_START_LABEL]: 'true', ...labels } : labels,
     task: hasPolicy ? task : { ...task, restart: { ...task.restart, condition: 'on-failure' } },
   };
 }

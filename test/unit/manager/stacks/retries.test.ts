@@ -12,9 +12,16 @@ class Project extends StackCluster {
   }
 
   /** Resolves to the tasks that the plan says restart. */
-  async up(services: string, retry = true): Promise<string[]> {
+  async up(services: string, retry = true, more = {}): Promise<string[]> {
     const definition = toDefinition(load(`services: {${services}}`, { stack: 'shop', isProject: true }));
-    const { changes } = await this.apply({ stack: 'shop', definition, revision: null, prune: false, retry });
+    const { changes } = await this.apply({
+      stack: 'shop',
+      definition,
+      revision: null,
+      prune: false,
+      retry,
+      ...more,
+    });
     await this.run(20);
     return changes.flatMap(({ restarts = [] }) => restarts);
   }
@@ -99,3 +106,28 @@ test('a seed that an earlier release kept restarting ends, and a service with a 
   assert.equal(project.service('shop_seed').updateStatus?.state, 'completed');
   assert.deepEqual([project.states('seed').at(-1), project.states('db')], ['complete', ['running']]);
 });
+
+for (const [deploy, more, outcome] of [
+  ['', {}, 'updating'],
+  ['replicas: 2', {}, 'paused'],
+  ['update_config: {failure_action: rollback}', {}, 'rollback_started'],
+  ['', { atomicTimeoutMs: 600_000 }, 'rolled-back'],
+] as const)
+  test(`the rollout of an unhealthy slow starter with {${deploy}} is ${outcome}`, async () => {
+    const project = new Project();
+    await project.elect();
+    await project.up(`web: {image: a, deploy: {${deploy}}}`);
+    await project.up(`web: {image: stuck, deploy: {${deploy}}}`, true, more);
+    const { id, nodeId } =
+      project.store.all('task').find(({ spec }) => spec.container.image === 'stuck') ?? assert.fail();
+    const status = {
+      state: 'starting',
+      at: project.log.nowMs,
+      message: '',
+      error: 'unhealthy container: no',
+    } as const;
+    project.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+    await project.run(2);
+    const rollout = project.store.get('stack', 'shop')?.atomic ?? project.service('shop_web').updateStatus;
+    assert.equal(rollout?.state, outcome);
+  });
