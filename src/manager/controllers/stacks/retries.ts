@@ -4,7 +4,7 @@
  */
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
-import { hasFailed } from '../../../model/task-state.ts';
+import { hasFailed, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
@@ -47,7 +47,17 @@ function retried(view: StateView, service: Service, nowMs: number): Service {
   if (isJob(spec)) return hasGivenUp(view, service) ? startUpdate(service, spec, nowMs) : service;
   if (canaryStatus === undefined && hasStoppedSlot(view, service))
     return holdRestart(service, restarted(service, nowMs));
-  return isPaused(updateStatus) ? startUpdate(service, spec, nowMs) : service;
+  return isPaused(updateStatus) && !wouldSpread(view, service) ? startUpdate(service, spec, nowMs) : service;
+}
+
+/** Whether the new version still keeps a slot down, so that resuming would cost one that serves. */
+function wouldSpread(view: StateView, service: Service): boolean {
+  const isDirty = dirtyCheck(view, service);
+  const slots = slotsOf(view, service).map(({ active }) => active);
+  return (
+    slots.some((tasks) => !tasks.some(isUp) && !tasks.every(isDirty)) &&
+    slots.flat().some((task) => isUp(task) && isDirty(task))
+  );
 }
 
 function hasGivenUp(view: StateView, { id, jobIteration }: Service): boolean {

@@ -131,3 +131,18 @@ for (const [deploy, more, outcome] of [
     const rollout = project.store.get('stack', 'shop')?.atomic ?? project.service('shop_web').updateStatus;
     assert.equal(rollout?.state, outcome);
   });
+
+test('repeating a broken update costs no further replica, and it resumes once the cause is gone', async () => {
+  const project = new Project();
+  const running = () =>
+    project.store
+      .all('task')
+      .flatMap(({ status, spec }) => (status.state === 'running' ? spec.container.image : []));
+  project.crashes = ({ spec }) => spec.container.image === 'b';
+  for (const image of 'abb') await project.up(`web: {image: ${image}, scale: 2}`);
+  assert.deepEqual(running(), ['a']);
+  project.crashes = () => false;
+  await project.run(10);
+  await project.up('web: {image: b, scale: 2}');
+  assert.deepEqual(running(), ['b', 'b']);
+});
