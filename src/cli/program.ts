@@ -24,6 +24,7 @@ import { registerEvents } from './commands/history/events.ts';
 import { registerTimeline } from './commands/history/timeline.ts';
 import { registerDiff } from './commands/history/diff.ts';
 import { registerImage } from './commands/image/image.ts';
+import { registerImport } from './commands/import/import.ts';
 import { registerInstall } from './commands/install.ts';
 import { registerAttach, registerExec, registerPortForward } from './commands/exec.ts';
 import { registerNetwork } from './commands/network.ts';
@@ -107,6 +108,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerVolume(program, run);
   registerRoute(program, run);
   registerStack(program, run);
+  registerImport(program, run);
   registerPackage(program, run);
   registerFramework(program, run);
   registerImage(program, run);

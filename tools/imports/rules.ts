@@ -209,6 +209,7 @@ export const importRules: readonly ImportRule[] = [
       'host/doctor/**',
       'system/program.ts',
       'http/client*.ts',
+      'http/docker/{convert/*,errors,go-json,schema}.ts',
       'presentation/**',
       'dashboard/server/server.ts',
       'compat/dashboard/summary-fallback.ts',

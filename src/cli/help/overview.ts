@@ -11,7 +11,7 @@ const commandGroups: Readonly<Record<string, readonly string[]>> = {
   Cluster: ['node', 'dashboard', 'doctor', 'info', 'swarm', 'join-token', 'whatif', 'snapshot', 'log'],
   Access: ['context', 'login', 'logout', 'whoami', 'token', 'api-cert', 'oidc', 'grant', 'quota'],
   History: ['events', 'timeline', 'diff', 'audit', 'webhook'],
-  Setup: ['quickstart', 'install', 'uninstall', 'init', 'join', 'leave', 'daemon', 'completion'],
+  Setup: ['quickstart', 'install', 'uninstall', 'init', 'join', 'leave', 'daemon', 'import', 'completion'],
 };
 
 type Row = readonly [term: string, text: string];
