@@ -12,6 +12,7 @@ export interface Terminal {
   readonly stderr: { write(text: string | Uint8Array): unknown };
   /** Whether stdout is a terminal, so that lines may be redrawn. */
   readonly isTty: boolean;
+  readonly isInputTty?: boolean;
   readonly columns: number;
   readonly color: boolean;
 }

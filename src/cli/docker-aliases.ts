@@ -1,7 +1,6 @@
 /** Hints for commands and flags of `docker` and `docker compose` that have another name in swarmd. */
 
 const COMMANDS: Readonly<Record<string, string>> = {
-  compose: 'up" or "swarmd down',
   create: 'service create',
   deploy: 'stack deploy',
   inspect: 'service inspect',

@@ -30,6 +30,7 @@ import { registerAttach, registerExec, registerPortForward } from './commands/ex
 import { registerNetwork } from './commands/network.ts';
 import { registerNode } from './commands/node/node.ts';
 import { registerPackage } from './commands/package/package.ts';
+import { registerCompose } from './commands/project/compose.ts';
 import { registerDown } from './commands/project/down.ts';
 import { registerUp } from './commands/project/up.ts';
 import { registerQuota } from './commands/access/quota.ts';
@@ -103,6 +104,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerNode(program, run);
   registerUp(program, run);
   registerDown(program, run);
+  registerCompose(program, run);
   registerService(program, run);
   registerTask(program, run);
   registerVolume(program, run);

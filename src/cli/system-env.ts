@@ -4,6 +4,7 @@ import { closeSync, openSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
+import { isatty } from 'node:tty';
 import { createInterface } from 'node:readline';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
@@ -80,6 +81,7 @@ function realTerminal(): Terminal {
     stdout: process.stdout,
     stderr: process.stderr,
     isTty,
+    isInputTty: isatty(0),
     columns: process.stdout.columns || 110,
     color: wantsColor(isTty, process.env),
   };

@@ -80,7 +80,7 @@ async function isDirectory(path: string): Promise<boolean | null> {
   );
 }
 
-async function copyOut(
+export async function copyOut(
   cli: CliEnv,
   api: ApiConnection,
   ref: string,
@@ -110,7 +110,7 @@ async function copyOut(
   await pipeline(Readable.from(bytes), extract(directory, { map: (header) => renamed(header, name) }));
 }
 
-async function copyIn(
+export async function copyIn(
   cli: CliEnv,
   api: ApiConnection,
   source: string,

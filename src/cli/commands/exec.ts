@@ -9,10 +9,10 @@ import { parseDetachKeys } from '../flags/detach-keys.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { printError, printLine } from '../output/format.ts';
 
-const DETACH_KEYS = 'ctrl-p,ctrl-q';
+export const DETACH_KEYS = 'ctrl-p,ctrl-q';
 const TASK_ARGUMENT = 'task (id or name such as web.1), or a service with one running task';
 
-interface ExecFlags {
+export interface ExecFlags {
   readonly interactive?: boolean;
   readonly tty?: boolean;
   readonly detach?: boolean;
@@ -37,10 +37,7 @@ export function registerExec(program: SwarmdCommand, run: Run): void {
     .value('-c, --container <name>', 'sidecar or init container to run in')
     .value('--detach-keys <keys>', 'key sequence that detaches and leaves the command running', DETACH_KEYS)
     .stopAtOperand();
-  withConnectionFlags(command).run(run, ([ref = '', ...words], self) =>
-    // Also accept `exec TASK -- COMMAND`, as kubectl does.
-    exec(run.cli, self, ref, words[0] === '--' && words.length > 1 ? words.slice(1) : words),
-  );
+  withConnectionFlags(command).run(run, ([ref = '', ...words], self) => exec(run.cli, self, ref, words));
 }
 
 function detachKeysOf(command: SwarmdCommand, text: string): Uint8Array {
@@ -49,11 +46,12 @@ function detachKeysOf(command: SwarmdCommand, text: string): Uint8Array {
   throw new UsageError(`--detach-keys takes keys such as ${DETACH_KEYS}, not "${text}"`, fullName(command));
 }
 
-async function exec(
+export async function exec(
   cli: CliEnv,
   command: SwarmdCommand,
   ref: string,
   words: readonly string[],
+  flags: ExecFlags = command.opts<ExecFlags>(),
 ): Promise<number> {
   const {
     interactive = false,
@@ -64,10 +62,11 @@ async function exec(
     workdir,
     container,
     detachKeys,
-  } = command.opts<ExecFlags>();
+  } = flags;
   const purpose = {
     kind: 'exec',
-    command: words,
+    // Also accept `exec TASK -- COMMAND`, as kubectl does.
+    command: words[0] === '--' && words.length > 1 ? words.slice(1) : words,
     env,
     tty,
     detach,

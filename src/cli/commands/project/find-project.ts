@@ -21,6 +21,7 @@ const OVERRIDE_FILES = [
 export interface ProjectFlags {
   readonly file: readonly string[];
   readonly projectName?: string;
+  readonly projectDirectory?: string;
   readonly envFile: readonly string[];
   readonly profile?: readonly string[];
 }
@@ -41,13 +42,29 @@ export function withProjectFlags(command: SwarmdCommand): SwarmdCommand {
 export async function findProject(cli: CliEnv, flags: ProjectFlags): Promise<Project> {
   const composeFile = flags.file.length > 0 ? flags.file : await defaultFiles(cli, flags);
   const first = composeFile.find((file) => file !== '-');
-  const directory = first === undefined ? cli.cwd : dirname(resolve(cli.cwd, first));
+  const directory = resolve(cli.cwd, flags.projectDirectory ?? dirname(first ?? '.'));
   // The .env of the working directory counts only if no file is named, and then takes precedence.
   const envFile = variableFiles(cli, flags, flags.file.length > 0 ? [directory] : [directory, cli.cwd]);
   const files = { composeFile, envFile, profile: flags.profile ?? [] };
   const input = await readSources(cli, null, files);
   const stack = flags.projectName ?? (input.environment('COMPOSE_PROJECT_NAME') || null);
-  return { input: { ...input, stack, isProject: true, fallbackName: nameOfDirectory(directory) }, files };
+  return {
+    input: {
+      ...input,
+      ...(flags.projectDirectory === undefined ? {} : { directory }),
+      stack,
+      isProject: true,
+      fallbackName: nameOfDirectory(directory),
+    },
+    files,
+  };
+}
+
+/** Reads no more than the name, so that a project whose variables are missing can still be operated and removed. */
+export async function projectName(cli: CliEnv, flags: ProjectFlags): Promise<string> {
+  if (flags.projectName !== undefined) return flags.projectName;
+  const { readStackName } = await import('../../../stacks/compose/load-stack.ts');
+  return readStackName((await findProject(cli, flags)).input);
 }
 
 /** The files that COMPOSE_FILE lists, or else the nearest compose file and its override. */
@@ -56,7 +73,7 @@ async function defaultFiles(cli: CliEnv, flags: ProjectFlags): Promise<readonly 
   const { environment } = await readSources(cli, null, { composeFile: [], envFile });
   const listed = environment('COMPOSE_FILE') ?? '';
   if (listed !== '') return listed.split(environment('COMPOSE_PATH_SEPARATOR') || ':');
-  for (let directory = cli.cwd; ; directory = dirname(directory)) {
+  for (let directory = resolve(cli.cwd, flags.projectDirectory ?? '.'); ; directory = dirname(directory)) {
     const main = preferredFile(cli, directory, DEFAULT_FILES);
     if (main.length > 0) return [...main, ...preferredFile(cli, directory, OVERRIDE_FILES)];
     if (directory === dirname(directory)) break;

@@ -1,6 +1,6 @@
 /** `service logs`: lines of all tasks of a service, or of one task. */
 import { escapeValue } from '../../../base/control-characters.ts';
-import type { ServiceLogBatch } from '../../../model/api.ts';
+import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
@@ -10,7 +10,7 @@ import { printRaw } from '../../output/format.ts';
 import { withNearestService } from './list.ts';
 import { shortId } from '../../../presentation/format.ts';
 
-interface LogFlags {
+export interface LogFlags {
   readonly follow?: boolean;
   readonly tail: string;
   readonly timestamps?: boolean;
@@ -40,15 +40,20 @@ export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, (args, self) => logs(run.cli, self, args[0] ?? ''));
 }
 
-async function logs(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
+/** The lines that the command's flags select. Throws UsageError. */
+export function logSelectionOf(cli: CliEnv, command: SwarmdCommand): Omit<ServiceLogsParams, 'ref'> {
   const flags = command.opts<LogFlags>();
-  const params = {
-    ref,
+  return {
     follow: flags.follow === true,
     tail: parseTail(command, flags.tail),
     sinceMs: flags.since === undefined ? null : parseSince(command, flags.since, cli.clock.nowMs()),
     ...(flags.container === undefined ? {} : { container: flags.container }),
   };
+}
+
+async function logs(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
+  const flags = command.opts<LogFlags>();
+  const params = { ref, ...logSelectionOf(cli, command) };
   return withApi(command, cli, async (api) => {
     let exitCode = 0;
     try {
@@ -65,13 +70,18 @@ async function logs(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<n
 }
 
 /** Prints a batch in as few writes as its changes between stdout and stderr allow. */
-function printBatch(cli: CliEnv, batch: ServiceLogBatch, flags: LogFlags): void {
+export function printBatch(
+  cli: CliEnv,
+  batch: ServiceLogBatch,
+  flags: LogFlags,
+  labelOf = (lines: Lines): string => `${nameOf(lines, flags)}   `,
+): void {
   const { terminal } = cli;
   if (batch.kind === 'notice') {
     terminal.stderr.write(`${escapeValue(formatNotice(batch, flags))}\n`);
     return;
   }
-  const prefix = flags.raw === true ? '' : `${escapeValue(nameOf(batch, flags))}    | `;
+  const prefix = flags.raw === true ? '' : `${escapeValue(labelOf(batch))} | `;
   let text = '';
   let stream: LogRecord['stream'] = 'stdout';
   for (const record of batch.records) {

@@ -407,7 +407,6 @@ describe('the program', () => {
   it('suggests the equivalent of a docker or docker compose command', async () => {
     for (const [word, here] of [
       ['logs', 'service logs SERVICE'],
-      ['compose', 'up" or "swarmd down'],
       ['ps', 'stack ps NAME" or "swarmd service ps SERVICE'],
     ] as const) {
       const { exitCode, stderr } = await new TestCli().run(word, 'web');

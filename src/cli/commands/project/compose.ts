@@ -1,0 +1,34 @@
+/** `swarmd compose`: the commands of Docker Compose, for a project on any number of nodes. */
+import type { Run, SwarmdCommand } from '../../command.ts';
+import { withConnectionFlags } from '../../connection/host.ts';
+import { PROFILE } from '../stack/compose-files.ts';
+import { registerDown } from './down.ts';
+import { registerProjectCopy, registerProjectExec } from './exec.ts';
+import { withProjectFlags } from './find-project.ts';
+import { registerProjectLogs } from './logs.ts';
+import { registerProjectPs } from './ps.ts';
+import { registerUp } from './up.ts';
+
+export function registerCompose(program: SwarmdCommand, run: Run): void {
+  const compose = program.sub('compose', 'operate the Compose project of this directory');
+  withProjectFlags(compose)
+    .list('--profile <name>', PROFILE)
+    .value('--project-directory <dir>', "base of relative paths (default: the first file's directory)")
+    .value('--ansi <when>', 'has no effect: NO_COLOR turns colors off')
+    .value('--progress <type>', 'has no effect: progress is plain without a terminal')
+    .flag('--compatibility', 'has no effect: `deploy` always applies')
+    .refuses({ '--dry-run': 'only "up" has it, after its name' });
+  withConnectionFlags(compose).hook('preAction', (_group, verb) => {
+    const [before, after] = [compose.opts<Record<string, string[]>>(), verb.opts<Record<string, string[]>>()];
+    for (const key of ['file', 'envFile', 'profile'])
+      verb.setOptionValue(key, [...(before[key] ?? []), ...(after[key] ?? [])]);
+    for (const key of ['projectName', 'projectDirectory'])
+      verb.setOptionValue(key, after[key] ?? before[key]);
+  });
+  registerUp(compose, run);
+  registerDown(compose, run);
+  registerProjectPs(compose, run);
+  registerProjectLogs(compose, run);
+  registerProjectExec(compose, run);
+  registerProjectCopy(compose, run);
+}

@@ -1,0 +1,91 @@
+/** Finds the deployed services and tasks of a project by the names that its files use. */
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { didYouMean } from '../../../base/nearest-name.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import type { Task } from '../../../model/objects.ts';
+import { isLive } from '../../../model/task-state.ts';
+import { naturalCompare } from '../../../presentation/format.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { type ProjectFlags, projectName } from './find-project.ts';
+
+export const SERVICES_ARGUMENT = ['[service...]', 'names in the compose file (default: all)'] as const;
+export const INDEX_FLAG = ['--index <number>', 'the replica, from 1'] as const;
+
+export interface DeployedProject {
+  readonly stack: string;
+  readonly all: readonly ServiceView[];
+  /** Those that the command names, or else all. */
+  readonly services: readonly ServiceView[];
+  /** The tasks of `services`, by slot, the newest first. */
+  readonly tasks: readonly Task[];
+}
+
+/** `web` for the service `shop_web`. */
+export function keyOf(stack: string, name: string): string {
+  return name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
+}
+
+/** The one of `names` that the files call `key`. Throws NOT_FOUND. */
+export function nameOf(stack: string, names: readonly string[], key: string): string {
+  const keys = names.map((name) => keyOf(stack, name));
+  const found = names[keys.indexOf(key)];
+  if (found !== undefined) return found;
+  throw new SwarmdError('NOT_FOUND', `no such service in project ${stack}: ${key}.${didYouMean(key, keys)}`);
+}
+
+export async function findDeployed(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  keys: readonly string[],
+): Promise<DeployedProject> {
+  const stack = await projectName(cli, command.opts<ProjectFlags>());
+  const [all, tasks] = await Promise.all([
+    api.call('service.list', { stack }),
+    api.call('task.list', { service: null, node: null, stack }),
+  ]);
+  const names = all.map(({ spec }) => spec.name);
+  const wanted = keys.length === 0 ? names : keys.map((key) => nameOf(stack, names, key));
+  const services = all
+    .filter(({ spec }) => wanted.includes(spec.name))
+    .sort((a, b) => naturalCompare(a.spec.name, b.spec.name));
+  const ids = new Set(services.map(({ id }) => id));
+  const own = tasks.filter(({ serviceId }) => ids.has(serviceId));
+  return {
+    stack,
+    all,
+    services,
+    tasks: own.sort((a, b) => a.slot - b.slot || b.meta.createdAt - a.meta.createdAt),
+  };
+}
+
+/** Also while it waits for its first health check. */
+export function hasStarted(task: Task): boolean {
+  return isLive(task) && (task.status.state === 'running' || task.status.state === 'starting');
+}
+
+export function indexOf(command: SwarmdCommand): number | null {
+  const { index } = command.opts<{ index?: string }>();
+  if (index === undefined) return null;
+  if (/^[1-9]\d{0,8}$/.test(index)) return Number(index);
+  throw new UsageError(`--index takes a number from 1, not "${index}"`, fullName(command));
+}
+
+/** The running tasks of a service, or the one that `--index` names. Throws if there is none. */
+export async function runningTasks(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  key: string,
+): Promise<readonly [Task, ...Task[]]> {
+  const index = indexOf(command);
+  const { tasks } = await findDeployed(cli, api, command, [key]);
+  const [first, ...others] = tasks.filter(
+    (task) => hasStarted(task) && (index === null || task.slot === index),
+  );
+  if (first !== undefined) return [first, ...others];
+  throw failedPrecondition(
+    `${index === null ? '' : `replica ${index} of `}service ${key} is not running; see "swarmd compose ps -a"`,
+  );
+}

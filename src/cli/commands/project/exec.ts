@@ -1,0 +1,76 @@
+/** `compose exec` and `compose cp`. */
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { runWithApi } from '../../connection/run.ts';
+import type { CliEnv } from '../../context.ts';
+import { copyIn, copyOut, parseCopyEnd } from '../copy.ts';
+import { DETACH_KEYS, exec } from '../exec.ts';
+import { INDEX_FLAG, runningTasks } from './deployed.ts';
+
+export interface SessionFlags {
+  readonly interactive: boolean;
+  readonly tty: boolean;
+  readonly env: readonly string[];
+  readonly user?: string;
+  readonly workdir?: string;
+}
+
+/** Adds the flags that `exec` and `run` share. */
+export function withSessionFlags(command: SwarmdCommand): SwarmdCommand {
+  return command
+    .flag('-i, --interactive', 'forward standard input (default)', true)
+    .option('-t, --tty', 'allocate a pseudo-terminal if input and output are terminals (default)')
+    .flag('-T, --no-tty', 'allocate no pseudo-terminal', true)
+    .list('-e, --env <NAME[=VALUE]>', 'set an environment variable')
+    .value('-u, --user <user[:group]>', 'user to run as')
+    .value('-w, --workdir <dir>', 'working directory inside the container')
+    .stopAtOperand();
+}
+
+export function sessionFlagsOf(cli: CliEnv, command: SwarmdCommand): SessionFlags {
+  const flags = command.opts<SessionFlags>();
+  const env = flags.env.flatMap((entry) => {
+    if (entry.includes('=')) return entry;
+    return Object.hasOwn(cli.env, entry) ? `${entry}=${cli.env[entry]}` : [];
+  });
+  return { ...flags, env, tty: flags.tty && cli.terminal.isTty && cli.terminal.isInputTty === true };
+}
+
+export function registerProjectExec(compose: SwarmdCommand, run: Run): void {
+  const command = compose
+    .sub('exec', 'run a command in a running service')
+    .argument('<service>', 'name in the compose file')
+    .argument('<command...>', 'command and arguments')
+    .flag('-d, --detach', 'start the command in the background')
+    .value(...INDEX_FLAG)
+    .refuses({ '--privileged': 'a command has the privileges of its service' });
+  runWithApi(withSessionFlags(command), run, async (api, cli, [key = '', ...words]) => {
+    const [task] = await runningTasks(cli, api, command, key);
+    return await exec(cli, command, task.id, words, {
+      ...sessionFlagsOf(cli, command),
+      detachKeys: DETACH_KEYS,
+    });
+  });
+}
+
+export function registerProjectCopy(compose: SwarmdCommand, run: Run): void {
+  const command = compose
+    .sub('cp', "copy files to all of a service's replicas, or from its first")
+    .argument('<source>', 'SERVICE:PATH or PATH; - is a tar archive from standard input')
+    .argument('<target>', 'PATH or SERVICE:PATH; - is a tar archive to standard output')
+    .value(...INDEX_FLAG)
+    .refuses({
+      '-a, --archive': 'to keep owners, pass a tar archive with -',
+      '-L, --follow-link': "name the link's target",
+    });
+  runWithApi(command, run, async (api, cli, [source = '', target = '']) => {
+    const [from, to] = [parseCopyEnd(source), parseCopyEnd(target)];
+    const usage = (message: string): Error => new UsageError(message, fullName(command), 1);
+    if ((from.ref === null) === (to.ref === null))
+      throw usage('one path must be in a service (SERVICE:PATH) and the other on this machine');
+    const tasks = await runningTasks(cli, api, command, from.ref ?? to.ref ?? '');
+    if (source === '-' && tasks.length > 1)
+      throw usage('standard input can go to one replica only; name it with --index');
+    if (from.ref !== null) await copyOut(cli, api, tasks[0].id, from.path, to.path);
+    else for (const { id } of tasks) await copyIn(cli, api, from.path, id, to.path);
+  });
+}

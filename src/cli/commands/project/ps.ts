@@ -1,0 +1,104 @@
+/** `compose ps`: a row for each replica, with Compose's names for states. */
+import type { ServiceView } from '../../../model/api.ts';
+import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { hasEnded, isLive, isUp } from '../../../model/task-state.ts';
+import { capitalized, humanDuration, shortId } from '../../../presentation/format.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
+import { runWithApi } from '../../connection/run.ts';
+import { matchesFilter, parseFilters } from '../../flags/filters.ts';
+import { columnsOf, type ListOptions, printList, type Row } from '../../output/format.ts';
+import { serviceRow, taskName } from '../../output/rows.ts';
+import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT } from './deployed.ts';
+
+interface PsFlags extends ListOptions {
+  readonly all?: boolean;
+  readonly services?: boolean;
+  readonly trunc: boolean;
+  readonly status: readonly string[];
+  readonly filter: readonly string[];
+}
+
+const COLUMNS = columnsOf('Name', 'Image', 'Service', 'Node', 'Status', 'Ports');
+
+export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
+  const command = compose
+    .sub('ps', 'list the replicas of services')
+    .argument(...SERVICES_ARGUMENT)
+    .flag('-a, --all', 'also those that have exited')
+    .list('--status <state>', 'only those that are created, running, restarting or exited')
+    .list('--filter <status=state>', 'the same as --status')
+    .flag('--services', 'names of services only')
+    .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
+    .flag('--no-trunc', 'full ids')
+    .flag('-q, --quiet', 'ids of tasks only');
+  runWithApi(command, run, async (api, cli, keys) => {
+    const flags = command.opts<PsFlags>();
+    const terms = [...flags.filter, ...flags.status.map((state) => `status=${state}`)];
+    const filters = parseFilters(terms, ['status']);
+    const { stack, services, tasks } = await findDeployed(cli, api, command, keys);
+    const listing = {
+      stack,
+      tasks,
+      nodes: await api.call('node.list', {}),
+      nowMs: cli.clock.nowMs(),
+      full: !flags.trunc,
+    };
+    const rows = services
+      .flatMap((service) => replicaRows(service, listing))
+      .filter(({ State }) => flags.all === true || terms.length > 0 || State !== 'exited')
+      .filter(({ State }) => matchesFilter(filters, 'status', (value) => value === State));
+    if (flags.services === true) {
+      const distinct = new Map(rows.map((row) => [row['Service'], row]));
+      printList(cli, [...distinct.values()], COLUMNS, { quiet: true }, 'Service');
+    } else printList(cli, flags.quiet === true ? rows.filter(({ ID }) => ID !== '') : rows, COLUMNS, flags);
+  });
+}
+
+interface Listing {
+  readonly stack: string;
+  /** The newest of a slot first. */
+  readonly tasks: readonly Task[];
+  readonly nodes: readonly ClusterNode[];
+  readonly nowMs: number;
+  readonly full: boolean;
+}
+
+function replicaRows(service: ServiceView, { stack, tasks, nodes, nowMs, full }: Listing): Row[] {
+  const { Image = '', Ports = '' } = serviceRow(service, nowMs);
+  const common = { Project: stack, Service: keyOf(stack, service.spec.name), Image, Ports };
+  const slots = Map.groupBy(
+    tasks.filter(({ serviceId }) => serviceId === service.id),
+    taskName,
+  );
+  return [...slots].flatMap(([Name, history]) => {
+    const task = history.find(hasStarted) ?? history.find(isLive) ?? history[0];
+    if (task === undefined) return [];
+    const Node = nodes.find(({ id }) => id === task.nodeId)?.description.hostname ?? '';
+    return {
+      ID: shortId(task.id, full),
+      Name,
+      ...common,
+      Node,
+      ...stateOf(task, history.some(hasEnded), nowMs),
+    };
+  });
+}
+
+function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {
+  const { status, spec } = task;
+  const age = humanDuration(nowMs - status.at);
+  const reason = status.error === '' ? '' : `: ${status.error}`;
+  if (hasEnded(task)) {
+    const ExitCode = String(status.container?.exitCode ?? '');
+    const Status = ExitCode === '' ? `Exited${reason}` : `Exited (${ExitCode}) ${age} ago`;
+    return { State: 'exited', Health: '', ExitCode, Status };
+  }
+  if (status.state !== 'running' && !hasStarted(task)) {
+    const State = hasRunBefore ? 'restarting' : 'created';
+    return { State, Health: '', ExitCode: '0', Status: capitalized(State) + reason };
+  }
+  const isChecked = (spec.container.healthCheck?.test[0] ?? 'NONE') !== 'NONE';
+  const verdict = status.state === 'starting' ? 'starting' : isUp(task) ? 'healthy' : 'unhealthy';
+  const Health = isChecked || verdict !== 'healthy' ? verdict : '';
+  return { State: 'running', Health, ExitCode: '0', Status: `Up ${age}${Health && ` (${Health})`}` };
+}
