@@ -35,6 +35,7 @@ import type { TaskApi } from '../worker/runtime/api-socket.ts';
 import { callManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
 import type { ConsensusSettings } from './consensus/messages.ts';
 import { ConsensusThread } from './consensus/thread.ts';
+import { withInventoryCalls } from './inventory-calls.ts';
 import { withImageLookup } from './follow/engine-lookup.ts';
 import { GitRepositories } from './follow/repositories.ts';
 import { Autolock } from './identity/autolock.ts';
@@ -213,7 +214,11 @@ export class Member {
             address,
             withIdentityCalls(
               withDoctorCalls(
-                withImageLookup(withImageCalls(extra, this.images), this.#options.engineHost),
+                withInventoryCalls(
+                  withImageLookup(withImageCalls(extra, this.images), this.#options.engineHost),
+                  this.nodeId,
+                  this.#options.engineHost,
+                ),
                 () => this.#parts(),
               ),
               this.nodeId,

@@ -141,6 +141,34 @@ test('a required volume that was deleted on its node is created anew only after 
   );
 });
 
+test('up keeps anonymous volumes, also those from before it, and after down -v it starts fresh', async () => {
+  const file = join(bed.directory, 'project.yml');
+  const write = (version: number): void => {
+    const command = ['sh', '-c', `echo ${version} | tee -a /rows/log /data/log; exec sleep 999`];
+    const deploy = { placement: { constraints: ['node.role==worker'] } };
+    const db = { image: BUSYBOX_IMAGE, init: true, command, volumes: ['/rows', 'data:/data'], deploy };
+    writeFileSync(file, JSON.stringify({ name: 'p', services: { db }, volumes: { data: {} } }));
+  };
+  const expectFiles = (text: string): Promise<unknown> =>
+    waitFor(
+      text,
+      async () => (await manager.run('exec', 'p_db', 'cat', '/rows/log', '/data/log')) === text + text,
+      slow,
+    );
+  const up = (): Promise<string> => manager.run('up', '-f', file, '--no-wait', '--resolve-image', 'never');
+  write(1);
+  await manager.run('stack', 'deploy', '--resolve-image', 'never', '-c', file, 'p');
+  await expectFiles('1\n');
+  write(2);
+  await up();
+  await expectFiles('1\n2\n');
+  assert.match(await manager.run('down', '-v', '-f', file), /Deleted volume p_data on h2/);
+  assert.doesNotMatch(await worker.engine.call({ method: 'GET', path: '/volumes' }), /p_data|anonymous/);
+  await up();
+  await expectFiles('2\n');
+  await manager.run('down', '-f', file);
+});
+
 test('node rm names the affected data, and a start without that data is reported', async () => {
   const { stderr } = await manager.cli(['node', 'rm', '--force', 'h2']);
   assert.match(stderr, /abandoned volume s_data of s_db: its data stays on h2/);

@@ -21,6 +21,7 @@ import type { InfoView, ServiceLogBatch } from '../../src/model/api.ts';
 import { type ClusterId, newId, type NodeId } from '../../src/model/ids.ts';
 import { createCertificateAuthority } from '../../src/pki/certificate-authority.ts';
 import { SwarmdError } from '../../src/base/errors.ts';
+import type { RpcConnection } from '../../src/rpc/types.ts';
 import { aNode } from './fixtures/builders.ts';
 import { apiContext, MemoryLog } from './fixtures/manager.ts';
 
@@ -34,6 +35,8 @@ export interface HttpAnswer {
 export interface ApiNode {
   /** Whom the next requests come from; at first the local admin. */
   caller: Caller;
+  /** The workers' connections, by node id; at first none. */
+  readonly connections: Map<string, RpcConnection>;
   readonly denials: Denial[];
   /** The requests that the gate let through to the engine. */
   readonly passed: EngineRequest[];
@@ -83,7 +86,12 @@ export async function startApiNode(
   };
   log.apply([{ kind: 'update', table: 'node', object: ready, expect: node.meta.version }]);
   const member = { id: 1, nodeId, address: '127.0.0.1:2377', voter: true };
-  const context = apiContext(log, [member]);
+  const context = {
+    ...apiContext(log, [member]),
+    // A second generator could have the same seed, and repeat the ids above.
+    random,
+    connectionOf: (id: NodeId) => api.connections.get(id) ?? null,
+  };
   const logBatches: ServiceLogBatch[] = [];
   const info: InfoView = {
     nodeId,
@@ -143,6 +151,7 @@ export async function startApiNode(
   });
   const api: ApiNode = {
     caller: LOCAL_ADMIN,
+    connections: new Map(),
     denials: [],
     passed: [],
     socketPath,

@@ -21,6 +21,7 @@ import { isVirtualPath, ROOT } from './commit-files.ts';
 export interface LoadRequest {
   readonly stack: string;
   readonly commit: string;
+  readonly isProject?: boolean;
   readonly spec: Pick<SourceSpec, 'composeFiles' | 'envFiles' | 'profiles' | 'strict'>;
 }
 
@@ -64,7 +65,7 @@ export function loadCommit(request: LoadRequest, readFile: ReadFile): Result<Loa
   }
 }
 
-function inputOf({ stack, spec }: LoadRequest, readFile: ReadFile): LoadStackInput {
+function inputOf({ stack, spec, isProject = false }: LoadRequest, readFile: ReadFile): LoadStackInput {
   const read = (file: string): Uint8Array => {
     const content = readFile(join(ROOT, file));
     if (content.ok) return content.value;
@@ -80,6 +81,7 @@ function inputOf({ stack, spec }: LoadRequest, readFile: ReadFile): LoadStackInp
   return {
     sources: files.map((file) => ({ file, text: decodeText(read(file)) })),
     stack,
+    isProject,
     profiles: spec.profiles,
     ...variables.value,
     readFile,

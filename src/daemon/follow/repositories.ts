@@ -62,14 +62,14 @@ export class GitRepositories implements Repositories {
     ancestor: string | null,
     signal: AbortSignal,
   ): Promise<Result<LoadedCommit, SourceProblem>> {
-    const { spec } = remote;
+    const { spec, isProject = false } = remote;
     return this.#withGit(remote, signal, async (git, directory) => {
       const { commit, descends } = await git.fetch(ancestor);
       if (!descends) {
         const message = `the ${refText(spec)} no longer contains the deployed commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}`;
         return refuse({ reason: 'HistoryRewritten', message, commit: commit.id } as const);
       }
-      const files = await this.#loadFiles({ stack, commit: commit.id, spec }, directory, signal);
+      const files = await this.#loadFiles({ stack, commit: commit.id, spec, isProject }, directory, signal);
       return files.ok ? ok({ ...files.value, commit }) : files;
     });
   }

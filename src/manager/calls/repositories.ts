@@ -7,6 +7,8 @@ import type { Commit, SourceProblem, SourceSpec } from '../../model/follow/sourc
 export interface Remote {
   readonly spec: SourceSpec;
   readonly credentials: GitCredentials | null;
+  /** Whether its files have Compose's meaning, and not Swarm's. */
+  readonly isProject?: boolean;
 }
 
 /** The stack that a commit's files describe. Its images are not pinned yet. */

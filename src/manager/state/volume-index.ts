@@ -17,6 +17,7 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../model/objects.ts';
+import { parseAnonymous } from '../../model/stack/project.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
@@ -100,8 +101,8 @@ export class VolumeIndex implements Follower {
   }
 
   #nodeChanged(before: ClusterNode | null, after: ClusterNode | null): void {
-    if (before !== null) for (const name of localNames(before)) this.reporters.delete(name, before.id);
-    if (after !== null) for (const name of localNames(after)) this.reporters.set(name, after.id, after);
+    if (before !== null) for (const name of indexedNames(before)) this.reporters.delete(name, before.id);
+    if (after !== null) for (const name of indexedNames(after)) this.reporters.set(name, after.id, after);
   }
 }
 
@@ -117,6 +118,11 @@ function groupOf({ id, nodeId, user, unused, displaced, required, abandoned }: V
 
 function localNames(node: ClusterNode): readonly string[] {
   return node.description.volumes?.local ?? [];
+}
+
+/** The anonymous volumes of a slot are also found by their common prefix. */
+function indexedNames(node: ClusterNode): readonly string[] {
+  return [...localNames(node), ...localNames(node).flatMap((name) => parseAnonymous(name)?.prefix ?? [])];
 }
 
 /** Whether the node last reported a local volume of this name. */

@@ -1,4 +1,6 @@
 /** The methods of what services use: networks, secrets, configs, volumes and images. */
+import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import type { InventoryQuery, StackInventory } from '../stack/project.ts';
 import type { Keyed } from './views.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { ImageView } from '../images/objects.ts';
@@ -94,6 +96,17 @@ export const resourceContracts = {
     'volume.list': onManager<{ name: string | null }, { volumes: VolumeView[]; total: number }>(
       'viewer',
       'read',
+    ),
+    /** Asks the nodes, unlike `volume.list`. */
+    'volume.inventory': onLeader<InventoryQuery, StackInventory>('deployer', 'read', {
+      level: [LEVEL_0_3, 'asking the nodes for their volumes'],
+      isLarge: true,
+    }),
+    /** Deletes one node's copy. `isRemoved` is false while a container of the removed stack still has it. */
+    'volume.remove': onLeader<{ stack: string; name: string; node: string }, { isRemoved: boolean }>(
+      'operator',
+      'change',
+      { locks: 'none', audit: 'before', level: [LEVEL_0_3, 'deleting volumes'] },
     ),
     'volume.abandon': onLeader<{ name: string; node: string | null; once?: string }, null>(
       'operator',

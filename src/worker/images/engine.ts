@@ -30,36 +30,48 @@ export interface ImageEngine {
   untag(tag: string, signal: AbortSignal): Promise<void>;
 }
 
-export function imageEngine(host: string): ImageEngine {
+async function sendTo(
+  host: string,
+  method: string,
+  path: string,
+  signal: AbortSignal,
+  body?: AsyncIterable<Uint8Array>,
+): Promise<IncomingMessage> {
   const { socketPath, host: hostname, port } = engineAddress(host);
-  const send = async (
-    method: string,
-    path: string,
-    signal: AbortSignal,
-    body?: AsyncIterable<Uint8Array>,
-  ): Promise<IncomingMessage> => {
-    const timeout = /^\/images\/(get|load)\?/.test(path) ? ARCHIVE_SILENCE_MS : ENGINE_SLOW_CALL_MS;
-    const headers = { connection: 'keep-alive', ...(body && { 'content-type': 'application/x-tar' }) };
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const options = { socketPath, hostname, port, method, path, headers, signal, timeout, agent: false };
-      const call = request(options, resolve);
-      const fail = (error: unknown): void => {
-        if (signal.aborted) reject(signal.reason as Error);
-        else reject(error instanceof SwarmdError ? error : engineOutage(host, errorMessage(error), error));
-      };
-      call.on('error', fail);
-      call.on('timeout', () => call.destroy(new Error(`no answer in ${timeout} ms`)));
-      if (body === undefined) call.end();
-      else pipeline(reporting(body, fail), call).catch(fail);
-    });
-    const status = response.statusCode ?? 500;
-    if (status < 300) return response;
-    const answer = await text(response);
-    const message = answer.startsWith('{') ? (JSON.parse(answer) as { message?: string }).message : answer;
-    throw new SwarmdError(status === 404 ? 'NOT_FOUND' : 'RUNTIME', `the engine says: ${message}`);
-  };
-  const ask = async (method: string, path: string, signal: AbortSignal): Promise<string> =>
-    await text(await send(method, path, signal));
+  const timeout = /^\/images\/(get|load)\?/.test(path) ? ARCHIVE_SILENCE_MS : ENGINE_SLOW_CALL_MS;
+  const headers = { connection: 'keep-alive', ...(body && { 'content-type': 'application/x-tar' }) };
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    const options = { socketPath, hostname, port, method, path, headers, signal, timeout, agent: false };
+    const call = request(options, resolve);
+    const fail = (error: unknown): void => {
+      if (signal.aborted) reject(signal.reason as Error);
+      else reject(error instanceof SwarmdError ? error : engineOutage(host, errorMessage(error), error));
+    };
+    call.on('error', fail);
+    call.on('timeout', () => call.destroy(new Error(`no answer in ${timeout} ms`)));
+    if (body === undefined) call.end();
+    else pipeline(reporting(body, fail), call).catch(fail);
+  });
+  const status = response.statusCode ?? 500;
+  if (status < 300) return response;
+  const answer = await text(response);
+  const message = answer.startsWith('{') ? (JSON.parse(answer) as { message?: string }).message : answer;
+  throw new SwarmdError(status === 404 ? 'NOT_FOUND' : 'RUNTIME', `the engine says: ${message}`);
+}
+
+/** The body of the engine's response. Throws NOT_FOUND for the status 404. */
+export async function requestText(
+  host: string,
+  method: string,
+  path: string,
+  signal: AbortSignal,
+): Promise<string> {
+  return await text(await sendTo(host, method, path, signal));
+}
+
+export function imageEngine(host: string): ImageEngine {
+  const send = sendTo.bind(null, host);
+  const ask = requestText.bind(null, host);
   return {
     async inspect(image, signal) {
       try {

@@ -148,6 +148,8 @@ function methodParams({
 
     'reference.list': { kind: 'network' },
     'volume.list': { name: null },
+    'volume.inventory': { stack, volumes: [`${stack}_data`], images: [] },
+    'volume.remove': { stack, name: 'missing', node: ref },
     'volume.abandon': { name: 'missing', node: null },
     'network.list': { stack: null },
     'network.inspect': { ref: `${stack}_net` },

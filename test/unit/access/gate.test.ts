@@ -84,7 +84,7 @@ describe('the table of permissions', () => {
     );
     assert.deepEqual(
       ofOperators.map(([name]) => name),
-      ['node.update', 'volume.abandon', 'framework.set-weight'],
+      ['node.update', 'volume.remove', 'volume.abandon', 'framework.set-weight'],
     );
   });
 

@@ -1,34 +1,54 @@
 /** `swarmd down`: removes the stack of the Compose project in the working directory. */
-import { SwarmdError } from '../../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../../base/errors.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import { type Run, type SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import type { CliEnv } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
+import { loadSources } from '../stack/compose-files.ts';
 import { removeExisting } from '../stack/remove.ts';
+import { announceVolumes, deleteVolumes } from './delete-volumes.ts';
 import { findProject, type ProjectFlags, withProjectFlags } from './find-project.ts';
 
 export function registerDown(program: SwarmdCommand, run: Run): void {
   const command = program.sub(
     'down',
-    'remove the stack of the compose file in this directory; its volumes stay',
+    'remove the stack of the compose file in this directory; its volumes stay, unless -v',
   );
   withProjectFlags(command)
     .flag('--remove-orphans', 'has no effect: all services of the stack are removed')
-    .refuses({
-      '-v, --volumes': 'swarmd never deletes data; use "docker volume rm" on the nodes',
-    });
+    .flag('-v, --volumes', "also delete the project's volumes on all nodes, except external and shared ones");
   withConnectionFlags(command).run(run, (_args, self) => down(run.cli, self));
 }
 
 async function down(cli: CliEnv, command: SwarmdCommand): Promise<number> {
-  const name = await projectName(cli, command.opts<ProjectFlags>());
+  const flags = command.opts<ProjectFlags & { readonly volumes?: boolean }>();
+  const name = await projectName(cli, flags);
+  return await withApi(command, cli, async (api) => {
+    const volumes =
+      flags.volumes === true ? await announceVolumes(cli, api, name, await declaredServices(cli, flags)) : [];
+    const isRemoved = await removeProject(cli, api, name);
+    return (await deleteVolumes(cli, api, name, volumes)) && isRemoved ? 0 : 1;
+  });
+}
+
+/** Null for a project that is only named, where there is no compose file. */
+async function declaredServices(cli: CliEnv, flags: ProjectFlags): Promise<readonly ServiceSpec[] | null> {
+  const project = await findProject(cli, flags).catch((error: unknown) => {
+    if (flags.file.length === 0 && hasCode(error, 'COMPOSE')) return null;
+    throw error;
+  });
+  return project && (await loadSources(cli, project.input, project.files)).services;
+}
+
+async function removeProject(cli: CliEnv, api: ApiConnection, name: string): Promise<boolean> {
   try {
-    return (await withApi(command, cli, (api) => removeExisting(cli, api, name, false))) ? 0 : 1;
+    return await removeExisting(cli, api, name, false);
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
     // Scripts run "down" before "up", and Compose lets that succeed.
     printError(cli, `warning: stack ${name} is not deployed`);
-    return 0;
+    return true;
   }
 }
 

@@ -1,58 +1,87 @@
-/** What ties a Compose project to one machine: its directories, its volumes and containers of Compose itself. */
-import { SwarmdError } from '../../../base/errors.ts';
+/** Fits a Compose project, which is written for one machine, to what the nodes hold. */
+import { escapeValue } from '../../../base/control-characters.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { composeRunsText, inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
+import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
 import { isRemote } from '../../connection/host.ts';
+import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
-import { printError } from '../../output/format.ts';
+import { printError, printWarnings } from '../../output/format.ts';
+import { listPushed } from '../image/pushed.ts';
+import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
+import { imagesToShare, shareImages, withoutClusterImages } from './local-images.ts';
 
-/** Keeps the plan's services with their volumes and directories. Throws if those are not on the daemon's machine. */
+/**
+ * Keeps the plan's services with their data, and shares the images that only this node has. Throws, before it changes
+ * anything, if the data is missing, out of reach or in use. A dry run only warns of that.
+ */
 export async function keepWithData(
   cli: CliEnv,
   api: ApiConnection,
   endpoint: Endpoint,
   plan: StackPlan,
+  { dryRun }: { readonly dryRun: boolean },
 ): Promise<StackPlan> {
-  const [first] = plan.relativeBinds;
+  const { name: stack, relativeBinds } = plan;
+  const [first] = relativeBinds;
   if (first !== undefined && isRemote(endpoint)) {
     throw new SwarmdError(
       'COMPOSE',
       `${first.origin}: ${first.source} is on this machine, but the cluster is reached at ${endpoint.host}. Use a config, a named volume or an absolute path on the nodes, or run "swarmd up" on a manager`,
     );
   }
-  const { nodeId } = await api.call('info', {});
-  const { bindConflicts, leavingTheirData, stayWithData } = await import(
-    '../../../stacks/compose/stay-with-data.ts'
-  );
-  if (first !== undefined) {
-    const node = await api.call('node.inspect', { ref: nodeId });
-    const conflicts = bindConflicts(plan, node);
-    if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
-    const deployed = await api.call('service.list', { stack: plan.name });
-    for (const name of leavingTheirData(plan, deployed, nodeId))
-      printError(
-        cli,
-        `warning: ${name} moves here from another node; the files in its relative binds do not move with it`,
-      );
-  }
-  for (const [service, binds] of Map.groupBy(plan.relativeBinds, (bind) => bind.service)) {
+  const [{ nodeId: here }, nodes, deployed, tasks, pushed, found] = await Promise.all([
+    api.call('info', {}),
+    api.call('node.list', {}),
+    api.call('service.list', { stack }),
+    api.call('task.list', { service: null, node: null, stack }),
+    listPushed(api),
+    takeInventory(api, inventoryQuery(stack, plan.services)),
+  ]);
+  const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
+  if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
+  const built = plan.builds.map(({ image }) => image);
+  const toShare = imagesToShare(found, here, pushed, built);
+  const inventory = withoutClusterImages(withoutStaleRecords(found), pushed, [...built, ...toShare]);
+  const bound = new Set(relativeBinds.map(({ service }) => service));
+  const facts = { nodes, inventory, deployed, tasks, here, bound };
+  const { services, errors, warnings, notes } = stayWithData(stack, plan.services, facts);
+  const hasAnswered = found.nodes.some(({ nodeId, isCurrent }) => nodeId === here && isCurrent);
+  if (!dryRun && !hasAnswered && (await mayCall(api, 'engine.read')))
+    await rejectRunningCompose(cli, endpoint, stack);
+  if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
+  printWarnings(cli, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
+  for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
     printError(cli, `note: ${service} mounts ${sources}, so it stays on this node`);
   }
-  return stayWithData(plan, nodeId);
+  for (const note of notes) printError(cli, `note: ${note}`);
+  await forgetDeleted(cli, api, found, dryRun);
+  return { ...plan, services: await shareImages(cli, api, services, toShare, dryRun) };
 }
 
-/**
- * Throws if Compose runs the same project on the daemon's engine. The stack has the same volume names, and two
- * databases on one volume corrupt it.
- */
-export async function rejectRunningCompose(cli: CliEnv, endpoint: Endpoint, name: string): Promise<void> {
-  // Tasks inherit the project's label from images that Compose built; only its containers have the hash.
+/** An error for each service whose relative binds are on `node`, while one of its constraints excludes that node. */
+function bindConflicts({ services, relativeBinds }: StackPlan, node: ConstraintNode): string[] {
+  const binds = Map.groupBy(relativeBinds, ({ service }) => service);
+  return services.flatMap(({ name, task }) => {
+    const [bind] = binds.get(name) ?? [];
+    if (bind === undefined) return [];
+    const unmet = task.placement.constraints.find((text) => {
+      const constraint = parseConstraint(text);
+      return constraint.ok && !constraint.value.holds(node);
+    });
+    if (unmet === undefined) return [];
+    return `${bind.origin}: ${bind.source} is on this node (${node.description.hostname}), which the constraint ${unmet} excludes. Use a config, a named volume or an absolute path on the nodes, or change the constraint`;
+  });
+}
+
+/** Asks the daemon's engine directly, for a cluster that cannot ask its nodes. */
+async function rejectRunningCompose(cli: CliEnv, endpoint: Endpoint, name: string): Promise<void> {
   const filters = { label: [`com.docker.compose.project=${name}`, 'com.docker.compose.config-hash'] };
   const path = `/containers/json?filters=${encodeURIComponent(JSON.stringify(filters))}`;
   const { status, body } = await cli.queryEngine(endpoint, path, {}, cli.interrupt);
-  if (status !== 200 || !Array.isArray(body) || body.length === 0) return;
-  throw new SwarmdError(
-    'FAILED_PRECONDITION',
-    `Docker Compose runs the project ${name} on this node, with the volumes and ports that the stack would use. Stop it first with "docker compose down", which keeps the volumes`,
-  );
+  if (status === 200 && Array.isArray(body) && body.length > 0)
+    throw failedPrecondition(composeRunsText(name, 'this node'));
 }

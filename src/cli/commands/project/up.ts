@@ -11,8 +11,7 @@ import { loadAnyFormat } from '../stack/manifests.ts';
 import { deployOptionsOf, REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
 import { deployStack, reportWarnings } from '../stack/deployment.ts';
 import { findProject, type ProjectFlags, withProjectFlags } from './find-project.ts';
-import { mayCall } from '../../connection/permitted.ts';
-import { keepWithData, rejectRunningCompose } from './this-machine.ts';
+import { keepWithData } from './this-machine.ts';
 
 interface UpFlags extends ProjectFlags {
   readonly build: boolean;
@@ -60,9 +59,7 @@ async function up(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const endpoint = endpointOf(command, cli);
   return await withApi(command, cli, async (api) => {
     if (!prune) await warnOfOrphans(cli, api, loaded);
-    if (!options.dryRun && (await mayCall(api, 'engine.read')))
-      await rejectRunningCompose(cli, endpoint, loaded.name);
-    const placed = await keepWithData(cli, api, endpoint, loaded);
+    const placed = await keepWithData(cli, api, endpoint, loaded, options);
     const plan = flags.build
       ? await buildImages(cli, command, api, placed, options)
       : await keepBuiltImages(api, placed);

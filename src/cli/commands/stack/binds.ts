@@ -8,6 +8,8 @@ import { mkdirSync, statSync } from 'node:fs';
 import { errorMessage } from '../../../base/errors.ts';
 import type { StackBind } from '../../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { pinsOf } from '../../../stacks/plan/project/members.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
@@ -18,7 +20,10 @@ export interface BindOptions {
   readonly isDryRun: boolean;
 }
 
-/** Creates the missing relative directories on this machine, and warns about sources that a task may not find. */
+/**
+ * Creates missing directories on this machine: relative ones, and all of a project's services that stay here. Warns
+ * about sources that a task may not find.
+ */
 export async function prepareBinds(
   cli: CliEnv,
   api: ApiConnection,
@@ -39,6 +44,9 @@ export async function prepareBinds(
       .filter(({ task }) => task.placement.constraints.some((one) => ONE_NODE.test(one)))
       .map(({ name }) => name),
   );
+  const ofProject = services.filter(isOfProject);
+  const here = ofProject.length === 0 ? '' : (await api.call('info', {})).nodeId;
+  const staying = new Set(ofProject.filter((spec) => pinsOf(spec).includes(here)).map(({ name }) => name));
   for (const bind of checked) {
     const { source, isRelative, isCreated } = bind;
     if (isRelative && nodes > 1 && !onOneNode.has(bind.service))
@@ -47,10 +55,12 @@ export async function prepareBinds(
         `${source} is a path of this machine, but the cluster has ${nodes} nodes; keep the service here with a constraint on node.hostname, or use a volume or config`,
       );
     if (!isMissing(source)) continue;
-    if (isRelative && isCreated) {
+    // A directory in the place of a socket would keep its program from starting.
+    const isHere = isRelative || (staying.has(bind.service) && !source.endsWith('.sock'));
+    if (isHere && isCreated) {
       const problem = isDryRun ? null : createDirectory(cli, source);
       if (problem !== null) warn(bind, problem);
-    } else if ((isRelative || nodes === 1) && !bind.isCreatedByNode)
+    } else if ((isHere || nodes === 1) && !bind.isCreatedByNode)
       warn(
         bind,
         `${source} does not exist, so the task will be rejected; create it, or set \`bind.create_host_path\``,

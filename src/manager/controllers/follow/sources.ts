@@ -38,6 +38,7 @@ import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { StateView } from '../../state/view.ts';
 import { storedAuth } from './core/auto-update.ts';
 import { definitionDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
+import { isProject, placeProject } from './project.ts';
 import { lookUpImage } from './image-lookup.ts';
 import type { LoadedCommit, Remote, Repositories } from '../../calls/repositories.ts';
 import { revisionDigest } from './source-view.ts';
@@ -83,7 +84,9 @@ export async function followSource(
   const remote = orThrow(remoteOf(view, spec));
   // This names a missing branch more plainly than a fetch does.
   orThrow(await repositoriesOf(context).head(remote, signal));
-  const loaded = orThrow(await repositoriesOf(context).load(remote, stack, null, signal));
+  const loaded = orThrow(
+    await repositoriesOf(context).load({ ...remote, isProject: isProject(view, stack) }, stack, null, signal),
+  );
   const { request, warnings } = await prepare(context, target, loaded, signal);
   const result = (changes: StackChanges): ApiResult<'source.follow'> => ({
     commit: loaded.commit,
@@ -170,13 +173,18 @@ export async function syncSource(
   const step = nextStep(source, head.value, mode, view.get('stack', source.id)?.atomic?.state === 'watching');
   if (step.kind === 'current') return await record(healthy, unchanged);
   if (step.kind === 'wait') return unchanged;
-  const load = await repositoriesOf(context).load(remote.value, source.id, step.ancestor, signal);
+  const load = await repositoriesOf(context).load(
+    { ...remote.value, isProject: isProject(view, source.id) },
+    source.id,
+    step.ancestor,
+    signal,
+  );
   if (!load.ok) return await fail({ ...load.reason, commit: load.reason.commit || head.value });
   const loaded = load.value;
   const passed = mode === 'force' ? null : withoutDeployment(context, healthy, loaded);
   if (passed !== null) return await record(passed, ok({ commit: loaded.commit, changes: null }));
-  const { request, warnings } = await prepare(context, source, loaded, signal);
   try {
+    const { request, warnings } = await prepare(context, source, loaded, signal);
     return await locked('all', async () => {
       const changes = await deploy(context, parseTarget(request), null, signal);
       const all = [...warnings, ...changes.warnings];
@@ -257,11 +265,12 @@ async function prepare(
   for (const { id } of existing)
     for (const registry of Object.keys(view.get('credential', id)?.auths ?? {}))
       holdersByRegistry.getOrInsert(registry, []).push(id);
-  const warnings = [...loaded.warnings];
+  const placed = await placeProject(context, loaded, by, signal);
+  const warnings = [...placed.warnings];
   const lookups = new Semaphore(LOOKUPS_MAX);
   const services = await pinServices(
     spec.resolveImage,
-    loaded.definition.services,
+    placed.definition.services,
     { existing, pushed: [...view.all('image')] },
     async (image) => {
       if (image === '') return { image };

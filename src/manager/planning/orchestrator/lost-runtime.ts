@@ -15,7 +15,7 @@ import { isPrepared } from './handover.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
 import { reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { homesOf } from '../scheduler/volume-affinity.ts';
+import { hasHome } from '../scheduler/volume-affinity.ts';
 import { newMemo } from '../../state/memo.ts';
 import type { StateView } from '../../state/view.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
@@ -92,6 +92,6 @@ function isBound(view: StateView, task: Task): boolean {
     !mayRestart(task, 'eviction') ||
     isExclusive(view, task) ||
     overlapObstacle(service.spec) !== null ||
-    homesOf(view, task).length > 0
+    hasHome(view, task)
   );
 }

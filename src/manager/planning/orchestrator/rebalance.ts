@@ -22,7 +22,7 @@ import { preparePipeline } from '../scheduler/pipeline.ts';
 import { recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
-import { homesOf } from '../scheduler/volume-affinity.ts';
+import { hasHome } from '../scheduler/volume-affinity.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { isDue } from './deadline.ts';
@@ -131,7 +131,7 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgr
   const movable = slots.flatMap((slot) => {
     const task = slot.active.length === 1 ? slot.active[0] : undefined;
     if (task === undefined || isBelowPartition(service.spec, task)) return [];
-    return isUp(task) && homesOf(view, task).length === 0 ? [task] : [];
+    return isUp(task) && !hasHome(view, task) ? [task] : [];
   });
   const sample = movable[0];
   if (sample === undefined) return;

@@ -23,6 +23,8 @@ import { holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts'
 import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
+import { anonymousPrefix, isOfProject } from '../../../model/stack/project.ts';
+import { anonymousHolders, lastUser } from './anonymous-volumes.ts';
 import { constraintsOf, requiredOf } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
 import { type NodeInfo, tasksOf } from './node-info.ts';
@@ -56,7 +58,7 @@ function holderInfo(view: StateView, record: VolumeLocation): NodeInfo | undefin
 }
 
 /** The task's own recorded volumes, the most recently placed first. */
-export function homesOf(view: StateView, task: Task): readonly Home[] {
+function homesOf(view: StateView, task: Task): readonly Home[] {
   const homes = localVolumes(task).flatMap((volume): Home[] => {
     const record = view.get('volume', volume.id);
     const info = record && holderInfo(view, record);
@@ -65,8 +67,14 @@ export function homesOf(view: StateView, task: Task): readonly Home[] {
   return homes.sort((a, b) => placedAt(b.record) - placedAt(a.record));
 }
 
+/** Whether moving the task would take it away from its data. */
+export function hasHome(view: StateView, task: Task): boolean {
+  return homesOf(view, task).length > 0 || anonymousHolders(view, task).length > 0;
+}
+
 /** Whether the placement of the task may differ from that of the other tasks of its service. */
 export function hasKnownVolumes(view: StateView, task: Task): boolean {
+  if (isOfProject(task.serviceAnnotations)) return true;
   return localVolumes(task).some(({ name, isPerSlot }) => isPerSlot || view.derived(volumeIndex).has(name));
 }
 
@@ -88,7 +96,11 @@ export function volumeBinding(view: StateView, task: Task, time: PlanTime): Volu
   // Further replicas that share a volume name are expected to get their own copies.
   const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
   const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
-  return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait);
+  return (
+    bindToOtherServices(search, mayWait) ??
+    bindToReporters(search, mayWait) ??
+    (isGivenUp ? null : bindToAnonymous(search, spec.placement.volumeAffinity !== 'preferred'))
+  );
 }
 
 interface Search {
@@ -187,6 +199,35 @@ function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null
     });
   });
   return bindToCopies(search, found, mayWait);
+}
+
+/** Binds a project's task to the anonymous volumes of its slot, unless a constraint excludes their node. */
+function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | null {
+  const { view, task } = search;
+  if (!isOfProject(task.serviceAnnotations)) return null;
+  const copiesOn = (nodeId: string): { name: string; info: NodeInfo }[] => {
+    const info = view.derived(clusterUsage).get(nodeId);
+    return info !== undefined && constraintsHold(requiredOf(task), info.node)
+      ? [{ name: `${anonymousPrefix(task)}-*`, info }]
+      : [];
+  };
+  const last = lastUser(view, task);
+  const reported = anonymousHolders(view, task).flatMap(({ id }) => copiesOn(id));
+  if (reported.length > 0) {
+    const latest = reported.filter(({ info }) => info.node.id === last?.nodeId);
+    const binding = bindToCopies({ ...search, isRequired }, latest.length > 0 ? latest : reported, true);
+    if (binding === null || !isRequired || binding.holders.some(({ takesTasks }) => takesTasks))
+      return binding;
+    return {
+      ...binding,
+      reason: `${describeWait(binding)}; to start without its anonymous volumes, set the volume affinity to preferred`,
+    };
+  }
+  // A report takes seconds, and omits the volumes of a task from before the project's label.
+  if (last === undefined) return null;
+  const mayHaveData =
+    ['failed', 'complete'].includes(last.status.state) || !isOfProject(last.serviceAnnotations);
+  return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(last.nodeId), false) : null;
 }
 
 /** Replicas that share a name still spread: each takes a copy that no other one uses. */

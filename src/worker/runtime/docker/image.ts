@@ -51,7 +51,9 @@ export interface EnsuredImage {
   readonly note?: string;
 }
 
-type InspectedImage = ImageInfo & { readonly Config?: { readonly Entrypoint?: readonly string[] | null } };
+type InspectedImage = ImageInfo & {
+  readonly Config?: { readonly Entrypoint?: readonly string[] | null; readonly Volumes?: object | null };
+};
 
 /** One pull, or one check of a tag. */
 interface Pull {
@@ -140,6 +142,11 @@ export class DockerImages {
 
   #notePull({ image }: Pull, policy = ''): void {
     if (pullPeriodMs(policy) !== null) this.#pulledAtMs.set(image, this.#clock.monotonicMs());
+  }
+
+  /** The paths of the image's `VOLUME` instructions. */
+  async volumesOf(image: string, signal: AbortSignal): Promise<string[]> {
+    return Object.keys((await this.#inspect(image, signal))?.Config?.Volumes ?? {});
   }
 
   async #inspect(image: string, signal: AbortSignal): Promise<InspectedImage | null> {

@@ -63,7 +63,7 @@ export interface FileMount {
   readonly target: string;
 }
 
-function targetOf(mount: string | Dockerode.MountSettings): string {
+export function targetOf(mount: string | Dockerode.MountSettings): string {
   return resolve('/', typeof mount === 'string' ? (mount.split(':')[1] ?? '') : mount.Target);
 }
 

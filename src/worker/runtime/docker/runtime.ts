@@ -18,6 +18,8 @@ import type { ContainerStatus, NodeDescription, Task } from '../../../model/obje
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
 import { warningNote } from '../../../model/status/texts.ts';
 import { isNamedVolume } from '../../../model/workload/volumes.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
+import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { containerAddress, DockerChannels } from './channels.ts';
 import { containerCreateOptions, networkJoins, NODE_LABEL, TASK_LABEL } from './container-options.ts';
@@ -224,6 +226,8 @@ export class DockerRuntime implements Runtime {
     const nanoCpus = this.#engine.factsNow?.resources?.nanoCpus;
     const bare = containerCreateOptions(storage.task, setup, this.#options, nanoCpus);
     Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
+    if (isOfProject(task.serviceAnnotations) && setup.pod === undefined)
+      await this.#keepAnonymousVolumes(task, bare.body, signal);
     const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
     await this.#trackGarbage(task, 'volume', named);
     if (found !== null) await this.#containers.delete(found.id, signal);
@@ -257,6 +261,27 @@ export class DockerRuntime implements Runtime {
       throw error;
     }
     this.#ids.set(task.id, id);
+  }
+
+  async #keepAnonymousVolumes(
+    task: Task,
+    { Image = '', HostConfig = {} }: Dockerode.ContainerCreateOptions,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const engine: AnonymousVolumeEngine = {
+      find: (name) => this.#volumes.find(name, signal),
+      create: async (name, labels) => {
+        await this.#trackGarbage(task, 'volume', [name]);
+        await this.#volumes.create(name, labels, signal);
+      },
+      containers: () => this.#containers.search([`com.docker.swarm.service.id=${task.serviceId}`], signal),
+    };
+    HostConfig.Mounts = await lastingMounts(
+      engine,
+      task,
+      HostConfig,
+      await this.#images.volumesOf(Image, signal),
+    );
   }
 
   /** The scheduler checks the engine's version, but the engine may have been replaced since. */

@@ -1,6 +1,6 @@
 /**
- * Reports an engine's named volumes, and warns of mount options that an existing volume ignores. Never changes a
- * volume.
+ * Reports an engine's named volumes, and warns of mount options that an existing volume ignores. Never changes an
+ * existing volume.
  *
  * The list is cached until the engine reports a change, because listing queries every volume plugin.
  */
@@ -8,6 +8,7 @@ import type Dockerode from 'dockerode';
 import { isLocalStorage, REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
 import { type NodeVolumes, STACK_LABEL } from '../../../model/objects.ts';
 import type { Mount } from '../../../model/spec.ts';
+import { parseAnonymous } from '../../../model/stack/project.ts';
 import type { DockerEngine } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { FILES_VOLUME_PREFIX } from './files.ts';
@@ -16,21 +17,25 @@ import { TASK_VOLUME_PREFIX } from './storage/plan.ts';
 /** A volume as the engine describes it. */
 export interface EngineVolume extends Pick<Dockerode.VolumeInspectInfo, 'Name' | 'Driver'> {
   readonly Options?: Readonly<Record<string, string>> | null;
+  readonly Labels?: Readonly<Record<string, string>> | null;
   readonly CreatedAt?: string;
 }
 
-const ANONYMOUS = /^[0-9a-f]{64}$/;
+/** The names that the engine gives. */
+export const ANONYMOUS = /^[0-9a-f]{64}$/;
 
 /** What the node reports of its engine's volumes. */
 export function volumeReport(engineId: string, volumes: readonly EngineVolume[]): NodeVolumes {
   const createdAt = ({ CreatedAt = '' }: EngineVolume): number => Date.parse(CreatedAt) || 0;
+  // Anonymous volumes pile up, and must not push named ones out of the report.
+  const rank = ({ Name }: EngineVolume): number => (parseAnonymous(Name) === null ? 0 : 1);
   const named = volumes
     .filter(
       ({ Name }) =>
         !ANONYMOUS.test(Name) &&
         ![FILES_VOLUME_PREFIX, TASK_VOLUME_PREFIX].some((one) => Name.startsWith(one)),
     )
-    .sort((a, b) => createdAt(b) - createdAt(a) || (a.Name < b.Name ? -1 : 1));
+    .sort((a, b) => rank(a) - rank(b) || createdAt(b) - createdAt(a) || (a.Name < b.Name ? -1 : 1));
   const names = (isLocal: boolean): string[] =>
     named
       .filter(
@@ -92,6 +97,12 @@ export class DockerVolumes {
         .getVolume(name)
         .inspect({ abortSignal } as object)
         .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error))),
+    );
+  }
+
+  async create(name: string, labels: Readonly<Record<string, string>>, signal: AbortSignal): Promise<void> {
+    await this.#engine.call(`create volume ${name}`, signal, (abortSignal) =>
+      this.#engine.changes.createVolume({ Name: name, Labels: { ...labels }, abortSignal }),
     );
   }
 

@@ -192,7 +192,7 @@ test('a service that left the file stays until --remove-orphans', async (t) => {
   assert.equal(await services(), 'myappv2_a x');
 });
 
-test('down needs only the name, outwaits no lost node, succeeds twice, and never deletes volumes', async (t) => {
+test('down needs only the name, outwaits no lost node, and succeeds twice', async (t) => {
   const { cli, write, run, up, services } = await project(t, { 'compose.yaml': WEB });
   await up();
   cli.node.plan();
@@ -202,7 +202,7 @@ test('down needs only the name, outwaits no lost node, succeeds twice, and never
   const object = { ...node, status: { ...node.status, state: 'down' as const } };
   log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
   write('compose.yaml', 'services: {web: {image: "${REQUIRED:?}"}}');
-  assert.match(await run(125, 'down', '-v'), /never deletes data/);
+  assert.match(await run(1, 'down', '-v'), /REQUIRED/);
   assert.match(await run(0, 'down'), /Removing service myappv2_web[^]*nodes are down.*: vm/);
   assert.equal(await services(), '');
   assert.match(await run(0, 'down'), /stack myappv2 is not deployed/);

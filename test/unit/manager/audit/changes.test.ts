@@ -174,9 +174,10 @@ it('masks every field that a table does not list, with the keys inside it', () =
 });
 
 /** Methods that change the state, but need more than a cluster in memory. Those with secrets are in following.test.ts and sign-in.test.ts;
- * canary-stacks.test.ts has the promotion, and ../frameworks/access.test.ts the calls of frameworks. */
+ * canary-stacks.test.ts has the promotion, and ../frameworks/access.test.ts the calls of frameworks.
+ * project-data.test.ts deletes volumes. */
 const ELSEWHERE =
-  /^(?:source\.|framework\.|image\.|oidc\.|network\.(?:dis)?connect$|webhook\.test$|service\.promote$|certificate\.retry$)/;
+  /^(?:source\.|framework\.|image\.|oidc\.|network\.(?:dis)?connect$|volume\.remove$|webhook\.test$|service\.promote$|certificate\.retry$)/;
 
 it('every method leaves a record, and none has a secret that was sent or made', async () => {
   const root = await createCertificateAuthority({ clusterId: 'cluster', nowMs: 1_000 });

@@ -1,0 +1,88 @@
+/** The `-v` of `down`: names a project's volumes on all nodes, and deletes them once the stack is gone. */
+import { sleep } from '../../../base/clock.ts';
+import { escapeValue } from '../../../base/control-characters.ts';
+import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
+import { type VolumeFate, volumeFates } from '../../../stacks/plan/project/deletion.ts';
+import { mayCall } from '../../connection/permitted.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printFailure } from '../../output/errors.ts';
+import { printLine } from '../../output/format.ts';
+import { clusterLevel } from '../stack/managers.ts';
+import { waitUntilUnreported } from './inventory.ts';
+
+/** While a worker removes the containers of the stack. */
+const RETRY_MS = 1_000;
+const ATTEMPTS_MAX = 30;
+
+/**
+ * Prints what will be deleted and what stays, and returns the former. Throws if the caller may not delete volumes.
+ * @param declared the services of the files; null to go by the deployed ones.
+ */
+export async function announceVolumes(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  declared: readonly ServiceSpec[] | null,
+): Promise<VolumeFate[]> {
+  const advice = 'nothing was removed. Without -v, the volumes stay';
+  if (!(await mayCall(api, 'volume.remove')))
+    throw new SwarmdError('PERMISSION_DENIED', `deleting volumes needs the role operator; ${advice}`);
+  if ((await clusterLevel(api)) < LEVEL_0_3)
+    throw failedPrecondition(
+      `deleting volumes needs feature level ${LEVEL_0_3}, so upgrade the managers first; ${advice}`,
+    );
+  const deployed = (await api.call('service.list', { stack })).map(({ spec }) => spec);
+  const inventory = await api.call('volume.inventory', {
+    ...inventoryQuery(stack, declared ?? deployed),
+    images: [],
+  });
+  const fates = volumeFates(stack, declared, deployed, inventory);
+  for (const { name, hostname, keptBecause } of fates) {
+    const copy = `volume ${name} on ${hostname}`;
+    printLine(
+      cli,
+      escapeValue(keptBecause === null ? `Will delete ${copy}` : `Keeping ${copy}: ${keptBecause}`),
+    );
+  }
+  return fates.filter(({ keptBecause }) => keptBecause === null);
+}
+
+/** False if one of them remains. */
+export async function deleteVolumes(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  volumes: readonly VolumeFate[],
+): Promise<boolean> {
+  const deleted: VolumeFate[] = [];
+  for (const volume of volumes) {
+    try {
+      await deleteVolume(cli, api, stack, volume);
+      deleted.push(volume);
+      printLine(cli, escapeValue(`Deleted volume ${volume.name} on ${volume.hostname}`));
+    } catch (error) {
+      if (!(error instanceof SwarmdError) || !hasCode(error, 'FAILED_PRECONDITION')) throw error;
+      printFailure(cli, error);
+    }
+  }
+  await waitUntilUnreported(cli, api, deleted);
+  return deleted.length === volumes.length;
+}
+
+async function deleteVolume(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  { name, nodeId, hostname }: VolumeFate,
+): Promise<void> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    if ((await api.call('volume.remove', { stack, name, node: nodeId })).isRemoved) return;
+    await sleep(cli.clock, RETRY_MS, cli.interrupt);
+  }
+  throw failedPrecondition(
+    `cannot delete volume ${name} on ${hostname}: a container of the stack still has it; try again`,
+  );
+}

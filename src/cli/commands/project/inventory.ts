@@ -1,0 +1,82 @@
+/** Learns what the nodes hold of a project, and brings the scheduler's knowledge up to date with it. */
+import { sleep } from '../../../base/clock.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
+import { type InventoryQuery, reportedInventory, type StackInventory } from '../../../model/stack/project.ts';
+import { staleRecords } from '../../../stacks/plan/project/data-checks.ts';
+import { mayCall } from '../../connection/permitted.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+import { POLL_MS } from '../../wait.ts';
+import { clusterLevel } from '../stack/managers.ts';
+
+const REPORT_WAIT_MS = 30_000;
+
+export interface VolumeCopy {
+  readonly name: string;
+  readonly nodeId: string;
+}
+
+/** Until all managers are upgraded, it has only the nodes' last reports. */
+export async function takeInventory(api: ApiConnection, query: InventoryQuery): Promise<StackInventory> {
+  if ((await clusterLevel(api)) >= LEVEL_0_3) return await api.call('volume.inventory', query);
+  const nodes = await api.call('node.list', {});
+  const isComplete =
+    (await mayCall(api, 'engine.read')) &&
+    nodes.every(({ description }) => (description.volumes?.local.length ?? Infinity) < REPORTED_VOLUMES_MAX);
+  return {
+    searched: isComplete ? query.volumes : [],
+    nodes: nodes.map((node) => reportedInventory(node, query.volumes)),
+    records: [],
+    shared: [],
+  };
+}
+
+export function withoutStaleRecords(inventory: StackInventory): StackInventory {
+  const stale = new Set(staleRecords(inventory));
+  return { ...inventory, records: inventory.records.filter((one) => !stale.has(one)) };
+}
+
+/** Keeps new tasks from waiting for volumes that were deleted while the project was down. */
+export async function forgetDeleted(
+  cli: CliEnv,
+  api: ApiConnection,
+  inventory: StackInventory,
+  isDryRun: boolean,
+): Promise<void> {
+  const stale = staleRecords(inventory);
+  const absent = inventory.nodes
+    .filter(({ isCurrent }) => isCurrent)
+    .flatMap(({ nodeId, hostname, volumes }) =>
+      inventory.searched
+        .filter((name) => !volumes.some((one) => one.name === name))
+        .map((name) => ({ name, nodeId, hostname })),
+    );
+  if (!isDryRun) await waitUntilUnreported(cli, api, absent);
+  for (const { name, nodeId, hostname } of absent) {
+    if (!stale.some((one) => one.name === name && one.nodeId === nodeId)) continue;
+    const mayAbandon = await mayCall(api, 'volume.abandon');
+    if (mayAbandon && !isDryRun) await api.call('volume.abandon', { name, node: nodeId });
+    const result = mayAbandon
+      ? 'the project starts without that copy'
+      : `its services wait until an operator runs "swarmd volume abandon ${name}"`;
+    printError(cli, `warning: volume ${name} was deleted from node ${hostname}; ${result}`);
+  }
+}
+
+/** A task that is placed while its node still reports a deleted volume would wait for that volume's data. */
+export async function waitUntilUnreported(
+  cli: CliEnv,
+  api: ApiConnection,
+  copies: readonly VolumeCopy[],
+): Promise<void> {
+  const deadlineMs = cli.clock.monotonicMs() + REPORT_WAIT_MS;
+  while (copies.length > 0 && cli.clock.monotonicMs() < deadlineMs) {
+    const nodes = await api.call('node.list', {});
+    const reports = new Map<string, readonly string[]>(
+      nodes.map(({ id, description }) => [id, description.volumes?.local ?? []]),
+    );
+    if (!copies.some(({ name, nodeId }) => reports.get(nodeId)?.includes(name))) return;
+    await sleep(cli.clock, POLL_MS, cli.interrupt);
+  }
+}

@@ -1,0 +1,29 @@
+/** Serves the leader's calls about the volumes and images of this node's engine. */
+import { failedPrecondition } from '../base/errors.ts';
+import { INVENTORY_METHOD, type InventoryQuery, REMOVE_VOLUME_METHOD } from '../model/stack/project.ts';
+import type { RpcHandlers } from '../rpc/types.ts';
+import { requestText } from '../worker/images/engine.ts';
+import {
+  engineInventory,
+  type EngineRequest,
+  removeEngineVolume,
+} from '../worker/runtime/docker/inventory.ts';
+
+/** Adds the methods to the handlers of a node's connection to the leader. */
+export function withInventoryCalls(
+  handlers: RpcHandlers,
+  nodeId: string,
+  engineHost: string | null,
+): RpcHandlers {
+  const engine = (signal: AbortSignal): EngineRequest => {
+    if (engineHost === null) throw failedPrecondition('the node has no container engine');
+    return (method, path) => requestText(engineHost, method, path, signal);
+  };
+  const calls: RpcHandlers['calls'] = {
+    [INVENTORY_METHOD]: (params, { signal }) =>
+      engineInventory(engine(signal), nodeId, params as InventoryQuery),
+    [REMOVE_VOLUME_METHOD]: (params, { signal }) =>
+      removeEngineVolume(engine(signal), nodeId, params as { stack: string; name: string }),
+  };
+  return { ...handlers, calls: { ...handlers.calls, ...calls } };
+}

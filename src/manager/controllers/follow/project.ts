@@ -1,0 +1,47 @@
+/** Keeps the services of a followed stack with their data, if `up` deployed it. */
+import { failedPrecondition } from '../../../base/errors.ts';
+import type { Caller } from '../../../model/access/caller.ts';
+import { imageNamed } from '../../../model/images/resolve.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
+import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
+import { pinsOf } from '../../../stacks/plan/project/members.ts';
+import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
+import type { FollowContext } from '../../calls/context.ts';
+import type { LoadedFiles } from '../../calls/repositories.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
+import type { StateView } from '../../state/view.ts';
+import { stackInventory } from '../stacks/inventory.ts';
+
+export function isProject(view: StateView, stack: string): boolean {
+  return objectsOf(view, stack).services.some(({ spec }) => isOfProject(spec));
+}
+
+/** Throws FAILED_PRECONDITION where `up` would refuse. `by` is the non-admin who set the source. */
+export async function placeProject(
+  context: FollowContext,
+  files: LoadedFiles,
+  by: Caller | undefined,
+  signal: AbortSignal,
+): Promise<LoadedFiles> {
+  const { view } = context;
+  const { definition } = files;
+  if (!isProject(view, definition.name)) return files;
+  const query = inventoryQuery(definition.name, definition.services);
+  const images = query.images.filter((image) => imageNamed(view.all('image'), image) === undefined);
+  const inventory = await stackInventory(
+    { ...context, caller: by ?? context.caller },
+    { ...query, images },
+    signal,
+  );
+  const deployed = objectsOf(view, definition.name).services;
+  const nodes = [...view.all('node')].toSorted((a, b) => a.meta.createdAt - b.meta.createdAt);
+  const here =
+    deployed.flatMap(({ spec }) => pinsOf(spec))[0] ??
+    nodes.find(({ manager }) => manager !== undefined)?.id ??
+    '';
+  const tasks = deployed.flatMap(({ id }) => [...view.tasksOfService(id)]);
+  const facts = { nodes, inventory, deployed, tasks, here, bound: new Set<string>() };
+  const { services, errors, warnings } = stayWithData(definition.name, definition.services, facts);
+  if (errors.length > 0) throw failedPrecondition(errors.join('\n'));
+  return { definition: { ...definition, services }, warnings: [...files.warnings, ...warnings] };
+}

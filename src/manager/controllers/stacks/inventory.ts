@@ -1,0 +1,118 @@
+/**
+ * Asks every node what it holds of a stack.
+ * Invariant: a caller with stack patterns learns only of volumes that the stack may mount, and only an admin learns the
+ * names of containers and which images an engine has.
+ */
+import { Semaphore } from '../../../base/semaphore.ts';
+import { isInScope } from '../../../model/access/caller.ts';
+import { isPermitted } from '../../../model/access/permissions.ts';
+import { imageReferenceProblem } from '../../../model/image-reference.ts';
+import type { ClusterNode, VolumeLocation } from '../../../model/objects.ts';
+import { volumeName } from '../../../model/placement/local-volumes.ts';
+import {
+  INVENTORY_METHOD,
+  type InventoryQuery,
+  type NodeInventory,
+  parseAnonymous,
+  reportedInventory,
+  type StackInventory,
+} from '../../../model/stack/project.ts';
+import { engineInventorySchema } from '../../../model/validation/inventory.ts';
+import { foreignVolume } from '../../admission/names.ts';
+import { need } from '../../admission/needs.ts';
+import { stackOf } from '../../admission/patterns.ts';
+import { ProposedState } from '../../admission/proposed-state.ts';
+import type { FollowContext } from '../../calls/context.ts';
+import { holderOf, locatesData, ownerOf } from '../../planning/scheduler/volume-data.ts';
+
+const ANSWER_TIMEOUT_MS = 10_000;
+const QUERIES_IN_FLIGHT_MAX = 128;
+
+export async function stackInventory(
+  context: FollowContext,
+  { stack, volumes, images }: InventoryQuery,
+  signal: AbortSignal,
+): Promise<StackInventory> {
+  const { view, caller } = context;
+  const state = new ProposedState(view);
+  const searched = volumes.filter(
+    (name) =>
+      caller.stacks === null ||
+      foreignVolume(state, stack, name) === null ||
+      state.isGranted(stack, need('volume', name).grant),
+  );
+  const seesEngine = isPermitted(caller, 'engine.read');
+  const query = {
+    stack,
+    volumes: searched,
+    images: images.filter((image) => seesEngine && imageReferenceProblem(image) === null),
+  };
+  const known = Map.groupBy(view.all('volume'), volumeName);
+  const inFlight = new Semaphore(QUERIES_IN_FLIGHT_MAX);
+  const nodes = await Promise.all(
+    Array.from(view.all('node'), async (node) => {
+      const answer = await inFlight.run(signal, () => ask(context, node, query, signal));
+      return answer ?? lastKnown(context, node, query, known);
+    }),
+  );
+  const names = [...new Set([...searched, ...nodes.flatMap((node) => node.volumes.map(({ name }) => name))])];
+  const records = names
+    .flatMap((name) => known.get(name) ?? [])
+    .filter((record) => locatesData(view, record))
+    .map((record) => {
+      const { service = '', slot = 0 } = record.user ?? {};
+      return {
+        name: volumeName(record),
+        nodeId: holderOf(view, record)?.id ?? record.nodeId,
+        service: service.startsWith(`${stack}_`) ? service : '',
+        slot,
+        isOrphaned: ownerOf(view, record) === undefined,
+      };
+    });
+  const shared = names.filter((name) =>
+    state
+      .volumeUses()(name)
+      .some(({ service }) => !service.pendingDelete && stackOf(service.spec) !== stack),
+  );
+  return { searched, nodes, records, shared };
+}
+
+/** Null if the node is away, has no engine or is too old. */
+async function ask(
+  { connectionOf, caller }: FollowContext,
+  { id, description }: ClusterNode,
+  query: InventoryQuery,
+  signal: AbortSignal,
+): Promise<NodeInventory | null> {
+  const answer = await connectionOf(id)
+    ?.call(INVENTORY_METHOD, query, { signal, timeoutMs: ANSWER_TIMEOUT_MS })
+    .catch(() => signal.throwIfAborted());
+  const { data } = engineInventorySchema.safeParse(answer);
+  if (data === undefined) return null;
+  const volumes = data.volumes.map((volume) => ({
+    ...volume,
+    owner: volume.owner === '' || isInScope(caller, volume.owner) ? volume.owner : '(hidden)',
+    writers: volume.writers.map((one) =>
+      isPermitted(caller, 'engine.read') ? one : { ...one, name: '(hidden)' },
+    ),
+  }));
+  return { ...data, volumes, nodeId: id, hostname: description.hostname, isCurrent: true };
+}
+
+/** The node's last report, without the data that was abandoned there. */
+function lastKnown(
+  { view }: FollowContext,
+  node: ClusterNode,
+  { stack, volumes }: InventoryQuery,
+  records: ReadonlyMap<string, readonly VolumeLocation[]>,
+): NodeInventory {
+  const isAbandoned = (name: string): boolean => {
+    const here = (records.get(name) ?? []).filter(({ nodeId }) => nodeId === node.id);
+    return here.length > 0 && here.every(({ abandoned }) => abandoned === true);
+  };
+  const anonymous = (node.description.volumes?.local ?? []).filter((name) => {
+    const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
+    return service !== undefined && stackOf(service.spec) === stack;
+  });
+  return reportedInventory(node, [...volumes.filter((name) => !isAbandoned(name)), ...anonymous]);
+}

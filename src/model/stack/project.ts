@@ -1,0 +1,107 @@
+/** Stacks that have Compose's meaning, and what the nodes hold of their data (ADR 97). */
+import type { ClusterNode, Task } from '../objects.ts';
+import type { Annotations } from '../spec.ts';
+
+/** Marks a service that `up` deployed. It is a label of the service, so adding it replaces no task. */
+export const PROJECT_LABEL = 'swarmd.project';
+
+export function isOfProject({ labels }: Pick<Annotations, 'labels'>): boolean {
+  return labels[PROJECT_LABEL] === 'true';
+}
+
+const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;
+
+/** How the names of a slot's anonymous volumes start. A digest of the target follows. */
+export function anonymousPrefix({ serviceId, slot }: Pick<Task, 'serviceId' | 'slot'>): string {
+  return `swarmd-anonymous-${serviceId}-${slot}`;
+}
+
+/** Null for the name of any other volume. */
+export function parseAnonymous(name: string): { readonly prefix: string; readonly serviceId: string } | null {
+  const [, prefix, serviceId = ''] = ANONYMOUS_VOLUME.exec(name) ?? [];
+  return prefix === undefined ? null : { prefix, serviceId };
+}
+
+/** The leader's calls to a node. */
+export const INVENTORY_METHOD = 'worker.inventory';
+export const REMOVE_VOLUME_METHOD = 'worker.remove-volume';
+
+/** The most volumes, and the most images, that one query names. */
+export const INVENTORY_NAMES_MAX = 2_000;
+
+export interface InventoryQuery {
+  readonly stack: string;
+  /** Wanted in addition to the volumes that were created for the stack. */
+  readonly volumes: readonly string[];
+  readonly images: readonly string[];
+}
+
+/** A volume on one node. */
+export interface HeldVolume {
+  readonly name: string;
+  readonly isLocal: boolean;
+  /** The stack or Compose project that it was created for; '' if none. */
+  readonly owner: string;
+  /** For an anonymous volume of the stack, the id of its service; otherwise ''. */
+  readonly anonymousOf: string;
+  /** The running containers outside the stack that can write to it. */
+  readonly writers: readonly { readonly name: string; readonly isTask: boolean }[];
+}
+
+/** What a node's engine has. */
+export interface EngineInventory {
+  readonly volumes: readonly HeldVolume[];
+  /** `isLocal`: it was built, loaded or tagged there, and not pulled. */
+  readonly images: readonly { readonly name: string; readonly isLocal: boolean }[];
+  /** Whether Docker Compose runs a project of the stack's name. */
+  readonly runsCompose: boolean;
+}
+
+export interface NodeInventory extends EngineInventory {
+  readonly nodeId: string;
+  readonly hostname: string;
+  /** False if the node did not answer. Only the names of its volumes are known then, from its last report. */
+  readonly isCurrent: boolean;
+}
+
+export interface StackInventory {
+  /** The volumes of the query that the caller may know about. */
+  readonly searched: readonly string[];
+  readonly nodes: readonly NodeInventory[];
+  /** Where the scheduler expects the data of each slot. */
+  readonly records: readonly {
+    readonly name: string;
+    readonly nodeId: string;
+    readonly service: string;
+    readonly slot: number;
+    /** Whether that service no longer exists. */
+    readonly isOrphaned: boolean;
+  }[];
+  /** The volumes that a service outside the stack mounts. */
+  readonly shared: readonly string[];
+}
+
+/** What is known of a node that cannot be asked. */
+export function reportedInventory(
+  { id, description }: Pick<ClusterNode, 'id' | 'description'>,
+  names: readonly string[],
+): NodeInventory {
+  const { local = [], other = [] } = description.volumes ?? {};
+  const volumes = names
+    .filter((name) => local.includes(name) || other.includes(name))
+    .map((name) => ({
+      name,
+      isLocal: local.includes(name),
+      owner: '',
+      anonymousOf: parseAnonymous(name)?.serviceId ?? '',
+      writers: [],
+    }));
+  return {
+    nodeId: id,
+    hostname: description.hostname,
+    isCurrent: false,
+    volumes,
+    images: [],
+    runsCompose: false,
+  };
+}

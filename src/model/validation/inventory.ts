@@ -1,0 +1,19 @@
+/** The schema of a node's answer to an inventory query. */
+import * as z from 'zod';
+import type { EngineInventory } from '../stack/project.ts';
+
+const name = z.string().max(1_024);
+
+export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
+  volumes: z.array(
+    z.object({
+      name,
+      isLocal: z.boolean(),
+      owner: name,
+      anonymousOf: name,
+      writers: z.array(z.object({ name, isTask: z.boolean() })),
+    }),
+  ),
+  images: z.array(z.object({ name, isLocal: z.boolean() })),
+  runsCompose: z.boolean(),
+});

@@ -1,0 +1,162 @@
+/** Works out on which nodes each service of a project can run, and where its data is. */
+import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { placementCheck } from '../../../model/placement/requirements.ts';
+import { containersOf } from '../../../model/pod.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { NodeInventory, StackInventory } from '../../../model/stack/project.ts';
+import { asksForNodes, type HostPath, hostPaths, hostTies, nodeVolumes, replicasOf } from './ties.ts';
+
+export const PIN = 'node.id==';
+
+export interface ProjectFacts {
+  readonly nodes: readonly ClusterNode[];
+  readonly inventory: StackInventory;
+  /** The stack's services and their tasks. */
+  readonly deployed: readonly Service[];
+  readonly tasks: readonly Task[];
+  /** The node that stands for Compose's one machine. */
+  readonly here: string;
+  /** The services that mount files of the project's directory, which is on that node. */
+  readonly bound: ReadonlySet<string>;
+}
+
+/** Something that only some nodes have. */
+export interface Location {
+  readonly what: string;
+  readonly nodeIds: readonly string[];
+}
+
+export interface Member {
+  readonly spec: ServiceSpec;
+  readonly volumes: readonly string[];
+  readonly paths: readonly HostPath[];
+  /** What it cannot run without. */
+  readonly needs: readonly Location[];
+  /** The data that it would leave behind on any other node. */
+  readonly keeps: readonly Location[];
+  /** Its images that no registry gave to any node, and that some nodes lack. */
+  readonly images: readonly Location[];
+  /** The node that an earlier deployment chose. */
+  readonly pins: readonly string[];
+  /** The nodes of its latest tasks. */
+  readonly current: readonly string[];
+  /** Whether it gets no single node: the file says so, or its replicas already have data on several. */
+  readonly isSpread: boolean;
+}
+
+export function nodesWith({ nodes }: StackInventory, has: (node: NodeInventory) => boolean): string[] {
+  return nodes.filter(has).map(({ nodeId }) => nodeId);
+}
+
+export function holdersOf(inventory: StackInventory, volume: string): string[] {
+  return nodesWith(inventory, ({ volumes }) => volumes.some(({ name }) => name === volume));
+}
+
+export function pinsOf({ task }: ServiceSpec): string[] {
+  return task.placement.constraints.flatMap((one) => (one.startsWith(PIN) ? one.slice(PIN.length) : []));
+}
+
+function currentNodes({ tasks }: ProjectFacts, service: Service | undefined): string[] {
+  const started = tasks
+    .filter(({ serviceId }) => serviceId === service?.id)
+    .filter(({ status }) => status.state === 'running' || status.container !== undefined)
+    .toSorted((a, b) => a.meta.createdAt - b.meta.createdAt);
+  return [...new Set(new Map(started.map(({ slot, nodeId }) => [slot, nodeId])).values())];
+}
+
+/** The nodes with the copies of a volume that the service has used. A record counts only if the node has the volume. */
+function usedCopies(
+  { inventory }: ProjectFacts,
+  spec: ServiceSpec,
+  volume: string,
+  mountedOn: readonly string[],
+): string[] {
+  const recorded = inventory.records
+    .filter(
+      ({ name, service, slot }) =>
+        name === volume && service === spec.name && slot <= Math.max(1, replicasOf(spec)),
+    )
+    .map(({ nodeId }) => nodeId);
+  return holdersOf(inventory, volume).filter((id) =>
+    (recorded.length > 0 ? recorded : mountedOn).includes(id),
+  );
+}
+
+function keptData(
+  { inventory }: ProjectFacts,
+  spec: ServiceSpec,
+  before: Service,
+  current: readonly string[],
+): Location[] {
+  const last = current.length > 0 ? current : pinsOf(before.spec);
+  const anonymous = nodesWith(inventory, ({ volumes }) =>
+    volumes.some(({ anonymousOf }) => anonymousOf === before.id),
+  );
+  const written = hostPaths(before.spec).filter(
+    ({ path, isWritten }) => isWritten && hostPaths(spec).some((one) => one.path === path),
+  );
+  return [
+    ...written.map(({ path }) => ({ what: `the files in ${path}`, nodeIds: last })),
+    {
+      what: 'its anonymous volumes',
+      nodeIds: anonymous.filter((id) => last.length === 0 || last.includes(id)),
+    },
+  ].filter(({ nodeIds }) => nodeIds.length > 0);
+}
+
+/** The nodes that have an image which the others cannot be expected to pull; empty if any node will do. */
+export function onlyHoldersOf(inventory: StackInventory, image: string): string[] {
+  const copies = inventory.nodes
+    .filter(({ isCurrent }) => isCurrent)
+    .map(({ images }) => images.find(({ name }) => name === image));
+  if (!copies.includes(undefined) || copies.some((one) => one?.isLocal === false)) return [];
+  return nodesWith(inventory, ({ images }) => images.some(({ name }) => name === image));
+}
+
+export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
+  const { inventory, nodes } = facts;
+  const before = facts.deployed.find((one) => one.spec.name === spec.name);
+  const current = currentNodes(facts, before);
+  // An external volume may turn out to be on shared storage.
+  const isEverywhere = (volume: string): boolean =>
+    inventory.nodes.every((node) =>
+      node.volumes.some(({ name, isLocal, owner }) => name === volume && !isLocal && owner === ''),
+    );
+  const volumes = [...new Set(nodeVolumes(spec))].filter((name) => !isEverywhere(name));
+  const copies = volumes.map((name) => {
+    const isMounted = before !== undefined && nodeVolumes(before.spec).includes(name);
+    const used = usedCopies(facts, spec, name, isMounted ? current : []);
+    return { what: `volume ${name}`, used, nodeIds: used.length > 0 ? used : holdersOf(inventory, name) };
+  });
+  const allowed = nodes.filter(placementCheck(spec.task.placement)).map(({ id }) => id);
+  const keeps = before === undefined ? [] : keptData(facts, spec, before, current);
+  const isScattered =
+    replicasOf(spec) > 1 &&
+    (copies.some(({ used }) => used.length > 1) || keeps.some(({ nodeIds }) => nodeIds.length > 1));
+  const isBound = facts.bound.has(spec.name);
+  const isSpread = asksForNodes(spec) || isScattered || allowed.length === 0;
+  return {
+    spec,
+    volumes,
+    paths: hostPaths(spec),
+    needs: [
+      ...(isBound ? [{ what: "the project's directory", nodeIds: [facts.here] }] : []),
+      ...(allowed.length < nodes.length
+        ? [{ what: 'a node that its placement allows', nodeIds: allowed }]
+        : []),
+      ...(asksForNodes(spec) ? [] : copies),
+    ].filter(({ nodeIds }) => nodeIds.length > 0),
+    keeps,
+    images: containersOf(spec.task)
+      .map(({ image }) => ({ what: `image ${image}`, nodeIds: onlyHoldersOf(inventory, image) }))
+      .filter(({ nodeIds }) => nodeIds.length > 0),
+    pins: before === undefined ? [] : pinsOf(before.spec),
+    current,
+    isSpread: isSpread && !isBound,
+  };
+}
+
+/** All that keeps the service on a node, in words. */
+export function tiesOf({ spec, volumes, images }: Member): string[] {
+  return [...hostTies(spec), ...volumes.map((name) => `volume ${name}`), ...images.map(({ what }) => what)];
+}

@@ -1,0 +1,208 @@
+/**
+ * Keeps services with their data and with each other, as they are under Compose, where there is one machine (ADR 97).
+ * Invariant: no service is sent away from a named volume that has its data, and none from other data without a warning.
+ */
+import { type ClusterNode, isNodeUp } from '../../../model/objects.ts';
+import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
+import { barringTaint } from '../../../model/placement/taints.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { PROJECT_LABEL } from '../../../model/stack/project.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
+import { dataFindings, type Findings, hostsOf } from './data-checks.ts';
+import {
+  holdersOf,
+  type Location,
+  type Member,
+  memberOf,
+  PIN,
+  type ProjectFacts,
+  tiesOf,
+} from './members.ts';
+import { groupsOf, hostTies, replicasOf, sharedPaths } from './ties.ts';
+
+export interface PlacedProject extends Findings {
+  readonly services: readonly ServiceSpec[];
+  readonly notes: readonly string[];
+}
+
+type Homes = ReadonlyMap<Member, string>;
+
+/** Labels the services, makes `required` the default volume affinity, and constrains those that need it to one node. */
+export function stayWithData(
+  stack: string,
+  services: readonly ServiceSpec[],
+  facts: ProjectFacts,
+): PlacedProject {
+  const members = services.map((spec) => memberOf(facts, spec));
+  const { errors, warnings } = dataFindings(stack, services, facts);
+  const homes = new Map<Member, string>();
+  const placed = members.filter(({ isSpread }) => !isSpread);
+  for (const group of groupsOf(placed, (a, b) => sharesContainer(a, b) || sharedData(a, b).length > 0)) {
+    const isUnitable =
+      nodesWithAll(
+        facts,
+        group.flatMap(({ needs, keeps }) => [...needs, ...keeps]),
+      ).length > 0;
+    for (const part of isUnitable ? [group] : groupsOf(group, sharesContainer)) {
+      const home = chooseNode(facts, part);
+      if (home === undefined) errors.push(conflictText(facts, part));
+      else if (needsConstraint(facts, group)) for (const member of part) homes.set(member, home);
+      if (home !== undefined) warnings.push(...part.flatMap((member) => moveWarnings(facts, member, home)));
+    }
+  }
+  if (facts.nodes.length > 1) warnings.push(...splitWarnings(facts, members, homes));
+  return {
+    services: members.map((member) => placedSpec(member.spec, homes.get(member))),
+    errors,
+    warnings,
+    notes: facts.nodes.length > 1 ? homeNotes(facts, homes) : [],
+  };
+}
+
+function sharesContainer(a: Member, b: Member): boolean {
+  return a.spec.task.shares?.some(({ service }) => service === b.spec.name) === true;
+}
+
+function sharedData(a: Member, b: Member): string[] {
+  const volumes = a.volumes.filter((name) => b.volumes.includes(name));
+  return [...volumes.map((name) => `volume ${name}`), ...sharedPaths(a.paths, b.paths)];
+}
+
+function nodesWithAll({ nodes }: ProjectFacts, locations: readonly Location[]): ClusterNode[] {
+  return nodes.filter(({ id }) => locations.every(({ nodeIds }) => nodeIds.includes(id)));
+}
+
+/** Volume affinity is enough for a single task whose volumes are new or recorded, and it follows a node that rejoins. */
+function needsConstraint({ inventory, bound }: ProjectFacts, group: readonly Member[]): boolean {
+  const isUnrecorded = (volume: string): boolean =>
+    holdersOf(inventory, volume).length > 0 && !inventory.records.some(({ name }) => name === volume);
+  return group.some(({ spec, volumes, images, pins }) => {
+    if (bound.has(spec.name) || hostTies(spec).length > 0 || images.length > 0) return true;
+    return (
+      volumes.length > 0 &&
+      (group.length > 1 || replicasOf(spec) > 1 || pins.length > 0 || volumes.some(isUnrecorded))
+    );
+  });
+}
+
+function takes(node: ClusterNode, { task }: ServiceSpec): boolean {
+  const { runtimes, resources } = node.description;
+  const { nanoCpus = 0, memoryBytes = 0, generic = {} } = task.resources.reservations ?? {};
+  return (
+    isNodeUp(node) &&
+    node.spec.availability === 'active' &&
+    runtimes.includes(task.runtime) &&
+    barringTaint(node.spec.taints, task.placement.tolerations) === undefined &&
+    nanoCpus <= resources.nanoCpus &&
+    memoryBytes <= resources.memoryBytes &&
+    Object.keys(generic).every((kind) => kind in resources.generic)
+  );
+}
+
+/** Undefined if no node has all that the members need. */
+function chooseNode(facts: ProjectFacts, part: readonly Member[]): string | undefined {
+  const usesHost = ({ spec }: Member): boolean => hostTies(spec).length > 0;
+  const volumes = part.flatMap((member) => member.volumes);
+  // Most important first. A wish that none of the remaining nodes meets is skipped.
+  const wishes: (readonly string[])[] = [
+    ...part.flatMap(({ keeps }) => keeps.map(({ nodeIds }) => nodeIds)),
+    facts.inventory.records.flatMap(({ name, nodeId }) => (volumes.includes(name) ? nodeId : [])),
+    part.filter(usesHost).flatMap(({ pins }) => pins),
+    ...part.flatMap(({ images }) => images.map(({ nodeIds }) => nodeIds)),
+    facts.nodes.filter((node) => part.every(({ spec }) => takes(node, spec))).map(({ id }) => id),
+    part.flatMap(({ pins }) => pins),
+    part.some(usesHost) ? [facts.here] : [],
+    part.flatMap(({ current }) => current),
+    [facts.here],
+  ];
+  let candidates = nodesWithAll(
+    facts,
+    part.flatMap(({ needs }) => needs),
+  ).map(({ id }) => id);
+  for (const wish of wishes) {
+    const met = candidates.filter((id) => wish.includes(id));
+    if (met.length > 0) candidates = met;
+  }
+  return candidates.toSorted()[0];
+}
+
+function namesOf(members: readonly Member[]): string {
+  return members.map(({ spec }) => spec.name).join(', ');
+}
+
+function conflictText(facts: ProjectFacts, part: readonly Member[]): string {
+  const needs = part.flatMap((member) =>
+    member.needs.map(({ what, nodeIds }) => `${what} (${hostsOf(facts, nodeIds)})`),
+  );
+  return `no node has all that ${namesOf(part)} needs: ${[...new Set(needs)].join(', ')}. Move the data or change the placement; to start on an empty volume, set "x-volume-affinity: preferred" under deploy.placement`;
+}
+
+function moveWarnings(
+  facts: ProjectFacts,
+  { spec, keeps, pins, volumes, current }: Member,
+  home: string,
+): string[] {
+  const host = hostsOf(facts, [home]);
+  const left = keeps.filter(({ nodeIds }) => !nodeIds.includes(home));
+  const ambiguous = volumes.filter(
+    (name) => current.length === 0 && holdersOf(facts.inventory, name).length > 1,
+  );
+  return [
+    ...(facts.bound.has(spec.name) && pins.some((id) => id !== home)
+      ? [`${spec.name} moves here from another node; the files in its relative binds do not move with it`]
+      : []),
+    ...left.map(
+      ({ what, nodeIds }) => `${spec.name} moves to ${host}; ${what} stay on ${hostsOf(facts, nodeIds)}`,
+    ),
+    ...ambiguous.map(
+      (name) =>
+        `volume ${name} exists on ${hostsOf(facts, holdersOf(facts.inventory, name))}; ${spec.name} uses the one on ${host}`,
+    ),
+  ];
+}
+
+/** A warning for each volume or directory that is one under Compose, and several here. */
+function splitWarnings(facts: ProjectFacts, members: readonly Member[], homes: Homes): string[] {
+  const users = new Map<string, Set<Member>>();
+  for (const a of members) {
+    for (const b of members) {
+      const isApart =
+        a === b ? a.isSpread && replicasOf(a.spec) > 1 : a.isSpread || homes.get(a) !== homes.get(b);
+      for (const what of isApart ? sharedData(a, b) : []) users.getOrInsert(what, new Set()).add(a).add(b);
+    }
+  }
+  return Array.from(users, ([what, all]) => {
+    const places = Array.from(all, (member) => {
+      const home = homes.get(member);
+      return `${member.spec.name} (${hostsOf(facts, home === undefined ? member.current : [home]) || 'any node'})`;
+    });
+    return `${what} is not shared between nodes, so the tasks of ${places.join(', ')} may see different files. To unite them, run "swarmd down", keep the data on one node only, and allow them all to run there`;
+  });
+}
+
+/** One line for each node. Relative binds have notes of their own. */
+function homeNotes(facts: ProjectFacts, homes: Homes): string[] {
+  const unbound = homes.keys().filter(({ spec }) => !facts.bound.has(spec.name));
+  return Array.from(
+    Map.groupBy(unbound, (member) => homes.get(member) ?? ''),
+    ([home, members]) => {
+      const reasons = members.map(
+        (one) => `${one.spec.name} (${tiesOf(one).join(', ') || 'shares with another'})`,
+      );
+      return `kept on node ${hostsOf(facts, [home])}: ${reasons.join(', ')}`;
+    },
+  );
+}
+
+function placedSpec(spec: ServiceSpec, home: string | undefined): ServiceSpec {
+  let { placement } = spec.task;
+  if (
+    !isGlobal({ spec }) &&
+    placement.volumeAffinity === undefined &&
+    localVolumeSources(spec.task).length > 0
+  )
+    placement = { ...placement, volumeAffinity: 'required' };
+  if (home !== undefined && !placement.constraints.includes(PIN + home))
+    placement = { ...placement, constraints: [...placement.constraints, PIN + home] };
+  return { ...spec, labels: { ...spec.labels, [PROJECT_LABEL]: 'true' }, task: { ...spec.task, placement } };
+}

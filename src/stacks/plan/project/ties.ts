@@ -1,0 +1,115 @@
+/** What ties a service to a machine, and services to each other. */
+import { isLocalStorage, localVolumeSources } from '../../../model/placement/local-volumes.ts';
+import { STACK_LABEL } from '../../../model/objects.ts';
+import { containersOf } from '../../../model/pod.ts';
+import type { Mount, ServiceSpec } from '../../../model/spec.ts';
+import { isTemplate } from '../../../model/task-template.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
+import { isNamedVolume } from '../../../model/workload/volumes.ts';
+
+function mountsOf({ task }: ServiceSpec): Mount[] {
+  return containersOf(task).flatMap(({ mounts }) => mounts);
+}
+
+export interface EngineVolumeUse {
+  /** May be a template. */
+  readonly name: string;
+  readonly isExternal: boolean;
+  readonly isWritten: boolean;
+}
+
+/** The named volumes that containers mount. The loader labels all but the external ones. */
+export function engineVolumes(services: readonly ServiceSpec[]): EngineVolumeUse[] {
+  return services
+    .filter(({ task }) => task.runtime === 'docker')
+    .flatMap(mountsOf)
+    .filter(isNamedVolume)
+    .map(({ source = '', volume, readOnly }) => ({
+      name: source,
+      isExternal: volume?.labels?.[STACK_LABEL] === undefined,
+      isWritten: !readOnly,
+    }));
+}
+
+/** The volumes of which each node would have its own. */
+export function nodeVolumes(spec: ServiceSpec): string[] {
+  return mountsOf(spec)
+    .filter(isNamedVolume)
+    .filter(({ volume = {} }) => isLocalStorage(volume) || volume.driverOptions?.['type'] === 'tmpfs')
+    .flatMap(({ source = '' }) => (isTemplate(source) ? [] : source));
+}
+
+export interface HostPath {
+  readonly path: string;
+  /** Whether the service may keep data there. */
+  readonly isWritten: boolean;
+}
+
+/** Sockets, the kernel's files and the time zone are often mounted without `ro`, and hold no data. */
+const NO_DATA = /\.sock$|^\/(?:dev|proc|sys)(?:\/|$)|^\/etc\/(?:localtime|timezone)$/;
+
+/** The paths of bind mounts, of devices, and of volumes that stand for either. */
+export function hostPaths(spec: ServiceSpec): HostPath[] {
+  const mounted = mountsOf(spec).flatMap(({ type, source = '', readOnly, volume = {} }) => {
+    const device = isLocalStorage(volume) ? volume.driverOptions?.['device'] : undefined;
+    const path = type === 'bind' ? source : device;
+    return path === undefined ? [] : { path, isWritten: !readOnly && !NO_DATA.test(path) };
+  });
+  const devices = containersOf(spec.task).flatMap((one) => one.devices ?? []);
+  return [...mounted, ...devices.map(({ source }) => ({ path: source, isWritten: false }))];
+}
+
+/** All that the service uses of its machine but volumes, in words. */
+export function hostTies(spec: ServiceSpec): string[] {
+  const hasRequests = containersOf(spec.task).some(({ deviceRequests = [] }) => deviceRequests.length > 0);
+  return [
+    ...new Set(hostPaths(spec).map(({ path }) => path)),
+    ...(hasRequests ? ['devices'] : []),
+    ...(spec.task.networks.some(({ target }) => target === 'host') ? ["the host's network"] : []),
+  ];
+}
+
+export function replicasOf({ mode }: ServiceSpec): number {
+  return mode.kind === 'replicated' ? mode.replicas : 1;
+}
+
+/** Whether the file has a setting, unknown to Compose, that asks for tasks on several nodes or lets them move. */
+export function asksForNodes(spec: ServiceSpec): boolean {
+  const {
+    maxReplicasPerNode,
+    preferences,
+    volumeAffinity,
+    affinities = [],
+    spreadLimits = [],
+    replicaLimits = [],
+  } = spec.task.placement;
+  if (isGlobal({ spec }) || volumeAffinity === 'preferred' || localVolumeSources(spec.task).some(isTemplate))
+    return true;
+  if (affinities.some(({ required }) => required)) return true;
+  const spreads = maxReplicasPerNode + preferences.length + spreadLimits.length + replicaLimits.length > 0;
+  return spreads && replicasOf(spec) > 1;
+}
+
+function isWithin(path: string, directory: string): boolean {
+  return `${path}/`.startsWith(directory.replace(/\/*$/, '/'));
+}
+
+/** The paths of `own` through which it exchanges files with `other`. */
+export function sharedPaths(own: readonly HostPath[], other: readonly HostPath[]): string[] {
+  const meet = (a: HostPath, b: HostPath): boolean =>
+    (a.isWritten || b.isWritten) && (isWithin(a.path, b.path) || isWithin(b.path, a.path));
+  return own.filter((a) => other.some((b) => meet(a, b))).map(({ path }) => path);
+}
+
+/** The connected components of `items`. */
+export function groupsOf<T>(items: readonly T[], isLinked: (a: T, b: T) => boolean): T[][] {
+  const rest = new Set(items);
+  return items.flatMap((first) => {
+    if (!rest.delete(first)) return [];
+    const group = [first];
+    for (const member of group)
+      for (const other of rest)
+        if ((isLinked(member, other) || isLinked(other, member)) && rest.delete(other)) group.push(other);
+    return [group];
+  });
+}

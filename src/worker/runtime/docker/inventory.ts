@@ -1,0 +1,130 @@
+/** Tells the leader what the engine holds of a stack now, and deletes a volume at its request. */
+import type Dockerode from 'dockerode';
+import { failedPrecondition, hasCode } from '../../../base/errors.ts';
+import { type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
+import { STACK_LABEL } from '../../../model/objects.ts';
+import { isLocalStorage } from '../../../model/placement/local-volumes.ts';
+import {
+  type EngineInventory,
+  type HeldVolume,
+  type InventoryQuery,
+  parseAnonymous,
+} from '../../../model/stack/project.ts';
+import { ADOPTED_LABEL } from './anonymous-volumes.ts';
+import { NODE_LABEL, TASK_LABEL } from './container-options.ts';
+import { ANONYMOUS, type EngineVolume } from './volumes.ts';
+
+/** Resolves to the body of the response. Throws NOT_FOUND for the status 404. */
+export type EngineRequest = (method: 'GET' | 'DELETE', path: string) => Promise<string>;
+
+const COMPOSE_PROJECT = 'com.docker.compose.project';
+
+async function find<T>(request: EngineRequest, path: string): Promise<T | null> {
+  try {
+    return JSON.parse(await request('GET', path)) as T;
+  } catch (error) {
+    if (hasCode(error, 'NOT_FOUND')) return null;
+    throw error;
+  }
+}
+
+function ownerOf({ Labels }: EngineVolume): string {
+  return Labels?.[STACK_LABEL] ?? Labels?.[COMPOSE_PROJECT] ?? '';
+}
+
+/** Tasks of Docker's Swarm mode, and of the machine's earlier membership, are not this node's. */
+function isTask({ Labels }: Dockerode.ContainerInfo, nodeId: string): boolean {
+  return Labels[TASK_LABEL] !== undefined && Labels[NODE_LABEL] === nodeId;
+}
+
+function isTaskOf(container: Dockerode.ContainerInfo, nodeId: string, stack: string): boolean {
+  return isTask(container, nodeId) && container.Labels[STACK_LABEL] === stack;
+}
+
+function nameOf({ Names, Id }: Dockerode.ContainerInfo): string {
+  return Names[0]?.slice(1) ?? Id;
+}
+
+export async function engineInventory(
+  request: EngineRequest,
+  nodeId: string,
+  query: InventoryQuery,
+): Promise<EngineInventory> {
+  const { stack } = query;
+  const running = JSON.parse(await request('GET', '/containers/json')) as Dockerode.ContainerInfo[];
+  const all =
+    (JSON.parse(await request('GET', '/volumes')) as { Volumes: EngineVolume[] | null }).Volumes ?? [];
+  const { own = [], others = [] } = Object.groupBy(running, (one) =>
+    isTaskOf(one, nodeId, stack) ? 'own' : 'others',
+  );
+  const anonymous = anonymousVolumes(
+    all.filter((one) => ownerOf(one) === stack),
+    own,
+  );
+  const volumes = all
+    .filter((one) => query.volumes.includes(one.Name) || ownerOf(one) === stack || anonymous.has(one.Name))
+    .map(
+      (one): HeldVolume => ({
+        name: one.Name,
+        isLocal: isLocalStorage({ driver: one.Driver, driverOptions: one.Options ?? {} }),
+        owner: ownerOf(one),
+        anonymousOf: anonymous.get(one.Name) ?? '',
+        writers: others
+          .filter(({ Mounts }) => Mounts.some(({ Name, RW }) => Name === one.Name && RW))
+          .map((container) => ({ name: nameOf(container), isTask: isTask(container, nodeId) })),
+      }),
+    );
+  const images: EngineInventory['images'][number][] = [];
+  for (const name of query.images) {
+    const info = await find<ImageInfo>(request, `/images/${name}/json`);
+    if (info !== null) images.push({ name, isLocal: isLocalImage(name, info) });
+  }
+  // Tasks inherit the project's label from images that Compose built; only its containers have the hash.
+  const runsCompose = others.some(
+    ({ Labels }) => Labels[COMPOSE_PROJECT] === stack && 'com.docker.compose.config-hash' in Labels,
+  );
+  return { volumes, images, runsCompose };
+}
+
+/** The containerd store hides an image's origin, unless the engine records identities. */
+function isLocalImage(name: string, info: ImageInfo): boolean {
+  const origin = imageOrigin(name, info);
+  return origin === 'local' || (origin === 'unknown' && (info.Identity ?? null) !== null);
+}
+
+/** The ids of services, by the names of their anonymous volumes. */
+function anonymousVolumes(
+  volumes: readonly EngineVolume[],
+  tasks: readonly Dockerode.ContainerInfo[],
+): Map<string, string> {
+  const services = new Map<string, string>();
+  for (const { Mounts, Labels } of tasks)
+    for (const { Name = '' } of Mounts)
+      if (ANONYMOUS.test(Name)) services.set(Name, Labels['com.docker.swarm.service.id'] ?? '');
+  for (const { Name, Labels } of volumes) {
+    const [serviceId, adopted = ''] = [parseAnonymous(Name)?.serviceId, Labels?.[ADOPTED_LABEL]];
+    if (serviceId === undefined) continue;
+    services.set(Name, serviceId);
+    if (ANONYMOUS.test(adopted)) services.set(adopted, serviceId);
+  }
+  return services;
+}
+
+/** Resolves to false while a container of the stack, which the worker is about to remove, still has the volume. */
+export async function removeEngineVolume(
+  request: EngineRequest,
+  nodeId: string,
+  { stack, name }: { readonly stack: string; readonly name: string },
+): Promise<boolean> {
+  const path = `/volumes/${encodeURIComponent(name)}`;
+  const containers = JSON.parse(await request('GET', '/containers/json?all=1')) as Dockerode.ContainerInfo[];
+  const volume = await find<EngineVolume>(request, path);
+  if (volume === null) return true;
+  if (!['', stack].includes(ownerOf(volume)))
+    throw failedPrecondition(`it was created for ${ownerOf(volume)}`);
+  const users = containers.filter(({ Mounts }) => Mounts.some(({ Name }) => Name === name));
+  const other = users.find((one) => !isTaskOf(one, nodeId, stack));
+  if (other !== undefined) throw failedPrecondition(`container ${nameOf(other)} uses it`);
+  if (users.length === 0) await request('DELETE', path);
+  return users.length === 0;
+}

@@ -1,0 +1,313 @@
+/** `up` and `down -v` on two nodes, `vm` and `far`, whose engines are lists in memory. */
+import assert from 'node:assert/strict';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { STACK_LABEL } from '../../../../src/model/objects.ts';
+import { INVENTORY_METHOD } from '../../../../src/model/stack/project.ts';
+import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
+import {
+  engineInventory,
+  type EngineRequest,
+  removeEngineVolume,
+} from '../../../../src/worker/runtime/docker/inventory.ts';
+import { aCaller } from '../../../support/access/scene.ts';
+import { aNode } from '../../../support/fixtures/builders.ts';
+import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+import { aConnection } from '../../../support/fixtures/manager.ts';
+
+function anEngine() {
+  /** Their labels, by name. */
+  const volumes = new Map<string, Record<string, string>>();
+  const containers: object[] = [];
+  const images = new Map<string, object>();
+  const request: EngineRequest = async (method, path) => {
+    const [, kind, name] = path.split('/');
+    const all = Array.from(volumes, ([Name, Labels]) => ({ Name, Labels, Driver: 'local' }));
+    if (kind === 'containers') return JSON.stringify(containers);
+    if (name === undefined) return JSON.stringify({ Volumes: all });
+    const found = kind === 'images' ? images.get(name) : all.find(({ Name }) => Name === name);
+    if (found === undefined) throw new SwarmdError('NOT_FOUND', path);
+    if (method === 'DELETE') volumes.delete(name);
+    return JSON.stringify(found);
+  };
+  const run = (name: string, volume: string, Labels = {}) =>
+    containers.push({ Names: [`/${name}`], Labels, Mounts: [{ Name: volume, RW: true }] });
+  return { volumes, containers, images, request, run };
+}
+
+async function site(t: TestContext) {
+  const cli = await ManagedCli.start(t);
+  cli.cwd = mkdtempSync(join(tmpdir(), 'swarmd-project-'));
+  t.after(() => rmSync(cli.cwd, { recursive: true }));
+  const { log, nodeId, connections } = cli.node;
+  const { store } = log;
+  log.apply([{ kind: 'create', table: 'node', object: aNode('far') }]);
+  const [vm, far] = [anEngine(), anEngine()];
+  for (const node of Array.from(store.all('node'))) {
+    const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 } };
+    log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+    const { request } = node.id === nodeId ? vm : far;
+    const call = (method: string, params: unknown) =>
+      (method === INVENTORY_METHOD ? engineInventory : removeEngineVolume)(request, node.id, params as never);
+    connections.set(node.id, { ...aConnection(null), call });
+  }
+  const run = async (exitCode: number, ...args: string[]): Promise<string> => {
+    const result = await cli.run(...args);
+    assert.equal(result.exitCode, exitCode, result.stdout + result.stderr);
+    return result.stdout + result.stderr;
+  };
+  const write = (services: Record<string, object>, volumes: object = { data: {} }): void => {
+    const entries = Object.entries(services).map(([name, keys]) => [name, { image: 'x', ...keys }]);
+    writeFileSync(
+      join(cli.cwd, 'compose.yaml'),
+      JSON.stringify({ name: 'shop', services: Object.fromEntries(entries), volumes }),
+    );
+  };
+  /** Starts the tasks that are placed. */
+  const start = (): void => {
+    cli.node.plan();
+    const status = { state: 'running', at: log.nowMs, message: '', error: '' } as const;
+    log.apply(
+      Array.from(store.all('task'), ({ id, nodeId: on }) => ({
+        kind: 'report-task',
+        id,
+        nodeId: on as typeof nodeId,
+        status,
+      })),
+    );
+    cli.node.plan();
+  };
+  const down = (exitCode: number, ...args: string[]): Promise<string> => {
+    cli.interceptors.set('task.list', (call) => {
+      log.apply(
+        Array.from(store.all('task'), ({ id }) => ({ kind: 'delete', table: 'task', id, expect: null })),
+      );
+      return call();
+    });
+    return run(exitCode, 'down', ...args);
+  };
+  const homes = () =>
+    Object.fromEntries(
+      Array.from(store.all('service'), ({ spec }) => [
+        spec.name.replace('shop_', ''),
+        pinsOf(spec).join().replace(nodeId, 'vm'),
+      ]),
+    );
+  const up = (exitCode = 0) => run(exitCode, 'up', '--no-wait', '--resolve-image', 'never');
+  const deploy = (name = 'shop') =>
+    run(0, 'stack', 'deploy', '--resolve-image', 'never', '-c', 'compose.yaml', name);
+  return { cli, store, vm, far, run, write, start, down, homes, up, deploy };
+}
+
+const DATA = { volumes: ['data:/data'] };
+const OWN = { [STACK_LABEL]: 'shop' };
+const on = (host: string) => ({ deploy: { placement: { constraints: [`node.hostname==${host}`] } } });
+
+test('whatever ties a service to a machine keeps it there, with all that shares it', async (t) => {
+  const { cli, write, up, homes } = await site(t);
+  write({
+    socket: { volumes: ['/var/run/docker.sock:/s'] },
+    device: { devices: ['/dev/null:/dev/x'] },
+    bind: { volumes: [`${cli.cwd}/new:/d`] },
+    free: {},
+    agent: { volumes: ['/proc:/p:ro'], deploy: { mode: 'global' } },
+    db: { ...DATA, ...on('far') },
+    dump: { volumes: ['data:/data', `${cli.cwd}/dumps:/out`] },
+    upload: { volumes: [`${cli.cwd}/dumps/daily:/in:ro`] },
+    vpn: { network_mode: 'service:upload' },
+  });
+  assert.doesNotMatch(await up(), /warning/);
+  assert.deepEqual(homes(), {
+    socket: 'vm',
+    device: 'vm',
+    bind: 'vm',
+    free: '',
+    agent: '',
+    db: 'far',
+    dump: 'far',
+    upload: 'far',
+    vpn: 'far',
+  });
+  assert.deepEqual(
+    ['new', 'dumps'].map((name) => existsSync(join(cli.cwd, name))),
+    [true, false],
+  );
+  assert.doesNotMatch(await up(), /^[~+-] /m);
+});
+
+test('replicas share one volume, unless the file spreads them', async (t) => {
+  const { far, write, up, homes } = await site(t);
+  far.volumes.set('shop_data', {});
+  write({ web: { ...DATA, deploy: { replicas: 2 } } });
+  await up();
+  assert.deepEqual(homes(), { web: 'far' });
+  write({ web: { ...DATA, deploy: { replicas: 2, placement: { max_replicas_per_node: 1 } } } });
+  assert.match(await up(), /warning: volume shop_data is not shared between nodes/);
+  assert.deepEqual(homes(), { web: '' });
+});
+
+test('a missing external volume, and data that the service cannot reach, are errors', async (t) => {
+  const { far, write, up, homes } = await site(t);
+  write({ db: { volumes: ['data:/data', './conf:/conf'] } }, { data: { external: true } });
+  assert.match(await up(1), /no node has the external volume data/);
+  far.volumes.set('data', {});
+  assert.match(await up(1), /shop_db needs: the project's directory \(vm\), volume data \(far\)/);
+  assert.deepEqual(homes(), {});
+});
+
+test('other writers are found on any node, and named only to admins', async (t) => {
+  const { cli, far, write, up, homes } = await site(t);
+  write({ db: DATA });
+  far.volumes.set('shop_data', {});
+  far.run('shop-db-1', 'shop_data', {
+    'com.docker.compose.project': 'shop',
+    'com.docker.compose.config-hash': '1',
+  });
+  assert.match(await up(1), /Docker Compose runs the project shop on node far/);
+  far.containers.pop();
+  far.run('by-hand', 'shop_data');
+  assert.match(await up(1), /shop_data is in use on node far by container by-hand/);
+  cli.node.caller = aCaller('deployer');
+  assert.match(await up(1), /by container \(hidden\)/);
+  assert.deepEqual(homes(), {});
+  far.volumes.set('bank_data', {});
+  const { body } = await cli.node.send(
+    'POST',
+    '/swarmd/v1/volume.inventory',
+    JSON.stringify({ stack: 'shop', volumes: ['bank_data', 'shop_data'] }),
+  );
+  assert.match(JSON.stringify(body), /shop_data/);
+  assert.doesNotMatch(JSON.stringify(body), /bank_data/);
+});
+
+test('services that an earlier deployment split keep their data, with a warning', async (t) => {
+  const { cli, vm, far, write, up, deploy, start, homes } = await site(t);
+  const services = {
+    back: DATA,
+    front: { volumes: ['data:/data', './conf:/conf'] },
+    files: { volumes: [`${cli.cwd}/files:/files`] },
+  };
+  write({
+    back: { ...DATA, ...on('far') },
+    front: { ...services.front, ...on('vm') },
+    files: { ...services.files, ...on('far') },
+  });
+  await deploy();
+  start();
+  for (const { volumes } of [vm, far]) volumes.set('shop_data', OWN);
+  write(services);
+  const output = await up();
+  assert.match(output, /warning: volume shop_data is not shared .*shop_back \(far\), shop_front \(vm\)/);
+  assert.match(output, /node\.id==far/);
+  assert.deepEqual(homes(), { back: 'far', front: 'vm', files: 'far' });
+});
+
+test('a volume that moved while the project was down is found; one that vanished under it is awaited', async (t) => {
+  const { cli, store, vm, write, up, start, down } = await site(t);
+  write({ db: { ...DATA, ...on('far') } });
+  await up();
+  start();
+  await up();
+  assert.equal(store.get('volume', 'shop_data/shop_db/1')?.required, true);
+  await down(0);
+  vm.volumes.set('shop_data', {});
+  write({ db: DATA });
+  assert.match(await up(), /warning: volume shop_data was deleted from node far/);
+  cli.node.plan();
+  assert.deepEqual(
+    Array.from(store.all('task'), ({ nodeId }) => nodeId),
+    [cli.node.nodeId],
+  );
+});
+
+test('an image that no registry gave is pushed from this node, and used in place on another', async (t) => {
+  const { vm, far, run, write, up, homes } = await site(t);
+  far.images.set('mine', {});
+  far.images.set('pulled', { Id: 'a', RepoDigests: ['pulled@b'] });
+  write({ a: { image: 'mine' }, b: { image: 'pulled' }, c: {} });
+  await up();
+  assert.deepEqual(homes(), { a: 'far', b: '', c: '' });
+  vm.images.set('x', {});
+  assert.match(await run(0, 'up', '--dry-run'), /would push this node's x to/);
+});
+
+test("down -v names and deletes only the project's own volumes, and forgets their records", async (t) => {
+  const { cli, store, vm, far, run, write, up, start, down, homes } = await site(t);
+  for (const name of ['shop_data', 'outer', 'shop_lent', 'shop_old', 'swarmd-anonymous-gone-1-ab'])
+    far.volumes.set(name, OWN);
+  far.volumes.set('theirs', { [STACK_LABEL]: 'bank' });
+  vm.volumes.set('shop_data', {});
+  vm.volumes.set('shop_two_data', {});
+  write(
+    { db: { volumes: ['data:/a', 'outer:/b', 'lent:/c', 'theirs:/d'] } },
+    { data: {}, outer: { external: true }, lent: {}, theirs: { name: 'theirs' } },
+  );
+  await up();
+  start();
+  assert.match(
+    (await cli.runAs(aCaller('deployer'), 'down', '-v')).stderr,
+    /role operator; nothing was removed/,
+  );
+  const { body } = await cli.node.send(
+    'POST',
+    '/swarmd/v1/volume.remove',
+    JSON.stringify({ stack: 'shop', name: 'shop_data', node: 'far' }),
+  );
+  assert.match(JSON.stringify(body), /service shop_db mounts it/);
+  assert.deepEqual(homes(), { db: 'far' });
+  await run(
+    0,
+    'service',
+    'create',
+    '-d',
+    '--name',
+    'other',
+    '--replicas',
+    '0',
+    '--mount',
+    'source=shop_lent,target=/l',
+    'x',
+  );
+  assert.match(
+    await down(0, '-v'),
+    /Will delete volume shop_data on far[^]*Removing service[^]*Deleted volume shop_data on far/,
+  );
+  assert.deepEqual(
+    [...far.volumes.keys(), ...vm.volumes.keys()],
+    ['outer', 'shop_lent', 'shop_old', 'theirs', 'shop_two_data'],
+  );
+  assert.deepEqual(Array.from(store.all('volume'), ({ name = '' }) => name).sort(), [
+    'outer',
+    'shop_lent',
+    'theirs',
+  ]);
+});
+
+test('down -v fails for a volume that a container uses, keeps it protected, and can be repeated', async (t) => {
+  const { store, far, write, up, start, down } = await site(t);
+  far.volumes.set('shop_data', OWN);
+  write({ db: DATA });
+  await up();
+  start();
+  far.run('backup', 'shop_data');
+  assert.match(await down(1, '-v'), /cannot delete volume shop_data on far: container backup uses it/);
+  assert.deepEqual([far.volumes.size, store.count('volume')], [1, 1]);
+  far.containers.pop();
+  await down(0, '-v');
+  assert.deepEqual([far.volumes.size, store.count('volume')], [0, 0]);
+});
+
+test('with older managers, up keeps services together and says what it cannot check', async (t) => {
+  const { cli, write, up, run, homes } = await site(t);
+  const age = () => cli.interceptors.set('cluster.inspect', async () => ({ featureLevel: LEVEL_0_3 - 1 }));
+  age();
+  write({ a: DATA, b: DATA }, { data: { external: true } });
+  assert.match(await up(), /cannot check that the external volume data exists/);
+  age();
+  assert.match(await run(1, 'down', '-v'), /upgrade the managers first; nothing was removed/);
+  assert.deepEqual(homes(), { a: 'vm', b: 'vm' });
+});

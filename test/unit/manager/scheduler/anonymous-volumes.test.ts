@@ -1,0 +1,54 @@
+/** A project's task returns to the anonymous volumes of its slot. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { anonymousPrefix, PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
+import {
+  current,
+  DAY_MS,
+  database,
+  listing,
+  place,
+  places,
+  report,
+} from '../../../support/fixtures/volumes.ts';
+
+const options = { source: '', labels: { [PROJECT_LABEL]: 'true' } };
+
+test('after a crash, before the node has reported them', () => {
+  const cluster = database(options);
+  const { id, status } = current(cluster);
+  const container = { containerId: 'c', pid: 0, exitCode: 1 };
+  cluster.apply([
+    {
+      kind: 'report-task',
+      id,
+      nodeId: cluster.node('n3').id,
+      status: { ...status, state: 'failed', container },
+    },
+  ]);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});
+
+test('after an update and a stop, and it waits out a drain unless its affinity is preferred', () => {
+  const cluster = database(options);
+  report(cluster, 'n3', listing([`${anonymousPrefix(current(cluster))}-ab`]));
+  for (const change of [() => cluster.updateImage('app:2'), () => cluster.scale(0), () => cluster.scale(1)]) {
+    change();
+    cluster.advance(60_000);
+  }
+  assert.deepEqual(places(cluster), ['n3']);
+  cluster.setNode('n3', 'ready', 'drain');
+  cluster.advance(DAY_MS);
+  assert.deepEqual(places(cluster), []);
+  place(cluster, { volumeAffinity: 'preferred' });
+  cluster.advance(DAY_MS);
+  assert.deepEqual(places(cluster), ['n1']);
+});
+
+test('a task without any leaves a drained node', () => {
+  const cluster = database(options);
+  cluster.setNode('n3', 'ready', 'drain');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n1']);
+});

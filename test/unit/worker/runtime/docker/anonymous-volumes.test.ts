@@ -1,0 +1,58 @@
+/** The lasting names of a project's anonymous volumes. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { taskName } from '../../../../../src/model/task-template.ts';
+import {
+  type AnonymousVolumeEngine,
+  lastingMounts,
+} from '../../../../../src/worker/runtime/docker/anonymous-volumes.ts';
+import type { EngineVolume } from '../../../../../src/worker/runtime/docker/volumes.ts';
+import { current, database } from '../../../../support/fixtures/volumes.ts';
+
+const task = current(database());
+
+function anEngine(containers: object[] = []): AnonymousVolumeEngine {
+  const volumes = new Map<string, EngineVolume>();
+  return {
+    find: async (name) => volumes.get(name) ?? null,
+    create: async (Name, Labels) => void volumes.set(Name, { Name, Labels, Driver: 'local' }),
+    containers: async () => containers as never,
+  };
+}
+
+test("each slot has its own, also for the image's volumes that no mount covers", async () => {
+  const engine = anEngine();
+  const config = {
+    Mounts: [{ Type: 'volume' as const, Source: '', Target: '/own/' }],
+    Binds: ['/a:/bound:rw'],
+    Tmpfs: { '/run': '' },
+  };
+  const mountsOf = (slot: number) =>
+    lastingMounts(engine, { ...task, slot }, config, ['/own', '/bound/', '/run', '/image']);
+  const first = await mountsOf(1);
+  assert.deepEqual(
+    first.map(({ Target }) => Target),
+    ['/own/', '/image'],
+  );
+  assert.deepEqual(await mountsOf(1), first);
+  assert.equal(new Set([...first, ...(await mountsOf(2))].map(({ Source }) => Source)).size, 4);
+});
+
+test("the volume of the slot's last container that ran is adopted, and outlasts that container", async () => {
+  const container = (slot: number, State: string, digit: string) => ({
+    State,
+    Labels: { 'com.docker.swarm.task.name': taskName({ ...task, slot }) },
+    Mounts: [{ Name: digit.repeat(64), Destination: '/data' }],
+  });
+  const containers = [
+    container(11, 'running', 'a'),
+    container(1, 'created', 'b'),
+    container(1, 'running', 'c'),
+    container(1, 'exited', 'd'),
+  ];
+  const engine = anEngine(containers);
+  const source = async () => (await lastingMounts(engine, task, {}, ['/data']))[0]?.Source;
+  assert.equal(await source(), 'c'.repeat(64));
+  containers.length = 0;
+  assert.equal(await source(), 'c'.repeat(64));
+});
