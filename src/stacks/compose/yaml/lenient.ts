@@ -9,6 +9,9 @@
 const LINE_START =
   /( *(?:- +)*)((?:"[^"\n]*"|'[^'\n]*'|[^\s"'[{#|>](?:[^\n:#]|:(?!\s)|(?<!\s)#)*):(?=\s|$))?[ \t]*(?:[&!]\S*[ \t]*)*/y;
 
+/** The start or end of a document. Neither can be part of a scalar. */
+const DOCUMENT_MARKER = /(?:---|\.\.\.)(?=\s|$)/y;
+
 /** The text as YAML 1.2, as far as these forms go. */
 export function withStrictLayout(text: string): string {
   const parts: string[] = [];
@@ -22,6 +25,12 @@ export function withStrictLayout(text: string): string {
   /** Whether the lines that are indented more than `owner` continue a plain or block scalar. */
   let isInScalar = false;
   for (let at = 0; at < text.length; at = endOfLine(text, at) + 1) {
+    DOCUMENT_MARKER.lastIndex = at;
+    if (DOCUMENT_MARKER.test(text)) {
+      at = DOCUMENT_MARKER.lastIndex;
+      owner = -1;
+      isInScalar = false;
+    }
     LINE_START.lastIndex = at;
     const [start = '', lead = '', key] = LINE_START.exec(text) ?? [];
     const indent = lead.search(/-|$/);
