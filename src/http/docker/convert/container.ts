@@ -188,7 +188,8 @@ function isCredentialSpec(
   spec: DockerContainerSpec,
   { ConfigID, File, Runtime }: DockerConfigReference,
 ): boolean {
-  if (Runtime === undefined || File !== undefined) return false;
+  if (Runtime === undefined) return false;
+  if (File !== undefined) throw new DockerError(400, 'invalid Config: cannot specify both File and Runtime');
   if (ConfigID !== undefined && spec.Privileges?.CredentialSpec?.Config === ConfigID) return true;
   throw new DockerError(400, 'a config with a Runtime target needs a CredentialSpec that names it');
 }

@@ -18,6 +18,7 @@ import type {
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import { managerError } from '../errors.ts';
 import { wholeFile } from './storage.ts';
+import { variableTemplateProblem } from '../../../model/task-template.ts';
 
 /** Returns Docker's error message, or null. */
 type Check = (spec: ServiceSpec) => string | null;
@@ -50,6 +51,15 @@ export function checkService(spec: ServiceSpec, hasUpdateConfig: boolean): void 
   }
   const isJob = spec.mode.kind === 'replicated-job' || spec.mode.kind === 'global-job';
   if (isJob && hasUpdateConfig) throw managerError('InvalidArgument', 'Jobs may not have an update config');
+}
+
+/** For Docker all braces in a variable are a template. Those that the service already has stay as they are. */
+export function checkVariableTemplates({ task }: ServiceSpec, stored?: ServiceSpec): void {
+  for (const entry of new Set(task.container.env).difference(new Set(stored?.task.container.env))) {
+    const [name = ''] = entry.split('=', 1);
+    const problem = variableTemplateProblem(entry.slice(name.length + 1));
+    if (problem !== null) throw managerError('InvalidArgument', `expanding env failed: ${name}: ${problem}`);
+  }
 }
 
 /** What is wrong with the name of a service or network, or null. */

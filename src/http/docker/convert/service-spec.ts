@@ -187,6 +187,8 @@ function endpointFromDocker(
   { Mode, Ports = [] }: DockerEndpointSpec = {},
   stored: EndpointSpec | undefined,
 ): EndpointSpec {
+  if (!['', 'vip', 'dnsrr'].includes(Mode ?? ''))
+    throw new DockerError(400, `invalid resolution mode: ${JSON.stringify(Mode)}`);
   return compact<EndpointSpec>({
     ...keptSettings('docker', endpointSettings, stored),
     mode: Mode === 'dnsrr' ? 'dnsrr' : 'vip',

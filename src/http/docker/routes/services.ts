@@ -19,7 +19,7 @@ import {
   type SwarmCalls,
 } from '../request.ts';
 import { type DockerServiceSpec, serviceSpec } from '../schema.ts';
-import { checkService } from '../convert/service-checks.ts';
+import { checkService, checkVariableTemplates } from '../convert/service-checks.ts';
 import { serviceEcho, serviceSpecFromDocker } from '../convert/service-spec.ts';
 import { forVersion } from '../versions.ts';
 
@@ -62,8 +62,9 @@ export async function createService(
   engine: EngineProxy | null,
 ): Promise<DockerResponse> {
   const body = forVersion(readBody(request, serviceSpec), request.version);
-  const read = serviceSpecFromDocker({ ...body, Name: body.Name ?? generatedName() });
+  const read = serviceSpecFromDocker({ ...body, Name: body.Name || generatedName() });
   await check(swarm, body, read, request.signal);
+  checkVariableTemplates(read);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
   const { id, warnings } = await swarm.call(
@@ -126,15 +127,15 @@ async function check(
 ): Promise<void> {
   checkService(spec, body.UpdateConfig !== undefined);
   const { secrets, configs } = spec.task.container;
-  // swarmd would resolve these by name, but Docker accepts only IDs.
+  // swarmd would resolve these by name, but Docker needs the ID and the name of one object.
   for (const [kind, references] of [
     ['secret', secrets],
     ['config', configs],
   ] as const) {
     if (references.length === 0) continue;
     const list = await swarm.call(`${kind}.list`, { stack: null }, signal);
-    const known = new Set<string>(list.map(({ id }) => id));
-    const missing = references.filter(({ id }) => !known.has(id)).map(({ name }) => name);
+    const known = new Map<string, string>(list.map((one) => [one.id, one.spec.name]));
+    const missing = references.filter(({ id, name }) => known.get(id) !== name).map(({ name }) => name);
     if (missing.length === 0) continue;
     const word = missing.length === 1 ? kind : `${kind}s`;
     throw managerError('InvalidArgument', `${word} not found: ${missing.join(', ')}`);
@@ -168,6 +169,7 @@ export async function updateService(
   // Docker's rule for names has no dots, but the service already has its name.
   if (read.name === current.spec.name) await check(swarm, body, { ...read, name: 'unchanged' }, signal);
   requireSameKind(current, read);
+  checkVariableTemplates(read, current.spec);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
   const { warnings } = await swarm.call(

@@ -71,6 +71,32 @@ describe('Docker API: routes', () => {
     assert.deepEqual(await ok(node.send('GET', '/services/web'), 404), { message: 'service web not found' });
   });
 
+  it('names a service whose name is empty, and refuses what Docker refuses', async () => {
+    node = await startApiNode();
+    const create = (ContainerSpec: object, more = {}): Promise<HttpAnswer> =>
+      node.send(
+        'POST',
+        '/services/create',
+        JSON.stringify({
+          Name: '',
+          TaskTemplate: { ContainerSpec: { Image: 'a', ...ContainerSpec } },
+          ...more,
+        }),
+      );
+    const { ID } = await ok<Listed>(node.send('POST', '/configs/create', '{"Name":"c","Data":"YQ=="}'), 201);
+    const config = { ConfigID: ID, ConfigName: 'c', File: { Name: 'c' } };
+    for (const [sent, message] of [
+      [create({}, { EndpointSpec: { Mode: 'dns' } }), /invalid resolution mode: "dns"/],
+      [create({ Env: ['A={{.Nothing'] }), /expanding env failed: A:/],
+      [create({ Configs: [{ ...config, Runtime: {} }] }), /both File and Runtime/],
+      [create({ Configs: [{ ...config, ConfigName: 'other' }] }), /config not found: other/],
+    ] as const)
+      assert.match(String((await ok(sent, 400))['message']), message);
+    await ok(create({ Configs: [config], Env: ['A={{.Task.Slot}}'] }), 201);
+    const services = await ok<Listed[]>(node.send('GET', '/services'));
+    assert.match(services.map(({ Spec }) => Spec['Name']).join(), /^[a-z]+_\w+$/);
+  });
+
   it('lists configs with their payloads, of whatever length, and secrets without', async () => {
     node = await startApiNode();
     const data = (i: number): string => Buffer.alloc(i === 3 ? 900_000 : 10 + i, i).toString('base64');
