@@ -186,6 +186,27 @@ function askerOf(names: Names, client: ContainerClient, name: string): Asker {
 
 function targetsOf(names: Names, client: QueryClient, name: string): readonly NameTarget[] {
   if (client.kind === 'host') return names.host.targets(name);
+  const { own, stack = '' } = client.client ?? {};
+  if (own === undefined) return sharedTargets(names, client, name);
+  const self = own.find((one) => one.names.includes(name));
+  if (self !== undefined) {
+    // A server may bind to its name, or check its health by it, so a starting task gets nothing but itself.
+    const tasks =
+      names
+        .scope(self.networkId)
+        ?.targets(`tasks.${name}`)
+        .filter((one) => one.stack === stack) ?? [];
+    const isListed = tasks.some(({ addresses }) => addresses[0] === self.addresses[0]);
+    return isListed ? tasks : [{ addresses: self.addresses, endpoint: null, ports: [], stack }];
+  }
+  const found = sharedTargets(names, client, name);
+  if (found.length > 0 || !name.startsWith(`${stack}-`)) return found;
+  // Compose calls a container PROJECT-SERVICE-NUMBER.
+  const [, service, slot] = /^(.+)-(\d+)$/.exec(name.slice(stack.length + 1)) ?? [];
+  return service === undefined ? found : sharedTargets(names, client, `${stack}_${service}.${slot}`);
+}
+
+function sharedTargets(names: Names, client: ContainerClient, name: string): readonly NameTarget[] {
   const asker = askerOf(names, client, name);
   const { stack } = asker;
   const found = networksOf(names, client).flatMap((scope) => scope.targets(name, asker));

@@ -23,12 +23,20 @@ export interface DnsGateway {
   readonly nodePort?: number;
 }
 
+/** What a task of a Compose project is called on one network, whether or not it is ready. */
+export interface OwnNames {
+  readonly networkId: string;
+  readonly names: readonly string[];
+  readonly addresses: readonly string[];
+}
+
 /** A task or attached container of this node. */
 export interface DnsClient {
   readonly addresses: readonly string[];
   readonly networkIds: readonly string[];
   /** Lower case; '' for none. */
   readonly stack: string;
+  readonly own?: readonly OwnNames[];
   /**
    * Who resolves names outside the cluster: the host's name servers, nobody, or the listed ones. If none of the listed ones
    * answers, or the list is empty, the response is SERVFAIL, and the client's resolver tries its other servers itself.

@@ -25,11 +25,13 @@ import type { RoutingState } from '../worker/types.ts';
 import { updateIndexes, RecordIndex } from './record-index.ts';
 import { addressesIn, addressesOf, containerNames, containersOn, type NameTarget } from './record-names.ts';
 import { primaryName, SelectorNames } from './selector-names.ts';
+import type { OwnNames } from './settings.ts';
 import { ownerOf } from '../model/canary/endpoints.ts';
 
 /** The networks and stack of a task or container that sends queries. */
 export interface KnownClient {
   readonly networkIds: readonly string[];
+  readonly own?: readonly OwnNames[];
   readonly stack: string;
 }
 

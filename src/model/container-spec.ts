@@ -17,6 +17,8 @@ export interface Mount {
     readonly nonRecursive?: boolean;
     readonly readOnlyNonRecursive?: boolean;
     readonly readOnlyForceRecursive?: boolean;
+    /** Relabels the source for all containers (`z`) or for this one (`Z`). A missing source is created. */
+    readonly selinux?: 'z' | 'Z';
   };
   readonly consistency?: string;
   readonly volume?: {
@@ -35,7 +37,12 @@ export interface Mount {
     readonly gid?: number;
     readonly mode?: number;
   };
-  readonly tmpfs?: { readonly sizeBytes?: number; readonly mode?: number };
+  readonly tmpfs?: {
+    readonly sizeBytes?: number;
+    readonly mode?: number;
+    /** Further mount options, such as `exec` and `uid=1000`. */
+    readonly options?: readonly string[];
+  };
 }
 
 export interface HealthCheck {

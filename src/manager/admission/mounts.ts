@@ -128,22 +128,30 @@ export function volumeNeeds(volume: VolumeOptions): Need[] {
 
 const sourceNeeds: Readonly<Record<Mount['type'], (mount: Mount, context: MountContext) => Need[]>> = {
   bind: (mount, { service, files }) =>
-    bindNeeds(pathPattern(mount.source ?? '', service), isReadOnly(mount, files)),
+    bindNeeds(
+      pathPattern(mount.source ?? '', service),
+      isReadOnly(mount, files) && mount.bind?.selinux === undefined,
+    ),
   // Its name is a reference.
   volume: () => [],
   tmpfs: () => [],
   image: () => [],
 };
 
-/** `readOnlyNonRecursive` counts towards the source's need. */
+/** `readOnlyNonRecursive` and `selinux` count towards the source's need: both can change its files. */
 const bindRules: Rules<NonNullable<Mount['bind']>, null> = {
   createMountpoint: 'safe',
   nonRecursive: 'safe',
+  selinux: 'safe',
   readOnlyNonRecursive: 'safe',
   readOnlyForceRecursive: 'safe',
 };
 
-const tmpfsRules: Rules<NonNullable<Mount['tmpfs']>, null> = { sizeBytes: 'safe', mode: 'safe' };
+const tmpfsRules: Rules<NonNullable<Mount['tmpfs']>, null> = {
+  sizeBytes: 'safe',
+  mode: 'safe',
+  options: 'safe',
+};
 
 const mountRules: Rules<Mount, MountContext> = {
   type: 'safe',

@@ -9,6 +9,7 @@ import {
 import type { Service } from '../../model/objects.ts';
 import { serviceUses, type Use, isNewerTemplate } from '../../model/settings/levels.ts';
 import type { Action } from './actions.ts';
+import { NAME_LENGTH_MAX } from '../../model/validation/names.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
 export interface Feature {
@@ -77,6 +78,14 @@ export const features: readonly Feature[] = [
     name: 'the cause of an eviction',
     level: LEVEL_0_3,
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.eviction !== undefined,
+  },
+  {
+    name: `a name of more than ${NAME_LENGTH_MAX} characters`,
+    level: LEVEL_0_3,
+    isUsedBy: (action) =>
+      action.kind === 'create' &&
+      (action.table === 'service' || action.table === 'network') &&
+      action.object.spec.name.length > NAME_LENGTH_MAX,
   },
   {
     name: 'a dot in the name of a service or network',

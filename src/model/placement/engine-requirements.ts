@@ -37,9 +37,14 @@ function containerRequirements(container: ContainerSpec, mountsSubpaths: boolean
  * every engine version.
  */
 export function hasShortForm({ type, source = '', target, bind = {}, consistency }: Mount): boolean {
-  const { createMountpoint, ...others } = bind;
+  const { createMountpoint, selinux, ...others } = bind;
   const plain = Object.values(others).every((value) => value !== true) && consistency === undefined;
-  return type === 'bind' && createMountpoint === true && plain && !`${source}${target}`.includes(':');
+  return (
+    type === 'bind' &&
+    (createMountpoint === true || selinux !== undefined) &&
+    plain &&
+    !`${source}${target}`.includes(':')
+  );
 }
 
 function mountRequirements(mount: Mount, mountsSubpaths: boolean): EngineRequirement[] {

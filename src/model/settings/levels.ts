@@ -12,11 +12,13 @@ import {
   HOST_IPS_LEVEL,
   ROUTES_LEVEL,
   WORKLOADS_LEVEL,
+  LEVEL_0_3,
 } from '../../base/feature-level.ts';
 import { usesTraffic } from '../autoscale.ts';
 import { clusterDigestsOf } from '../images/reference.ts';
 import { isBound } from '../network/port-addresses.ts';
 import { allEntries, valueAt } from './entries.ts';
+import { hasShortOptions } from '../workload/mount-options.ts';
 
 /** Tests of whether something uses a setting, by the setting's name in messages. */
 type Tests<T> = Readonly<Record<string, (subject: T) => boolean>>;
@@ -101,6 +103,10 @@ export const workerUses: readonly Use<TaskSpec>[] = [
   ...allEntries.flatMap(({ since, path }) =>
     since?.workers ? [{ ...since, isUsed: hasField(path.slice(1)) }] : [],
   ),
+  ...usesAt<TaskSpec>(LEVEL_0_3, {
+    'a tmpfs or SELinux option of a mount': (task) =>
+      containersOf(task).some(({ mounts }) => mounts.some(hasShortOptions)),
+  }),
   ...usesAt<TaskSpec>(CONTAINER_SETTINGS_LEVEL, {
     'a variable with plain braces': (task) =>
       containersOf(task).some(({ env }) =>

@@ -20,6 +20,7 @@ import type {
 import { integer, list, nonEmptyText, number, object, portNumber, record, text, variants } from './schema.ts';
 import { containerSettings } from '../settings/container.ts';
 import { settingsSchema } from './settings-schema.ts';
+import { TMPFS_OPTION } from '../workload/mount-options.ts';
 
 const ID_MAX = 2 ** 32 - 2;
 
@@ -38,6 +39,7 @@ const mount = object<Mount>({
     nonRecursive: z.boolean().optional(),
     readOnlyNonRecursive: z.boolean().optional(),
     readOnlyForceRecursive: z.boolean().optional(),
+    selinux: z.enum(['z', 'Z']).optional(),
   }).optional(),
   consistency: text.optional(),
   volume: object<NonNullable<Mount['volume']>>({
@@ -55,6 +57,9 @@ const mount = object<Mount>({
   tmpfs: object<NonNullable<Mount['tmpfs']>>({
     sizeBytes: integer(0).optional(),
     mode: integer(0, 0o7777).optional(),
+    options: list(
+      z.string().regex(TMPFS_OPTION, 'not an option of a tmpfs, such as exec or uid=1000'),
+    ).optional(),
   }).optional(),
 });
 

@@ -28,7 +28,7 @@ import {
 import { taintSchema } from './workload/schema.ts';
 import { acmeSchema, routerSchema } from './routes/schema.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
-import { checkDnsName, checkFileObjectName, checkLabels } from './names.ts';
+import { checkDnsName, checkFileObjectName, checkLabels, limitedName } from './names.ts';
 import { parseConstraint } from '../placement/constraint.ts';
 import { predefinedNetwork } from '../network/predefined-networks.ts';
 import { logDriver, placementStrategy } from './service-schema.ts';
@@ -153,7 +153,7 @@ function checkOverlayOptions(options: NetworkSpec['driverOptions'], problems: Pr
 }
 
 function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
-  checkDnsName(spec.name, 'name', problems);
+  checkDnsName(limitedName(spec), 'name', problems);
   checkLabels(spec.labels, 'labels', problems);
   const own = predefinedNetwork(spec.name);
   if (own !== null && own.driver !== spec.driver) {
@@ -267,7 +267,7 @@ function base64Bytes(data: string): number | null {
 }
 
 function checkPayload(spec: SecretSpec | ConfigSpec, bytesMax: number, problems: Problems): void {
-  checkFileObjectName(spec.name, 'name', problems);
+  checkFileObjectName(limitedName(spec), 'name', problems);
   checkLabels(spec.labels, 'labels', problems);
   const bytes = base64Bytes(spec.data);
   if (bytes === null) problems.push('data: invalid base64');

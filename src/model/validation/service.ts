@@ -3,7 +3,7 @@ import type { Result } from '../../base/result.ts';
 import { defaultUpdateConfig } from '../defaults.ts';
 import { hasStaticAddress } from '../workload/exclusivity.ts';
 import { parse, type Parsed, resultOf, type Problems } from './schema.ts';
-import { checkDnsName, checkLabels } from './names.ts';
+import { checkDnsName, checkLabels, limitedName } from './names.ts';
 import { canonicalHostIp } from '../network/port-addresses.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import type { EndpointSpec, Placement, ServiceSpec, UpdateConfig } from '../spec.ts';
@@ -29,7 +29,7 @@ export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
 /** Checks the rules that span fields of a service spec, and normalizes its routes. */
 export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   const problems: Problems = [];
-  checkDnsName(spec.name, 'name', problems);
+  checkDnsName(limitedName(spec), 'name', problems);
   checkLabels(spec.labels, 'labels', problems);
   if (spec.selector === undefined) checkTaskSpec(spec.task, 'task', problems);
   else {

@@ -29,6 +29,7 @@ import { checkVariables } from './workload/variables.ts';
 import { hasPlaceholder, isTemplate, templateProblem } from '../task-template.ts';
 import { checkEngineRuntime, checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
 import { checkPlacementRules } from './workload/placement.ts';
+import { hasShortForm } from '../placement/engine-requirements.ts';
 
 /** Appends the problems of a task spec, each prefixed with `path`. */
 export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems): void {
@@ -246,6 +247,8 @@ function checkMount(mount: Mount, runtime: RuntimeKind, path: string, problems: 
     problems.push(`${path}.bindPropagation: only for type bind`);
   }
   if (type !== 'volume' && mount.volume !== undefined) problems.push(`${path}.volume: only for type volume`);
+  if (mount.bind?.selinux !== undefined && !hasShortForm(mount))
+    problems.push(`${path}.bind.selinux: not with recursion, consistency or a colon in a path`);
   if (type !== 'tmpfs' && mount.tmpfs !== undefined) problems.push(`${path}.tmpfs: only for type tmpfs`);
   checkMountDetails(mount, path, problems);
 }

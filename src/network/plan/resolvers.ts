@@ -1,5 +1,5 @@
 /** Plans how a node's tasks and attached containers resolve names, and the DNS server's settings for them. */
-import type { DnsClient, DnsGateway } from '../../dns/settings.ts';
+import type { DnsClient, DnsGateway, OwnNames } from '../../dns/settings.ts';
 import { MTU_OPTION } from '../../model/defaults.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
 import { namesOnlyNetworks } from '../../model/network/names-only.ts';
@@ -16,6 +16,8 @@ import type { TaskNetworking } from '../../worker/types.ts';
 import { NODE_DNS_PORT, resolverMac } from './dns.ts';
 import { bareAddress, bridgeName } from './family.ts';
 import { VXLAN_OVERHEAD_BYTES, WIREGUARD_OVERHEAD_BYTES } from './types.ts';
+import { isOfProject } from '../../model/stack/project.ts';
+import { canonicalName, serviceNames } from '../../model/network/name-claims.ts';
 
 type Networks = ReadonlyMap<string, AssignedNetwork>;
 
@@ -66,10 +68,29 @@ export function dnsClients(
       addresses: task.networks.map(({ address }) => bareAddress(address)).filter((one) => one !== ''),
       networkIds: joined.map(({ id }) => id),
       stack: stackOf(task),
+      ...(isOfProject(task.serviceAnnotations) && { own: ownNames(task, networks) }),
       upstreams: upstreamsOf(own, joined, networks, isContainer ? engineServers : null),
     };
   });
   return [...ofTasks, ...nodeClients(tasks, networks), ...attachedClients(networks, engineServers)];
+}
+
+function ownNames(task: Task, networks: Networks): OwnNames[] {
+  const stack = stackOf(task);
+  const ofService = serviceNames({ name: task.serviceAnnotations.name, stack });
+  return task.networks.flatMap(({ networkId, aliases, address, address6 }) => {
+    const network = networks.get(networkId);
+    if (network === undefined || network.ingress || address === '') return [];
+    const names = [...ofService, ...aliases, `${stack}-${ofService.at(-1)}-${task.slot}`];
+    return {
+      networkId,
+      names: [...new Set(names)].flatMap((name) => [
+        canonicalName(name),
+        canonicalName(`${name}.${network.name}`),
+      ]),
+      addresses: [address, address6 ?? []].flat().map(bareAddress),
+    };
+  });
 }
 
 function stackOf({ serviceAnnotations }: Task): string {

@@ -24,6 +24,7 @@ import {
 import { ipamConfigKeys, ipamKeys, networkKeys, payloadKeys, volumeKeys } from './service/keys.ts';
 import type { MappingNode, Mark, YamlNode } from './yaml/tree.ts';
 import { compact } from '../../base/compact.ts';
+import { projectNetwork } from './project/networks.ts';
 
 /** A declared network: its name in the cluster and, unless external, what to create. */
 export interface DeclaredNetwork extends NamedObject {
@@ -69,10 +70,10 @@ interface Naming {
 
 /** `external: true`, the older `external: {name: x}`, and `name`. */
 function readNaming(key: string, node: MappingNode, path: string, context: LoadContext): Naming {
-  const given = optional(node, path, 'name', text);
+  const given = optional(node, path, 'name', text) || undefined;
   const value = get(node, 'external');
   if (value !== undefined && value.kind === 'mapping') {
-    const old = optional(value, `${path}.external`, 'name', text);
+    const old = optional(value, `${path}.external`, 'name', text) || undefined;
     if (old !== undefined && given !== undefined) {
       throw composeError(value.mark, `${path} has both \`name\` and \`external.name\`; keep \`name\``);
     }
@@ -109,7 +110,8 @@ export function readNetworks(root: MappingNode, context: LoadContext): Map<strin
       warnOfExternalKeys(node, path, context);
       return naming;
     }
-    return { ...naming, spec: readNetwork(naming.name, node, path, context) };
+    const spec = readNetwork(naming.name, node, path, context);
+    return { ...naming, spec: context.isProject === true ? projectNetwork(spec, node, path, context) : spec };
   });
 }
 

@@ -1,5 +1,6 @@
 /** State that the parts of the compose loader share while reading one stack. */
 import type { Result } from '../../base/result.ts';
+import type { NetworkSpec } from '../../model/spec.ts';
 import type { Lookup } from './substitute.ts';
 import type { Warnings } from './yaml/reader.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
@@ -61,7 +62,7 @@ export interface LoadContext {
 
 /** The stack's declared objects by their key in the file. */
 export interface Declared {
-  readonly networks: ReadonlyMap<string, NamedObject>;
+  readonly networks: ReadonlyMap<string, NamedObject & { readonly spec?: NetworkSpec }>;
   readonly volumes: ReadonlyMap<string, StackVolume>;
   readonly secrets: ReadonlyMap<string, NamedObject>;
   readonly configs: ReadonlyMap<string, NamedObject>;

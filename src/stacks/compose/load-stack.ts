@@ -56,6 +56,7 @@ import type { MappingNode, YamlNode } from './yaml/tree.ts';
 import { readClassicPlacement } from './service/classic-placement.ts';
 import { linkSharingServices, type ReadService, withNamesAtOwners } from './service/sharing.ts';
 import { withSelectedPorts } from './service/selector.ts';
+import { withProjectNetworking } from './project/networks.ts';
 
 export interface StackSource {
   /** Name shown in errors. */
@@ -335,13 +336,17 @@ function readServices(
       throw composeError(entry.mark, `services.${name} is empty; it needs at least an \`image\``);
     const service = withBuiltImage(name, mapping(entry.value, `services.${name}`), context.stack);
     const own: Required<LoadContext>['binds'] = [];
-    const spec = readService(
+    const plain = readService(
       name,
       { ...service, mark: entry.mark },
       { ...context, binds: own },
       declared,
       defaultNetworkName,
     );
+    const spec =
+      context.isProject === true
+        ? withProjectNetworking(plain, service, `services.${name}`, context, declared)
+        : plain;
     checkSpec(parseServiceSpec(spec), root, ['services', name], spec.task);
     read.push({ key: name, node: { ...service, mark: entry.mark }, spec });
     binds.push(...own.map((bind) => ({ service: spec.name, ...bind })));

@@ -14,6 +14,7 @@ import {
 import { chooseVersions, type StackFile, unusedFiles } from './file-versions.ts';
 import { formerPayloadsIn, keepFormerPayloads, keepFormerValues } from '../../compat/stacks/former-values.ts';
 import type { IdsByName } from './resolve.ts';
+import { replaceBridges } from './project/bridges.ts';
 
 export interface PlanOptions {
   readonly prune: boolean;
@@ -52,7 +53,8 @@ export function planDeployment(
   existing: ExistingObjects,
   { prune, isRevision, newId }: PlanOptions,
 ): Result<DeploymentPlan, readonly string[]> {
-  const former = keepFormerValues(requested, existing.services);
+  const spanning = replaceBridges(requested, existing);
+  const former = keepFormerValues(spanning.definition, existing.services);
   const payloads = formerPayloadsIn(requested, existing).filter(
     ({ object, data }) => object.spec.data === data,
   );
@@ -98,7 +100,13 @@ export function planDeployment(
     removed,
     otherVersions: others,
     superseded: prune ? unusedFiles([...others.values()].flat(), existing.services, []) : [],
-    warnings: [...former.warnings, ...whole.warnings, ...needed.notes, ...kept.warnings],
+    warnings: [
+      ...spanning.warnings,
+      ...former.warnings,
+      ...whole.warnings,
+      ...needed.notes,
+      ...kept.warnings,
+    ],
   });
 }
 

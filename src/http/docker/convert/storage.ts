@@ -22,6 +22,9 @@ export function withStoredStorage(spec: ContainerSpec, stored: ContainerSpec | u
 function restoredMount(mount: Mount, stored: readonly Mount[]): Mount {
   const same = stored.filter(({ type, source }) => type === mount.type && source === mount.source);
   const before = same.find(({ target }) => target === mount.target) ?? same[0];
+  const { bind, tmpfs } = before?.target === mount.target ? before : mount;
+  if (bind?.selinux !== undefined) return { ...mount, bind: { ...mount.bind, selinux: bind.selinux } };
+  if (tmpfs?.options !== undefined) return { ...mount, tmpfs: { ...mount.tmpfs, options: tmpfs.options } };
   const { scope, memory, uid, gid, mode } = before?.volume ?? {};
   const kept = compact<Pick<NonNullable<Mount['volume']>, 'scope' | 'memory' | 'uid' | 'gid' | 'mode'>>({
     scope,

@@ -4,7 +4,7 @@
  * - An address belongs to at most one task, node or service. The network and broadcast addresses are never allocated.
  * - The address of a terminated task is reused only when no other is free, least recently freed first.
  * - Tasks get addresses upward from the last one allocated; nodes and services get theirs from the top of the range.
- * - Only an explicitly requested address may lie outside the network's IP range.
+ * - Only an explicitly requested address may lie outside the network's IP range, or be a reserved one.
  */
 import { lastAddress, type Ipv4Block } from './ipv4.ts';
 import { type AddressRange, isInRange, type NetworkLeases } from './leases.ts';
@@ -15,6 +15,7 @@ export class AddressPool {
   /** The allocatable addresses. */
   readonly #range: AddressRange;
   readonly #taken = new Set<number>();
+  readonly #reserved: ReadonlySet<number>;
   #free: number;
   /** The last address allocated to a task. */
   #cursor: number;
@@ -24,13 +25,16 @@ export class AddressPool {
   #reusable: number[] | null = null;
 
   /** `part` is the IP range within `subnet` to allocate from. */
-  constructor(leases: NetworkLeases, subnet: Ipv4Block, part: Ipv4Block) {
+  constructor(leases: NetworkLeases, subnet: Ipv4Block, part: Ipv4Block, reserved: ReadonlySet<number>) {
     const first = Math.max(subnet.first + 1, part.first);
     const last = Math.min(lastAddress(subnet) - 1, lastAddress(part));
     this.#leases = leases;
     this.#subnet = subnet;
     this.#range = { first, last };
     this.#free = last - first + 1 - leases.heldIn(this.#range);
+    this.#reserved = reserved;
+    for (const address of reserved)
+      if (isInRange(address, this.#range) && !leases.isHeld(address)) this.#free--;
     this.#cursor = leases.lastAllocatedIn(this.#range) ?? last;
     this.#top = last;
   }
@@ -70,10 +74,14 @@ export class AddressPool {
 
   /** Releases an address that was allocated in this plan. */
   release(address: number): void {
-    if (!this.#taken.delete(address) || !isInRange(address, this.#range)) return;
+    if (!this.#taken.delete(address) || !this.#isDynamic(address)) return;
     this.#free++;
     this.#top = Math.max(this.#top, address);
     this.#reusable?.push(address);
+  }
+
+  #isDynamic(address: number): boolean {
+    return isInRange(address, this.#range) && !this.#reserved.has(address);
   }
 
   #isHeld(address: number): boolean {
@@ -81,19 +89,19 @@ export class AddressPool {
   }
 
   #isUnused(address: number): boolean {
-    return !this.#isHeld(address) && !this.#leases.isFreed(address);
+    return !this.#isHeld(address) && !this.#leases.isFreed(address) && this.#isDynamic(address);
   }
 
   #take(address: number): number {
     this.#taken.add(address);
-    if (isInRange(address, this.#range)) this.#free--;
+    if (this.#isDynamic(address)) this.#free--;
     return address;
   }
 
   #reuse(): number | null {
     this.#reusable ??= this.#leases.freedIn(this.#range);
     for (let address = this.#reusable.pop(); address !== undefined; address = this.#reusable.pop())
-      if (!this.#isHeld(address)) return this.#take(address);
+      if (!this.#isHeld(address) && this.#isDynamic(address)) return this.#take(address);
     return null;
   }
 }

@@ -31,6 +31,8 @@ export class NetworkLeases {
   readonly gateways = new Map<string, number>();
   /** Nodes with tasks on this network but no gateway yet. */
   readonly nodesNeedingGateway = new Set<string>();
+  /** The addresses, of either family, that the specs of services ask for. */
+  readonly fixed = new Map<string, number>();
   readonly #tasksByNode = new Map<string, number>();
   readonly #held = new Map<number, number>();
   /** Address -> termination times of the terminated tasks that still list it. */
@@ -43,7 +45,7 @@ export class NetworkLeases {
   #counted = { first: 1, last: 0, held: 0 };
 
   get isEmpty(): boolean {
-    return this.#held.size + this.#freed.size === 0;
+    return this.#held.size + this.#freed.size + this.fixed.size === 0;
   }
 
   isHeld(address: number): boolean {
@@ -170,6 +172,10 @@ export class Leases implements Follower {
 
   #countService(service: Service | null, by: 1 | -1): void {
     this.#each(service?.endpoint.virtualIps ?? [], (leases, address) => leases.countHeld(address, by));
+    for (const { target, ipv4Address, ipv6Address } of service?.spec.task.networks ?? []) {
+      const address = ipv4Address ?? ipv6Address;
+      if (address !== undefined) this.#edit(target, (leases) => tally(leases.fixed, address, by));
+    }
   }
 
   #each(
@@ -178,12 +184,15 @@ export class Leases implements Follower {
   ): void {
     for (const { networkId, address } of attachments) {
       const number = parseAttachmentAddress(address);
-      if (number === null) continue;
-      const leases = this.on(networkId);
-      count(leases, number);
-      if (leases.isEmpty) this.#networks.delete(networkId);
-      else this.#networks.set(networkId, leases);
+      if (number !== null) this.#edit(networkId, (leases) => count(leases, number));
     }
+  }
+
+  #edit(networkId: string, change: (leases: NetworkLeases) => void): void {
+    const leases = this.on(networkId);
+    change(leases);
+    if (leases.isEmpty) this.#networks.delete(networkId);
+    else this.#networks.set(networkId, leases);
   }
 }
 

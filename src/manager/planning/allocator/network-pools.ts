@@ -13,6 +13,7 @@ import { leasesOf, type NetworkLeases } from './leases.ts';
 import { isOverlay } from './network-allocation.ts';
 import { formatIpv4, type Ipv4Block, parseAttachmentAddress, parseBlock, parseIpv4 } from './ipv4.ts';
 import { pairedAddress, pairedIpv4 } from './ipv6.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
 
 /** Allocates the addresses of one network, and formats them as attachments. */
 export class NetworkPool {
@@ -27,6 +28,8 @@ export class NetworkPool {
   #nodesNeedingGateway: number;
   /** Number of unscheduled tasks with an address on this network. */
   #unplaced: number;
+  /** On a project's network, the gateway that Compose would give the host, while no node has it. */
+  #hostGateway: number | null = null;
 
   /** `nodeCount` is the number of nodes that may need a gateway, including those that have one. */
   constructor(network: Network, subnet: Ipv4Block, leases: NetworkLeases, nodeCount: number) {
@@ -39,9 +42,18 @@ export class NetworkPool {
     this.#unplaced = leases.unplaced;
     this.#subnet = subnet;
     this.#subnet6 = network.subnet6 === undefined ? null : parseIpPrefix(network.subnet6);
-    this.#pool = new AddressPool(leases, subnet, range?.ok === true ? range.value : subnet);
-    const reserved = gateway === undefined ? null : parseIpv4(gateway);
-    if (reserved !== null) this.#pool.takeExactly(reserved);
+    const subnet6 = this.#subnet6;
+    const fixed = new Set(
+      [...leases.fixed.keys()].flatMap(
+        (text) => parseIpv4(text) ?? (subnet6 && pairedIpv4(subnet6, subnet, text)) ?? [],
+      ),
+    );
+    this.#pool = new AddressPool(leases, subnet, range?.ok === true ? range.value : subnet, fixed);
+    const isProject = isOverlay(network) && isOfProject(network.spec);
+    const implied = isProject && !fixed.has(subnet.first + 1) ? subnet.first + 1 : null;
+    const reserved = gateway === undefined ? implied : parseIpv4(gateway);
+    if (reserved !== null && this.#pool.takeExactly(reserved) === 'taken' && isProject)
+      this.#hostGateway = reserved;
   }
 
   /** Allocates the address that a task requests, or any free one. */
@@ -69,7 +81,8 @@ export class NetworkPool {
   }
 
   allocateGateway(nodeId: string): Result<NetworkAttachment> {
-    const address = this.#pool.takeFromTop();
+    const address = this.#hostGateway ?? this.#pool.takeFromTop();
+    this.#hostGateway = null;
     if (address === null) return refuse(this.#exhaustedReason());
     this.#nodesWithoutGateway--;
     if (this.#leases.nodesNeedingGateway.has(nodeId)) this.#nodesNeedingGateway--;
@@ -92,7 +105,7 @@ export class NetworkPool {
   /** Whether one more allocation, adding `tasks` unscheduled tasks, leaves enough addresses for gateways. */
   #hasRoom(tasks: 0 | 1): boolean {
     return (
-      this.#pool.free >
+      this.#pool.free + (this.#hostGateway === null ? 0 : 1) >
       Math.min(this.#nodesWithoutGateway, this.#nodesNeedingGateway + this.#unplaced + tasks)
     );
   }

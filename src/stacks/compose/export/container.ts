@@ -99,6 +99,7 @@ function mountEntry(mount: Mount, declared: Declarations): string | Keys | undef
       propagation: mount.bindPropagation,
       create_host_path: bind.createMountpoint,
       recursive: recursion.find(Boolean),
+      'x-selinux': bind.selinux,
     }),
     volume: section({
       nocopy: volume.noCopy,
@@ -110,7 +111,9 @@ function mountEntry(mount: Mount, declared: Declarations): string | Keys | undef
       'x-gid': volume.gid,
       'x-mode': volume.mode === undefined ? undefined : `0${volume.mode.toString(8)}`,
     }),
-    tmpfs: tmpfs && (section({ size: bytes(tmpfs.sizeBytes), mode: tmpfs.mode }) ?? {}),
+    tmpfs:
+      tmpfs &&
+      (section({ size: bytes(tmpfs.sizeBytes), mode: tmpfs.mode, 'x-options': tmpfs.options }) ?? {}),
   });
   // A source of one letter would read as a Windows drive, and a template as the name of a volume.
   const isPlain = type === 'volume' ? /^.{2}/.test(source ?? '') : type === 'bind' && source?.startsWith('/');

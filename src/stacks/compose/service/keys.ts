@@ -227,6 +227,7 @@ export const bindKeys: KeyTable = {
   known: ['propagation', 'create_host_path', 'recursive'],
   ignored: { selinux: 'labelling is left to the host' },
 };
+export const projectBindKeys: KeyTable = { known: [...bindKeys.known, 'selinux'] };
 export const volumeOptionKeys: KeyTable = {
   known: ['nocopy', 'labels', 'subpath'],
 };

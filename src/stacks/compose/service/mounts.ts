@@ -24,10 +24,18 @@ import {
   textOrList,
   warn,
 } from '../yaml/reader.ts';
-import { bindKeys, imageMountKeys, tmpfsKeys, volumeMountKeys, volumeOptionKeys } from './keys.ts';
+import {
+  bindKeys,
+  imageMountKeys,
+  tmpfsKeys,
+  volumeMountKeys,
+  volumeOptionKeys,
+  projectBindKeys,
+} from './keys.ts';
 import { isHostPath, parseVolumeShort, PROPAGATIONS } from './volume-syntax.ts';
 import type { MappingNode, Mark, YamlNode } from '../yaml/tree.ts';
 import { compact } from '../../../base/compact.ts';
+import { TMPFS_OPTION } from '../../../model/workload/mount-options.ts';
 
 export function readMounts(
   service: MappingNode,
@@ -79,7 +87,7 @@ const TMPFS_DEFAULTS: ReadonlySet<string> = new Set(['', 'rw', 'noexec', 'nosuid
 /** `/run` or `/run:ro,size=64m,mode=1777`. */
 function readTmpfsShort(entry: string, mark: Mark, path: string, context: LoadContext): Mount {
   const [target = '', options = ''] = entry.split(':');
-  const tmpfs: { sizeBytes?: number; mode?: number } = {};
+  const tmpfs: { sizeBytes?: number; mode?: number; options?: string[] } = {};
   let readOnly = false;
   for (const option of options.split(',')) {
     const [, size, unit = ''] = /^size=([0-9]+)([kmg]?)b?$/i.exec(option) ?? [];
@@ -87,16 +95,20 @@ function readTmpfsShort(entry: string, mark: Mark, path: string, context: LoadCo
       tmpfs.sizeBytes = Number(size) * 1024 ** ['', 'k', 'm', 'g'].indexOf(unit.toLowerCase());
     else if (/^mode=[0-7]+$/.test(option)) tmpfs.mode = Number.parseInt(option.slice('mode='.length), 8);
     else if (option === 'ro') readOnly = true;
-    else if (!TMPFS_DEFAULTS.has(option))
+    else if (TMPFS_DEFAULTS.has(option)) continue;
+    else if (context.isProject === true && TMPFS_OPTION.test(option)) (tmpfs.options ??= []).push(option);
+    else
       warn(
         context.warnings,
         mark,
         path,
-        `the tmpfs option "${option}" is ignored; supported: size in bytes, mode and ro`,
+        `the tmpfs option "${option}" is ignored${context.isProject === true ? '' : '; supported: size in bytes, mode and ro'}`,
       );
   }
   return { type: 'tmpfs', target, readOnly, ...(Object.keys(tmpfs).length === 0 ? {} : { tmpfs }) };
 }
+
+const RELABELS = ['z', 'Z'] as const;
 
 function readShort(value: string, mark: Mark, path: string, context: LoadContext, declared: Declared): Mount {
   const short = parsed(parseVolumeShort(value), mark, path);
@@ -106,12 +118,22 @@ function readShort(value: string, mark: Mark, path: string, context: LoadContext
       `${path}: "${value}" is a path on a Windows drive, as in Compose; give the volume a longer name, or use \`source\` and \`target\``,
     );
   const ofOtherType = short.type === 'bind' ? short.noCopy && 'nocopy' : short.propagation;
-  for (const option of [...short.unknown, ...(typeof ofOtherType === 'string' ? [ofOtherType] : [])])
+  // The engine labels every volume as `z` does.
+  const labels = context.isProject !== true ? [] : short.type === 'bind' ? RELABELS : (['z'] as const);
+  const selinux = labels.find((label) => short.unknown.includes(label));
+  const unknown = short.unknown.filter((option) => option !== selinux);
+  for (const option of [...unknown, ...(typeof ofOtherType === 'string' ? [ofOtherType] : [])])
     warn(context.warnings, mark, path, `the volume option "${option}" is ignored`);
   const base = { target: short.target, readOnly: short.readOnly };
   if (short.type === 'bind') {
     const source = absolutePath(context, short.source ?? '');
-    return compact({ type: 'bind' as const, source, ...base, bindPropagation: short.propagation });
+    return compact({
+      type: 'bind' as const,
+      source,
+      ...base,
+      bindPropagation: short.propagation,
+      bind: selinux && { selinux },
+    });
   }
   return {
     type: 'volume',
@@ -240,10 +262,19 @@ function readBind(
   const value = get(node, 'bind');
   if (value === undefined) return {};
   const at = `${path}.bind`;
-  const options = mappingWith(value, at, bindKeys, context.warnings);
+  const options = mappingWith(
+    value,
+    at,
+    context.isProject === true ? projectBindKeys : bindKeys,
+    context.warnings,
+  );
+  const selinux =
+    optional(options, at, 'x-selinux', choice(RELABELS)) ??
+    (context.isProject === true ? optional(options, at, 'selinux', choice(RELABELS)) : undefined);
   const words = Object.keys(RECURSION) as (keyof typeof RECURSION)[];
   const bind = {
     ...(optional(options, at, 'create_host_path', bool) === true ? { createMountpoint: true } : {}),
+    ...compact({ selinux }),
     ...RECURSION[optional(options, at, 'recursive', choice(words)) ?? 'enabled'],
   };
   return {
@@ -258,6 +289,7 @@ function readTmpfs(node: MappingNode, path: string, context: LoadContext): Mount
     return compact({
       sizeBytes: optional(tmpfs, at, 'size', bytes),
       mode: optional(tmpfs, at, 'mode', fileMode),
+      options: optional(tmpfs, at, 'x-options', textOrList),
     });
   });
 }

@@ -230,11 +230,18 @@ export class DockerChannels {
 
 /** Engines copy underneath a tmpfs mount instead of into it, so the data would be silently lost. */
 export function rejectTmpfsPath(
-  { Mounts: mounts }: Pick<Dockerode.ContainerInspectInfo, 'Mounts'>,
+  {
+    Mounts: mounts,
+    HostConfig,
+  }: Pick<Dockerode.ContainerInspectInfo, 'Mounts'> & { readonly HostConfig?: Dockerode.HostConfig },
   path: string,
 ): void {
   const absolute = normalize(`/${path}`);
-  const [nearest] = mounts
+  const unlisted = Object.keys(HostConfig?.Tmpfs ?? {}).map((target) => ({
+    Type: 'tmpfs',
+    Destination: normalize(`${target}/.`),
+  }));
+  const [nearest] = [...mounts, ...unlisted]
     .filter(({ Destination: target }) => `${absolute}/`.startsWith(`${target}/`))
     .sort((a, b) => b.Destination.length - a.Destination.length);
   if (nearest?.Type !== 'tmpfs') return;

@@ -21,7 +21,7 @@ import type {
 } from '../../../model/spec.ts';
 import { taskName } from '../../../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './files.ts';
-import { mountSettings, shortBind } from './mounts.ts';
+import { mountSettings, shortBind, shortTmpfs } from './mounts.ts';
 import { resolvConfFiles } from './resolv-conf.ts';
 import { isolationSettings } from './security.ts';
 import { withDirectories } from './storage/directories.ts';
@@ -29,6 +29,7 @@ import { CONCEALED_LABEL } from '../../../model/variables/concealed.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import { isOnHostNetwork } from '../../core/variables/start-facts.ts';
 import type { TaskNetworking, TaskSetup } from '../../types.ts';
+import { exposedPorts } from '../../../model/network/expose.ts';
 
 /** Labels that identify swarmd's containers. */
 export const TASK_LABEL = 'swarmd.task';
@@ -79,6 +80,8 @@ export function containerCreateOptions(
     container.mounts,
   );
   const ports = portBindings(task, setup);
+  // The engine refuses them for a container in another one's network namespace.
+  const exposed = first?.network.startsWith('container:') === true ? [] : exposedPorts(container.labels);
   const { pod } = setup;
   const whole = pod === undefined ? task : { ...task, id: pod.shape.taskId };
   const podLabels =
@@ -90,7 +93,7 @@ export function containerCreateOptions(
     Env: [...container.env, ...genericResourceEnv(task)],
     Labels: { ...containerLabels(whole, identity), ...podLabels, ...origin, ...setupLabels(setup) },
     StopTimeout: Math.ceil(container.stopGraceMs / 1_000),
-    ExposedPorts: Object.fromEntries(Object.keys(ports).map((port) => [port, {}])),
+    ExposedPorts: Object.fromEntries([...exposed, ...Object.keys(ports)].map((port) => [port, {}])),
     ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),
     ...(container.args === undefined ? {} : { Cmd: [...container.args] }),
     ...(container.hostname === undefined ? {} : { Hostname: container.hostname }),
@@ -171,14 +174,16 @@ function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
   const dns = [...setup.networking.dnsServers, ...(container.dns?.nameservers ?? [])];
   const hosts = [...ownHosts(task, setup), ...(container.hosts ?? []).flatMap(extraHosts)];
   const binds = container.mounts.filter(hasShortForm).map(shortBind);
+  const tmpfs = container.mounts.filter((mount) => mount.tmpfs?.options !== undefined);
   const mounts = container.mounts
-    .filter((mount) => !hasShortForm(mount))
+    .filter((mount) => !hasShortForm(mount) && !tmpfs.includes(mount))
     .map((mount) => mountSettings(shared(mount, setup)));
   return {
     RestartPolicy: { Name: 'no' },
     Isolation: 'default',
     ...(engineRuntime === undefined ? {} : { Runtime: engineRuntime }),
     Mounts: mounts,
+    ...(tmpfs.length === 0 ? {} : { Tmpfs: Object.fromEntries(tmpfs.map(shortTmpfs)) }),
     ...(binds.length === 0 ? {} : { Binds: binds }),
     ...isolationSettings(container, setup.configs),
     ...(setup.namespaces?.ipc === undefined ? {} : { IpcMode: `container:${setup.namespaces.ipc}` }),

@@ -3,6 +3,7 @@ import { engineImage } from '../../../model/images/reference.ts';
 import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import type { Mount } from '../../../model/spec.ts';
+import { tmpfsOptions } from '../../../model/workload/mount-options.ts';
 
 /** Converts one mount. Fields that the spec omits keep the engine's defaults. */
 export function mountSettings(mount: Mount): Dockerode.MountSettings {
@@ -28,9 +29,14 @@ export function mountSettings(mount: Mount): Dockerode.MountSettings {
 }
 
 /** `source:target:ro,rprivate`, for mounts that have this form. */
-export function shortBind({ source = '', target, readOnly, bindPropagation }: Mount): string {
-  const options = [readOnly ? 'ro' : 'rw', ...(bindPropagation === undefined ? [] : [bindPropagation])];
+export function shortBind({ source = '', target, readOnly, bindPropagation, bind }: Mount): string {
+  const options = [readOnly ? 'ro' : 'rw', bind?.selinux ?? [], bindPropagation ?? []].flat();
   return `${source}:${target}:${options.join(',')}`;
+}
+
+/** An entry of `HostConfig.Tmpfs`, which takes more options than a mount. */
+export function shortTmpfs(mount: Mount): [target: string, options: string] {
+  return [mount.target, [mount.readOnly ? 'ro' : 'rw', ...tmpfsOptions(mount)].join()];
 }
 
 function bindOptions({ bindPropagation, bind = {} }: Mount): object {

@@ -45,6 +45,7 @@ import { storeConcealed, VARIABLES_SUFFIX } from './variables.ts';
 import { signalName } from '../signal-name.ts';
 import type { TaskSetup } from '../../types.ts';
 import { requireExistingVolumes } from '../existing-volumes.ts';
+import { tmpfsOptions } from '../../../model/workload/mount-options.ts';
 
 export interface ProcessCreateOptions {
   readonly nodeId: string;
@@ -330,7 +331,7 @@ async function mountsOf(
 }
 
 async function mountOf(mount: Mount): Promise<TaskMount> {
-  const { source, target, readOnly, bind, tmpfs } = mount;
+  const { source, target, readOnly, bind } = mount;
   if (bind?.createMountpoint === true && source !== undefined) await mkdir(source, { recursive: true });
   for (const path of isAbsolute(target) ? [source, target] : [source]) {
     if (path === undefined || (await stat(path).catch(() => null)) !== null) continue;
@@ -338,10 +339,7 @@ async function mountOf(mount: Mount): Promise<TaskMount> {
       path === target ? '; a process sees the directories of its node, and can only mount over them' : '';
     throw invalidArgument(`${path}, of a mount, does not exist on this node${why}`);
   }
-  const options = [
-    ...(tmpfs?.sizeBytes === undefined ? [] : [`size=${tmpfs.sizeBytes}`]),
-    ...(tmpfs?.mode === undefined ? [] : [`mode=${tmpfs.mode.toString(8)}`]),
-  ].join(',');
+  const options = tmpfsOptions(mount).join(',');
   const base = { target, readOnly, recursive: bind?.nonRecursive !== true };
   return source === undefined ? { ...base, options } : { ...base, source };
 }

@@ -51,6 +51,7 @@ import { existingVolumes } from '../../../state/volume-index.ts';
 import { prepullsOf } from '../../../state/prepulls.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
+import { servesWhileStarting } from './starting-endpoints.ts';
 
 /** Whether the task can be sent to its node: it is assigned, and the node is attached to all its networks. */
 export function isDispatchable(view: StateView, task: Task): boolean {
@@ -79,7 +80,7 @@ export function sameAssignment(a: Task, b: Task): boolean {
 /** The endpoint of a task, or null while it must not receive traffic. */
 export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
   if (!isLive(task) || task.nodeId === '') return null;
-  const isReady = isServing(task);
+  const isReady = isServing(task) || servesWhileStarting(view, task);
   const selectors = includingSelectors(view, task, isReady);
   // A replacement that waits for its predecessor has the same host name, and must not answer for it yet.
   const hasBegun = isReleased(task) && holdsPlace(task);

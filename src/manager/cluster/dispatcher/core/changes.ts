@@ -16,6 +16,7 @@ import { canaryWeightOf, isCanary } from '../../../../model/canary/status.ts';
 import { selectedTasks, selectorsOfTask } from '../../../state/selector-index.ts';
 import { isRequiredData, localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
 import { prepullingNode } from '../../../state/prepulls.ts';
+import { startingSiblings } from './starting-endpoints.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -88,6 +89,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
   for (const [nodeId, names] of volumes) volumesChanged(sink, view, nodeId, names);
   for (const task of selections) selectionChanged(sink, view, task);
   for (const { id } of changedMembers(view, changes)) sink.records.refreshTask(view, id);
+  for (const { id } of startingSiblings(view, changes)) sink.records.refreshTask(view, id);
   return networks;
 }
 

@@ -50,6 +50,8 @@ function fullSpec(): TaskSpec {
       mounts: [
         { ...mount, type: 'bind', bindPropagation: 'rslave', consistency: 'cached', bind: { ...bind } },
         { ...mount, type: 'bind', bind: { createMountpoint: true } },
+        { ...mount, type: 'bind', bind: { selinux: 'z' } },
+        { type: 'tmpfs', target: '/x', readOnly: false, tmpfs: { options: ['exec'] } },
         { ...mount, type: 'volume', volume: { ...volume } },
         { type: 'tmpfs', target: '/t', readOnly: false, tmpfs: { sizeBytes: 1, mode: 0o700 } },
       ],

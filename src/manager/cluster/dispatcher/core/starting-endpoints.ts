@@ -1,0 +1,45 @@
+/**
+ * Under Compose a health check holds back no traffic, and servers may need each other to become healthy. So the starting
+ * tasks of a project's service are its endpoints while it has no ready task (ADR 96).
+ */
+import type { Task } from '../../../../model/objects.ts';
+import type { Change } from '../../../state/actions.ts';
+import type { StateView } from '../../../state/view.ts';
+import { isOfProject } from '../../../../model/stack/project.ts';
+import { isServing } from '../../../../model/task-state.ts';
+import { selectorsOfTask } from '../../../state/selector-index.ts';
+import { unpublishedPorts } from '../../../../model/routes/task-ports.ts';
+
+/** Routes, selectors and probes are swarmd's own, and keep their meaning. */
+function isCandidate(task: Task): boolean {
+  const { status, serviceAnnotations, spec, endpointSpec } = task;
+  if (status.state !== 'starting' || task.desiredState !== 'running' || !isOfProject(serviceAnnotations))
+    return false;
+  const isRouted = endpointSpec !== undefined && unpublishedPorts(endpointSpec).length > 0;
+  return spec.runtime === 'docker' && spec.container.probes === undefined && !isRouted;
+}
+
+function hasReadySibling(view: StateView, { id, serviceId }: Task): boolean {
+  for (const other of view.tasksOfService(serviceId)) if (other.id !== id && isServing(other)) return true;
+  return false;
+}
+
+export function servesWhileStarting(view: StateView, task: Task): boolean {
+  return isCandidate(task) && selectorsOfTask(view, task).length === 0 && !hasReadySibling(view, task);
+}
+
+/** The tasks for which {@link servesWhileStarting} may have changed because another task did. */
+export function startingSiblings(view: StateView, changes: readonly Change[]): Task[] {
+  const services = new Set<Task['serviceId']>();
+  for (const { table, before, after } of changes) {
+    if (table !== 'task') continue;
+    const [task, both] = [before, after].filter((one) => one !== null && isServing(one));
+    if (task && both === undefined) services.add(task.serviceId);
+  }
+  return [...services].flatMap((id) => {
+    const service = view.get('service', id);
+    return service !== undefined && isOfProject(service.spec)
+      ? [...view.tasksOfService(id)].filter(isCandidate)
+      : [];
+  });
+}

@@ -1,0 +1,233 @@
+/** A Compose project's networks, names and mount options, from its file to what tasks get. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { STACK_LABEL, type Task } from '../../../src/model/objects.ts';
+import type { StackTarget } from '../../../src/model/stack/api.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
+import { changed, StackCluster, target } from '../../support/fixtures/stack-cluster.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
+import { makeService, makeStore, makeTask } from '../../support/fixtures/planner.ts';
+import { plainSetup } from '../../support/fixtures/worker.ts';
+import { LEVEL_0_3 } from '../../../src/base/feature-level.ts';
+import { refuse } from '../../../src/base/result.ts';
+import { recordTypes, resolveName } from '../../../src/dns/resolve.ts';
+import { NameTable } from '../../../src/dns/table.ts';
+import { taskSpecFromDocker, taskSpecToDocker } from '../../../src/http/docker/convert/task-spec.ts';
+import {
+  servesWhileStarting,
+  startingSiblings,
+} from '../../../src/manager/cluster/dispatcher/core/starting-endpoints.ts';
+import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
+import { withoutShortOptions } from '../../../src/model/workload/mount-options.ts';
+import { dnsClients } from '../../../src/network/plan/resolvers.ts';
+import { toDefinition } from '../../../src/stacks/compose/definition.ts';
+import { loadStack, type StackPlan } from '../../../src/stacks/compose/load-stack.ts';
+import { rejectTmpfsPath } from '../../../src/worker/runtime/docker/channels.ts';
+import { containerCreateOptions } from '../../../src/worker/runtime/docker/container-options.ts';
+import { features } from '../../../src/manager/state/features.ts';
+
+const labels = { [PROJECT_LABEL]: 'true', [STACK_LABEL]: 'shop' };
+
+function load(text: string, stack = 'shop'): StackPlan {
+  return loadStack({
+    sources: [{ file: 'c.yml', text }],
+    stack,
+    isProject: true,
+    environment: () => undefined,
+    readFile: () => refuse('none'),
+    directory: '/',
+    home: undefined,
+  });
+}
+
+function project(text: string, stack = 'shop'): StackTarget {
+  return { stack, definition: toDefinition(load(text, stack)), revision: null, prune: false };
+}
+
+async function deployed(...targets: StackTarget[]): Promise<StackCluster> {
+  const cluster = new StackCluster(LEVEL_0_3);
+  for (const one of targets) await cluster.apply(one);
+  await cluster.run(2);
+  return cluster;
+}
+
+function running(cluster: StackCluster, name: string): Task[] {
+  return [...cluster.store.tasksOfService(cluster.service(name).id)].filter(
+    ({ status }) => status.state === 'running',
+  );
+}
+
+const addresses = (cluster: StackCluster, name: string): string[] =>
+  running(cluster, name)
+    .flatMap(({ networks }) => networks.map(({ address }) => address))
+    .sort();
+
+function levelOf(cluster: StackCluster, name: string): number {
+  const action = { kind: 'create', table: 'service', object: cluster.service(name) } as const;
+  return Math.max(...features.filter((one) => one.isUsedBy(action)).map(({ level }) => level));
+}
+
+const BRIDGE = `
+services:
+  app: {image: a, networks: [back], deploy: {replicas: 2}}
+  low: {image: a, networks: {back: {ipv4_address: 172.28.0.2}}}
+  top: {image: a, networks: {back: {ipv4_address: 172.28.0.254}}}
+networks:
+  back: {driver: bridge, ipam: {config: [{subnet: 172.28.0.0/24}]}}`;
+
+test('no task, node or virtual IP takes a fixed address, and the node has the first one', async () => {
+  const cluster = await deployed(project(BRIDGE));
+  assert.deepEqual(
+    ['app', 'low', 'top'].flatMap((key) => addresses(cluster, `shop_${key}`)),
+    [3, 4, 2, 254].map((last) => `172.28.0.${last}/24`),
+  );
+  assert.equal(cluster.store.get('node', 'n1')?.attachments[0]?.address, '172.28.0.1/24');
+  assert.equal(cluster.service('shop_app').endpoint.virtualIps[0]?.address, '172.28.0.253/24');
+  assert.deepEqual(cluster.service('shop_low').endpoint.virtualIps, []);
+});
+
+test('a small subnet holds as many containers as under Compose', async () => {
+  const cluster = await deployed(
+    project(BRIDGE.replace('/24', '/29').replace('.254', '.6').replace('replicas: 2', 'replicas: 3')),
+  );
+  assert.deepEqual(addresses(cluster, 'shop_app'), ['172.28.0.3/29', '172.28.0.4/29', '172.28.0.5/29']);
+});
+
+test('a deployed bridge is succeeded by an overlay once, and a rollback returns to it', async () => {
+  const cluster = await deployed(target(BRIDGE));
+  assert.deepEqual(changed(await cluster.apply(project(BRIDGE))), [
+    'create shop_back.v2',
+    'update shop_app',
+    'update shop_low',
+    'update shop_top',
+  ]);
+  await cluster.run(20);
+  assert.deepEqual(addresses(cluster, 'shop_low'), ['172.28.0.2/24']);
+  const again = await cluster.apply(project(BRIDGE));
+  assert.deepEqual([changed(again), again.warnings], [[], []]);
+  await cluster.rollBack(1);
+  await cluster.run(20);
+  assert.deepEqual(addresses(cluster, 'shop_low'), ['']);
+});
+
+test('services stay on a bridge that another stack uses, or whose subnet is taken', async () => {
+  for (const [other, warning, expected] of [
+    ['{external: true, name: shop_back}', /should join shop_back.v2/, ['', '172.28.0.2/24']],
+    ['{ipam: {config: [{subnet: 172.28.0.0/16}]}}', /a subnet that no other network has/, ['']],
+  ] as const) {
+    const cluster = await deployed(
+      target(BRIDGE),
+      target(`services: {a: {image: a}}\nnetworks: {default: ${other}}`, {}, 'other'),
+    );
+    assert.match((await cluster.apply(project(BRIDGE))).warnings.join(), warning);
+    await cluster.run(20);
+    assert.deepEqual(addresses(cluster, 'shop_low'), expected);
+  }
+});
+
+test('what an overlay cannot do is a warning', () => {
+  const { warnings, networks } = load(`
+services: {a: {image: a, networks: {n: {ipv4_address: 172.28.0.10, ipv6_address: "fd00::10"}}}}
+networks:
+  n:
+    driver_opts: {com.docker.network.bridge.name: br0, com.docker.network.bridge.enable_icc: "true", com.docker.network.driver.mtu: 1300}
+    ipam: {config: [{subnet: 172.28.0.0/24, gateway: 172.28.0.9}, {subnet: "fd00::/64"}]}`);
+  assert.deepEqual(
+    warnings.map(({ key }) => key),
+    ['networks.n.driver_opts', 'networks.n.ipam', 'services.a.networks'],
+  );
+  assert.deepEqual(networks[0]?.driverOptions, { 'com.docker.network.driver.mtu': '1300' });
+});
+
+test("a task resolves its own names before it is listed, and others by Compose's container names", () => {
+  const back = network('back', 4097);
+  const task = makeTask('t', {
+    slot: 2,
+    serviceAnnotations: { name: 'shop_web', labels },
+    networks: [{ networkId: back.id, address: '10.16.1.6/24', aliases: ['Site'] }],
+  });
+  const [client = null] = dnsClients([task], new Map([[back.id, back]]), []);
+  const lookUp = (name: string, slots: number[]): string => {
+    const table = new NameTable();
+    const endpoints = slots.map((slot) =>
+      endpoint('shop_web', slot, { on: [[back, `10.16.1.${4 + slot}`]] }),
+    );
+    table.update(
+      routing({ networks: [back], services: [service('shop_web', { stack: 'shop' })], endpoints }),
+    );
+    const asker = { kind: 'container', networkId: back.id, address: '10.16.1.6', client } as const;
+    const found = resolveName(table, asker, { name, type: recordTypes.A }, seededRandom(1));
+    return found.kind === 'answer'
+      ? found.records
+          .flatMap((one) => ('address' in one ? one.address : []))
+          .sort()
+          .join()
+      : found.kind;
+  };
+  for (const name of ['web', 'shop_web', 'site', 'web.back', 'shop-web-2'])
+    assert.equal(lookUp(name, [1]), '10.16.1.6', name);
+  assert.equal(lookUp('web', [1, 2]), '10.16.1.5,10.16.1.6');
+  assert.equal(lookUp('shop-web-1', [1]), '10.16.1.5');
+});
+
+test("a project's starting task is an endpoint only while its service has no ready one", () => {
+  const common = {
+    service: 'web',
+    desiredState: 'running',
+    serviceAnnotations: { name: 'web', labels },
+  } as const;
+  const starting = makeTask('new', { ...common, status: { state: 'starting' } });
+  const ready = makeTask('old', { ...common, status: { state: 'running' } });
+  const services = [makeService('web', { spec: { labels } })];
+  const alone = makeStore({ services, tasks: [starting] });
+  assert.equal(servesWhileStarting(alone, starting), true);
+  assert.equal(
+    servesWhileStarting(alone, { ...starting, serviceAnnotations: { name: 'web', labels: {} } }),
+    false,
+  );
+  assert.equal(servesWhileStarting(makeStore({ services, tasks: [starting, ready] }), starting), false);
+  const removal = { table: 'task', id: ready.id, before: ready, after: null } as const;
+  assert.deepEqual(
+    startingSiblings(alone, [removal]).map(({ id }) => id),
+    ['new'],
+  );
+});
+
+test('expose, tmpfs options and SELinux labels reach the engine, and outlast an update through its API', async () => {
+  const text = `services: {a: {image: a, expose: [80, 53-54/udp], tmpfs: "/t:exec,size=1k,uid=7", volumes: ["/aa:/a:ro,z", {source: /b, target: /b, bind: {selinux: Z}}]}}`;
+  assert.deepEqual(load(text).warnings, []);
+  const cluster = await deployed(project(text));
+  const [task] = running(cluster, 'shop_a');
+  assert.ok(task);
+  const { ExposedPorts = {}, HostConfig = {} } = containerCreateOptions(task, plainSetup, {
+    nodeId: 'n',
+    clusterId: 'c',
+  }).body;
+  assert.deepEqual(Object.keys(ExposedPorts), ['53/udp', '54/udp', '80/tcp']);
+  assert.deepEqual(HostConfig.Binds, ['/aa:/a:ro,z', '/b:/b:rw,Z']);
+  assert.deepEqual(HostConfig.Tmpfs, { '/t': 'rw,size=1024,exec,uid=7' });
+  assert.throws(() => rejectTmpfsPath({ Mounts: [], HostConfig }, '/t/file'), /in memory/);
+  const { mounts } = task.spec.container;
+  const sent = taskSpecToDocker({ ...task.spec, container: { ...task.spec.container, image: 'b' } });
+  assert.deepEqual(taskSpecFromDocker(sent, undefined, task.spec).container.mounts, mounts);
+  assert.deepEqual(
+    mounts.map(withoutShortOptions),
+    target(text).definition?.services[0]?.task.container.mounts,
+  );
+  assert.equal(levelOf(cluster, 'shop_a'), LEVEL_0_3);
+});
+
+test("the project's name does not count towards the length of its objects' names", async () => {
+  const stack = 'p'.repeat(63);
+  const long = project('services: {web: {image: a, configs: [site]}}\nconfigs: {site: {content: a}}', stack);
+  const cluster = await deployed(long);
+  assert.equal(running(cluster, `${stack}_web`).length, 1);
+  assert.equal(levelOf(cluster, `${stack}_web`), LEVEL_0_3);
+});
+
+test('a bracket may close below its key after "---", and an empty name is no name', () => {
+  const { services, networks } = load(
+    '--- # a\nservices:\n  a:\n    image: a\n    command: [\n      x\n    ]\nnetworks: {default: {name: ""}}',
+  );
+  assert.deepEqual([services[0]?.task.container.args, networks[0]?.name], [['x'], 'shop_default']);
+});
