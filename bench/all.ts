@@ -21,6 +21,7 @@ const benchmarks: readonly string[] = [
   'access/denials',
   'stacks/run',
   'stacks/formats',
+  'compose',
   'large-overlay',
   'endpoints/run',
   'endpoints/node',
