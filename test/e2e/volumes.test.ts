@@ -162,6 +162,15 @@ test('up keeps anonymous volumes, also those from before it, and after down -v i
   write(2);
   await up();
   await expectFiles('1\n2\n');
+  await manager.run('service', 'scale', '-d', 'p_db=0');
+  const containers = { method: 'GET', path: '/containers/json?all=1' } as const;
+  await waitFor(
+    'their removal',
+    async () => !(await worker.engine.call(containers)).includes('/p_db.'),
+    slow,
+  );
+  await up();
+  await expectFiles('1\n2\n2\n');
   assert.match(await manager.run('down', '-v', '-f', file), /Deleted volume p_data on h2/);
   assert.doesNotMatch(await worker.engine.call({ method: 'GET', path: '/volumes' }), /p_data|anonymous/);
   await up();

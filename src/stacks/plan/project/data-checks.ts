@@ -2,7 +2,7 @@
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { barePath, containersOf, isPod } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import type { InventoryQuery, StackInventory } from '../../../model/stack/project.ts';
+import { type InventoryQuery, parseAnonymous, type StackInventory } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { holdersOf, nodesWith, type ProjectFacts } from './members.ts';
 import { asksForNodes, engineVolumes } from './ties.ts';
@@ -103,6 +103,12 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
   const declaring = services.filter(({ task }) =>
     task.container.mounts.some((one) => barePath(one) !== null),
   );
+  const held = facts.inventory.nodes.flatMap(({ volumes }) => volumes);
+  const unadopted = facts.deployed.flatMap(({ id, spec }) => {
+    const own = held.filter(({ anonymousOf }) => anonymousOf === id);
+    const isOwner = !isPod(spec.task) && spec.task.shares?.some(({ kind }) => kind === 'volumes') !== true;
+    return isOwner && own.length > 0 && own.every(({ name }) => parseAnonymous(name) === null) ? spec : [];
+  });
   const line = (some: readonly ServiceSpec[], text: string): string[] =>
     some.length === 0 ? [] : [`${some.map(({ name }) => name).join(', ')}: ${text}`];
   return [
@@ -111,6 +117,10 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
       : [
           `on ${hostsOf(facts, old)}, anonymous volumes are emptied whenever a task is replaced; upgrade swarmd there`,
         ]),
+    ...line(
+      unadopted,
+      'stopping the service deletes its anonymous volumes, until an update or "swarmd service update --force" has replaced its task once',
+    ),
     ...line(
       declaring.filter(({ task }) => isPod(task)),
       'the anonymous volumes of a pod are emptied whenever its task is replaced; name them to keep their files',

@@ -4,6 +4,8 @@ import type { TaskId } from '../../../model/ids.ts';
 import { type ContainerPlan, type NetworkJoin, TASK_LABEL } from './container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
+import { ADOPTED_LABEL } from './anonymous-volumes.ts';
+import { ANONYMOUS } from './volumes.ts';
 
 /** The suffix of the name of a container whose creation is incomplete. */
 export const PARTIAL = '.partial';
@@ -88,14 +90,30 @@ export class DockerContainers {
   }
 
   async delete(id: string, signal: AbortSignal): Promise<void> {
+    const v = !(await this.#hasAdoptedVolume(id, signal));
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       this.#container(id)
-        .remove({ force: true, v: true, abortSignal } as object)
+        .remove({ force: true, v, abortSignal } as object)
         // 404: already removed; 409: removal in progress.
         .catch((error: unknown) =>
           [404, 409].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
         );
     await this.#engine.call(`remove container ${id.slice(0, 12)}`, signal, work, ENGINE_SLOW_CALL_MS);
+  }
+
+  /** Whether a later task has taken over one of the container's anonymous volumes. */
+  async #hasAdoptedVolume(id: string, signal: AbortSignal): Promise<boolean> {
+    for (const { Name = '' } of (await this.inspect(id, signal))?.Mounts ?? []) {
+      if (!ANONYMOUS.test(Name)) continue;
+      const filters = JSON.stringify({ label: [`${ADOPTED_LABEL}=${Name}`] });
+      const { Volumes }: { Volumes: readonly unknown[] | null } = await this.#engine.call(
+        'list volumes',
+        signal,
+        (abortSignal) => this.#engine.reads.listVolumes({ filters, abortSignal }),
+      );
+      if ((Volumes ?? []).length > 0) return true;
+    }
+    return false;
   }
 
   /** Looks up a task's container by label. */

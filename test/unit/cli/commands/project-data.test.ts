@@ -206,6 +206,25 @@ test('services that an earlier deployment split keep their data, with a warning'
   assert.deepEqual(homes(), { back: 'far', front: 'vm', files: 'far' });
 });
 
+test('an anonymous volume of an earlier deployment keeps its service on its node', async (t) => {
+  const { store, far, write, up, deploy, start, homes } = await site(t);
+  const db = { volumes: ['/proc:/p:ro'] };
+  write({ db: { ...db, ...on('far') } });
+  await deploy();
+  start();
+  const name = 'a'.repeat(64);
+  far.volumes.set(name, {});
+  far.run('shop_db.1', name, {
+    ...OWN,
+    'swarmd.task': 't',
+    'com.docker.swarm.node.id': 'far',
+    'com.docker.swarm.service.id': store.byName('service', 'shop_db')?.id,
+  });
+  write({ db });
+  assert.match(await up(), /warning: shop_db: stopping the service deletes its anonymous volumes/);
+  assert.deepEqual(homes(), { db: 'far' });
+});
+
 test('a volume that moved while the project was down is found; one that vanished under it is awaited', async (t) => {
   const { cli, store, vm, write, up, start, down } = await site(t);
   write({ db: { ...DATA, ...on('far') } });
