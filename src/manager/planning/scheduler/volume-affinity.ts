@@ -27,7 +27,7 @@ import { constraintsOf, requiredOf } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
 import { type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage } from './usage.ts';
-import { holderOf, isDeleted, placedAt, requiredData } from './volume-data.ts';
+import { holderOf, isDeleted, placedAt, requiredCopies } from './volume-data.ts';
 import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
 
 /** The nodes that a task is currently restricted to. */
@@ -77,7 +77,7 @@ export function volumeBinding(view: StateView, task: Task, time: PlanTime): Volu
   if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
   const volumes = localVolumes(task);
   const search = { view, task, time, isRequired: spec.placement.volumeAffinity === 'required' };
-  const required = volumes.flatMap((volume) => requiredData(view, task, volume) ?? []);
+  const required = volumes.flatMap((volume) => requiredCopies(view, task, volume));
   if (required.length > 0) return bindRequired(search, required);
   // A job, such as a backup, follows the data of the service it works on.
   const shared = mode?.kind === 'replicated-job' ? bindToOtherServices(search, true) : null;
@@ -102,7 +102,7 @@ function bindRequired(search: Search, records: readonly VolumeLocation[]): Volum
   const holders = [...new Set(records.flatMap((record) => holderInfo(search.view, record) ?? []))];
   const [loss] = records.flatMap((record) => lossOf(search, record) ?? []);
   const nodes = new Set(holders.length === 1 && loss === undefined ? holders : []);
-  const binding = { names: records.map(volumeName), holders, nodes, untilMs: null };
+  const binding = { names: [...new Set(records.map(volumeName))], holders, nodes, untilMs: null };
   // Giving up data is no advice for a node that is merely full.
   if (loss === undefined && [...nodes].some(({ takesTasks }) => takesTasks)) return binding;
   return { ...binding, reason: loss ?? `${describeWait(binding)}; ${abandonAdvice(binding.names)}` };

@@ -16,6 +16,7 @@ import {
   REPORTED_VOLUMES_MAX,
   removedId,
   volumeName,
+  writtenVolumes,
 } from '../../../model/placement/local-volumes.ts';
 import {
   type ClusterNode,
@@ -159,11 +160,8 @@ export function requiredData(view: StateView, task: Task, volume: LocalVolume): 
   if (service.spec.mode.kind === 'replicated-job') {
     // A job, such as a backup, follows the data of the service it works on.
     const followed = dataOfOthers(view, service, task, volume.name);
-    const owner = followed && ownerOf(view, followed);
-    // It leaves required data of its own only for a service's copy that has data too.
-    const isWorthIt =
-      required === undefined || (owner?.spec.mode.kind === 'replicated' && followed?.unused !== true);
-    if (owner !== undefined && isWorthIt) return followed;
+    const mayFollow = required === undefined || (isServiceCopy(view, followed) && !writes(task, volume));
+    if (followed !== undefined && ownerOf(view, followed) !== undefined && mayFollow) return followed;
   }
   return (
     required ??
@@ -172,6 +170,32 @@ export function requiredData(view: StateView, task: Task, volume: LocalVolume): 
       .requiredOn(volume.name, own.nodeId)
       .find((one) => locatesData(view, one))
   );
+}
+
+function writes(task: Task, volume: LocalVolume): boolean {
+  return writtenVolumes(task).some(({ name }) => name === volume.name);
+}
+
+function isServiceCopy(view: StateView, record: VolumeLocation | undefined): boolean {
+  return (
+    record !== undefined && record.unused !== true && ownerOf(view, record)?.spec.mode.kind === 'replicated'
+  );
+}
+
+/**
+ * The {@link requiredData}, and for a job that wrote it also the copy of the service that it works on, if only another node
+ * has one. Either could be the wrong one, so the job waits until a person abandons one.
+ */
+export function requiredCopies(view: StateView, task: Task, volume: LocalVolume): VolumeLocation[] {
+  const [own, service] = [requiredData(view, task, volume), view.get('service', task.serviceId)];
+  if (own === undefined) return [];
+  if (service?.spec.mode.kind !== 'replicated-job' || volume.isPerSlot) return [own];
+  const isShared = view
+    .derived(volumeIndex)
+    .records(volume.name)
+    .some((one) => isServiceCopy(view, one) && holderOf(view, one) === holderOf(view, own));
+  const followed = isShared ? undefined : dataOfOthers(view, service, task, volume.name);
+  return followed !== undefined && isServiceCopy(view, followed) ? [own, followed] : [own];
 }
 
 /**

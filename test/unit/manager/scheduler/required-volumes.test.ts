@@ -185,6 +185,22 @@ it('other services and jobs that mount the volume wait too', () => {
   assert.deepEqual([places(cluster), places(cluster, 'reader')], [['n1'], ['n1']]);
 });
 
+it('a job that wrote required data follows its service to another copy only once that data is abandoned', () => {
+  const cluster = database();
+  cluster.create(specWith({ ...job, ...required }), 'migrate');
+  cluster.advance(60_000);
+  place(cluster, { volumeAffinity: 'preferred', constraints: ['node.hostname==host-n2'] });
+  cluster.advance(60_000);
+  cluster.updateImage('app:2', 'migrate');
+  expectWait(cluster, 'data', 'migrate');
+  assert.equal(abandon(cluster, 'data', 'host-n3'), '');
+  const runs = cluster.tasks('migrate').filter(({ desiredState }) => desiredState === 'complete');
+  assert.deepEqual(
+    runs.map(({ nodeId }) => nodeId),
+    ['n2'],
+  );
+});
+
 it("a stack's rollback to preferred does not end it, nor does a later deployment", async () => {
   const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
   const deploy = async (affinity: string, web: number): Promise<unknown> => {
