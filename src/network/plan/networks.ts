@@ -22,7 +22,7 @@ import {
 import { INGRESS_ENGINE_PREFIX } from '../../model/network/engine-names.ts';
 import type { FdbEntry, KernelOperation } from './operations.ts';
 import { sameItems } from './memo.ts';
-import { subnetConflict } from './subnet.ts';
+import { subnetConflict, bridgeConflict } from './subnet.ts';
 
 /** Name of a network on the engine. */
 export function engineNetworkName(network: AssignedNetwork): string {
@@ -244,7 +244,10 @@ function planEngineNetwork(
   const addresses = desired.nodeAddresses.get(networkId) ?? [];
   // Networks with a driver are meant to overlap a network of the host.
   const message =
-    spec.driver === undefined ? subnetConflict(spec, addresses, observed.routes, ownBridges) : null;
+    spec.driver === undefined
+      ? (bridgeConflict(spec, observed.networks) ??
+        subnetConflict(spec, addresses, observed.routes, ownBridges))
+      : null;
   if (message !== null) return [{ kind: 'blocked', networkId, message }];
   created.add(networkId);
   // Conflicting networks, left by a former cluster or configuration, are removed first unless they are in use.

@@ -25,6 +25,7 @@ import { loadStack, type StackPlan } from '../../../src/stacks/compose/load-stac
 import { rejectTmpfsPath } from '../../../src/worker/runtime/docker/channels.ts';
 import { containerCreateOptions } from '../../../src/worker/runtime/docker/container-options.ts';
 import { features } from '../../../src/manager/state/features.ts';
+import { bridgeConflict } from '../../../src/network/plan/subnet.ts';
 
 const labels = { [PROJECT_LABEL]: 'true', [STACK_LABEL]: 'shop' };
 
@@ -230,4 +231,13 @@ test('a bracket may close below its key after "---", and an empty name is no nam
     '--- # a\nservices:\n  a:\n    image: a\n    command: [\n      x\n    ]\nnetworks: {default: {name: ""}}',
   );
   assert.deepEqual([services[0]?.task.container.args, networks[0]?.name], [['x'], 'shop_default']);
+});
+
+test('a node says how to free a subnet that the engine gave to a bridge', () => {
+  const bridges = [{ name: 'old', driver: 'bridge', subnet: '172.18.0.0/16' }];
+  assert.match(
+    bridgeConflict({ name: 'new', subnet: '172.18.5.0/24' }, bridges) ?? '',
+    /bridge old .*compose stop/,
+  );
+  assert.equal(bridgeConflict({ name: 'new', subnet: '172.19.0.0/24' }, bridges), null);
 });
