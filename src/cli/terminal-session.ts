@@ -9,7 +9,8 @@ export interface TerminalSessionOptions {
   readonly stdin: boolean;
   /** The remote side has a terminal, so keys are forwarded in raw mode. */
   readonly tty: boolean;
-  readonly detachKeys: Uint8Array;
+  /** Null: the session cannot be left running. */
+  readonly detachKeys: Uint8Array | null;
 }
 
 /**
@@ -61,11 +62,11 @@ async function send(
   { tty, detachKeys }: TerminalSessionOptions,
   state: { detached: boolean },
 ): Promise<void> {
-  const keys = new DetachKeyScanner(detachKeys);
+  const keys = detachKeys && new DetachKeyScanner(detachKeys);
   try {
     for await (const typed of keyboard.input) {
       const { bytes, detached } =
-        tty && keyboard.isTty ? keys.take(typed) : { bytes: typed, detached: false };
+        tty && keyboard.isTty && keys !== null ? keys.take(typed) : { bytes: typed, detached: false };
       if (bytes.length > 0) await channel.write({ kind: 'data', bytes });
       if (!detached) continue;
       state.detached = true;

@@ -7,10 +7,11 @@ export function toDefinition(plan: StackPlan): StackDefinition {
   const origins = (['service', 'network', 'secret', 'config'] as const).flatMap((kind) =>
     Array.from(declaredAt[`${kind}s`], ([object, place]) => [`${kind}/${object}`, place] as const),
   );
+  const disabledServices = [...plan.disabledServices, ...(plan.unselectedServices ?? [])];
   return {
     name,
     services,
-    ...(plan.disabledServices.length === 0 ? {} : { disabledServices: plan.disabledServices }),
+    ...(disabledServices.length === 0 ? {} : { disabledServices }),
     networks,
     secrets,
     configs,

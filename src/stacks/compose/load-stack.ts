@@ -91,6 +91,8 @@ export interface StackPlan
   extends Pick<StackDefinition, 'name' | 'services' | 'secrets' | 'configs' | 'external'> {
   /** Names of the services that are omitted because none of their profiles is active. */
   readonly disabledServices: readonly string[];
+  /** Names of the services that are omitted because the command names others. */
+  readonly unselectedServices?: readonly string[];
   /** The bind mounts of all services. */
   readonly binds: readonly StackBind[];
   /** Those with a relative source, which is a path of the machine that read the files. */

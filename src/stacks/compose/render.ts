@@ -1,7 +1,8 @@
 /** Renders a stack's merged compose files as one file. */
 import * as yaml from 'js-yaml';
 import { readCollectingErrors } from './collect-errors.ts';
-import { readTree, type LoadStackInput } from './load-stack.ts';
+import { readTree, type LoadStackInput, type StackTree } from './load-stack.ts';
+import { activeProfiles } from './profiles.ts';
 import type { Warnings } from './yaml/reader.ts';
 import type { YamlNode } from './yaml/tree.ts';
 
@@ -16,9 +17,33 @@ export function renderStack(input: LoadStackInput, interpolate: boolean, warning
   const sources = interpolate
     ? input.sources
     : input.sources.map((source) => ({ ...source, text: source.text.replaceAll('$', DOLLAR) }));
-  const tree = readCollectingErrors((errors) => readTree({ ...input, sources }, warnings, errors).root);
-  const text = yaml.dump(plain(tree), { lineWidth: -1 });
-  return text.replaceAll(DOLLAR, '$');
+  return toYaml(plain(treeOf({ ...input, sources }, warnings).root)).replaceAll(DOLLAR, '$');
+}
+
+export function toYaml(document: unknown): string {
+  return yaml.dump(document, { lineWidth: -1 });
+}
+
+function treeOf(input: LoadStackInput, warnings: Warnings = []): StackTree {
+  return readCollectingErrors((errors) => readTree(input, warnings, errors));
+}
+
+/** The merged files as plain data, with the project's name and only the services `keys`. */
+export function projectDocument(input: LoadStackInput, keys: readonly string[]): Record<string, unknown> {
+  const { root, stack } = treeOf(input);
+  const { name: _written, services, ...rest } = plain(root) as Record<string, object | undefined>;
+  const selected = Object.entries(services ?? {}).filter(([key]) => keys.includes(key));
+  return { name: stack, services: Object.fromEntries(selected), ...rest };
+}
+
+export function declaredProfiles(input: LoadStackInput): string[] {
+  return [...treeOf({ ...input, profiles: [''] }).disabled.values()].flat().sort();
+}
+
+/** The active profiles, and those that enable the services `keys`. */
+export function profilesFor(input: LoadStackInput, keys: readonly string[]): string[] {
+  const { disabled, environment } = treeOf(input);
+  return [...activeProfiles(input.profiles, environment), ...keys.flatMap((key) => disabled.get(key) ?? [])];
 }
 
 function plain(node: YamlNode): unknown {

@@ -4,6 +4,7 @@
  * - Services are compared in the form that the managers store, with ids instead of names.
  * - An object is removed only if it has the stack's label.
  */
+import { isOneOff } from '../../model/stack/one-off.ts';
 import { escapeValue } from '../../base/control-characters.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -156,7 +157,7 @@ export function planServices(
   return { changes, problems };
 }
 
-/** Services of the stack that the definition no longer has, not even as disabled. The tasks of a framework stay. */
+/** Services of the stack that the definition no longer has, not even as disabled. Frameworks' tasks and one-offs stay. */
 export function servicesToPrune(definition: StackDefinition, existing: readonly Service[]): Service[] {
   const names = new Set([
     ...definition.services.map((spec) => spec.name),
@@ -167,6 +168,7 @@ export function servicesToPrune(definition: StackDefinition, existing: readonly 
       service.spec.labels[STACK_LABEL] === definition.name &&
       !names.has(service.spec.name) &&
       service.launch === undefined &&
+      !isOneOff(service.spec) &&
       !service.pendingDelete,
   );
 }

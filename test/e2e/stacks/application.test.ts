@@ -213,6 +213,29 @@ test('a rollback returns to the first image', async () => {
   assert.deepEqual(await runningIds('teamnotes_db', 1), database);
 });
 
+test("compose run has the service's volume on its node, all output and the exit code", async () => {
+  await succeeds('compose', 'exec', 'db', 'sh', '-c', 'echo real >/data/mark');
+  const { code, stdout } = await swarmd(
+    'compose',
+    'run',
+    '--rm',
+    '--entrypoint',
+    'sh -c',
+    'db',
+    'cat /data/mark; exit 7',
+  );
+  assert.deepEqual({ code, stdout }, { code: 7, stdout: 'real\n' });
+  assert.equal(await succeeds('compose', 'ps', '-a', '--services'), 'db\nmigrate\nweb\n');
+});
+
+test('compose stop and start keep the data', async () => {
+  assert.match(await succeeds('compose', 'stop', 'web', 'db'), /Stopped teamnotes_web\nStopped teamnotes_db/);
+  assert.equal(await succeeds('compose', 'ps', '-q'), '');
+  await succeeds('compose', 'start');
+  await runningIds('teamnotes_web', 3);
+  await expectNotes('milk\nbread\n');
+});
+
 test('down removes the stack, and the next up finds its data', async () => {
   await succeeds('down');
   assert.deepEqual(await manager.call('task.list', { service: null, node: null, stack: null }), []);

@@ -2,11 +2,15 @@
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
 import { PROFILE } from '../stack/compose-files.ts';
+import { registerProjectConfig } from './config.ts';
 import { registerDown } from './down.ts';
 import { registerProjectCopy, registerProjectExec } from './exec.ts';
 import { withProjectFlags } from './find-project.ts';
+import { registerProjectBuild, registerProjectPull } from './images.ts';
+import { registerLifecycle } from './lifecycle.ts';
 import { registerProjectLogs } from './logs.ts';
 import { registerProjectPs } from './ps.ts';
+import { registerProjectRun } from './run.ts';
 import { registerUp } from './up.ts';
 
 export function registerCompose(program: SwarmdCommand, run: Run): void {
@@ -30,5 +34,10 @@ export function registerCompose(program: SwarmdCommand, run: Run): void {
   registerProjectPs(compose, run);
   registerProjectLogs(compose, run);
   registerProjectExec(compose, run);
+  registerProjectRun(compose, run);
+  registerLifecycle(compose, run);
+  registerProjectBuild(compose, run);
+  registerProjectPull(compose, run);
+  registerProjectConfig(compose, run);
   registerProjectCopy(compose, run);
 }

@@ -12,6 +12,9 @@ import { type ProjectFlags, projectName } from './find-project.ts';
 export const SERVICES_ARGUMENT = ['[service...]', 'names in the compose file (default: all)'] as const;
 export const INDEX_FLAG = ['--index <number>', 'the replica, from 1'] as const;
 
+/** On a service that `stop` has scaled to 0: its number of replicas. */
+export const STOPPED_LABEL = 'swarmd.stopped';
+
 export interface DeployedProject {
   readonly stack: string;
   readonly all: readonly ServiceView[];

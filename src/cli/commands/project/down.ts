@@ -8,7 +8,7 @@ import { printError } from '../../output/format.ts';
 import { loadSources } from '../stack/compose-files.ts';
 import { removeExisting } from '../stack/remove.ts';
 import { announceVolumes, deleteVolumes } from './delete-volumes.ts';
-import { findProject, type ProjectFlags, withProjectFlags } from './find-project.ts';
+import { findProject, type ProjectFlags, projectName, withProjectFlags } from './find-project.ts';
 
 export function registerDown(program: SwarmdCommand, run: Run): void {
   const command = program.sub(
@@ -50,11 +50,4 @@ async function removeProject(cli: CliEnv, api: ApiConnection, name: string): Pro
     printError(cli, `warning: stack ${name} is not deployed`);
     return true;
   }
-}
-
-/** Reads no more than the name, so that a project whose variables are missing can still be removed. */
-async function projectName(cli: CliEnv, flags: ProjectFlags): Promise<string> {
-  if (flags.projectName !== undefined) return flags.projectName;
-  const { readStackName } = await import('../../../stacks/compose/load-stack.ts');
-  return readStackName((await findProject(cli, flags)).input);
 }

@@ -26,12 +26,17 @@ export function withSessionFlags(command: SwarmdCommand): SwarmdCommand {
     .stopAtOperand();
 }
 
-export function sessionFlagsOf(cli: CliEnv, command: SwarmdCommand): SessionFlags {
-  const flags = command.opts<SessionFlags>();
-  const env = flags.env.flatMap((entry) => {
+/** A name without a value gets that of this process, or is dropped. */
+export function withLocalValues(cli: CliEnv, entries: readonly string[]): string[] {
+  return entries.flatMap((entry) => {
     if (entry.includes('=')) return entry;
     return Object.hasOwn(cli.env, entry) ? `${entry}=${cli.env[entry]}` : [];
   });
+}
+
+export function sessionFlagsOf(cli: CliEnv, command: SwarmdCommand): SessionFlags {
+  const flags = command.opts<SessionFlags>();
+  const env = withLocalValues(cli, flags.env);
   return { ...flags, env, tty: flags.tty && cli.terminal.isTty && cli.terminal.isInputTty === true };
 }
 

@@ -8,7 +8,7 @@ import { runWithApi } from '../../connection/run.ts';
 import { matchesFilter, parseFilters } from '../../flags/filters.ts';
 import { columnsOf, type ListOptions, printList, type Row } from '../../output/format.ts';
 import { serviceRow, taskName } from '../../output/rows.ts';
-import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT } from './deployed.ts';
+import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 
 interface PsFlags extends ListOptions {
   readonly all?: boolean;
@@ -70,6 +70,19 @@ function replicaRows(service: ServiceView, { stack, tasks, nodes, nowMs, full }:
     tasks.filter(({ serviceId }) => serviceId === service.id),
     taskName,
   );
+  if (slots.size === 0 && STOPPED_LABEL in service.spec.labels)
+    return [
+      {
+        ID: '',
+        Name: service.spec.name,
+        ...common,
+        Node: '',
+        State: 'exited',
+        Health: '',
+        ExitCode: '',
+        Status: 'Stopped',
+      },
+    ];
   return [...slots].flatMap(([Name, history]) => {
     const task = history.find(hasStarted) ?? history.find(isLive) ?? history[0];
     if (task === undefined) return [];

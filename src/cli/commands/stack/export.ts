@@ -1,4 +1,5 @@
 /** `stack export`. */
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { type ExportedStack, runningStack } from '../../../stacks/compose/export/running-stack.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
@@ -46,7 +47,11 @@ async function fetchRunningStack(api: ApiConnection, stack: string): Promise<Exp
     api.call('config.list', { stack }),
   ]);
   const configs = new Map([...allConfigs, ...ownConfigs].map((config) => [config.id, config]));
-  const found = runningStack(stack, { services, networks, configs: [...configs.values()] });
+  const found = runningStack(stack, {
+    services: services.filter(({ spec }) => !isOneOff(spec)),
+    networks,
+    configs: [...configs.values()],
+  });
   if (found.services.length > 0) return found;
   throw await noStack(api, stack);
 }

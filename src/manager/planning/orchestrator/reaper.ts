@@ -22,6 +22,7 @@ import { nodesOf, type Plan, type PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
 import { isLost } from './node-fit.ts';
+import { reapOneOff } from './one-offs.ts';
 import { finishPlan, newPlanBuilder, patchTask, wakeBy, type PlanBuilder } from './plan-builder.ts';
 import { awaitsDependants } from './removal-order.ts';
 import { byCreation, isCreatedByUpdate, slotKey } from './slots.ts';
@@ -65,6 +66,7 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   }
   if (service === undefined) return;
   trimHistory(builder, view, service, ended, historyLimit);
+  reapOneOff(builder, view, service);
   if (!service.pendingDelete || left > 0 || awaitsDependants(builder, view, service)) return;
   if (awaitsAcknowledgement(view, service)) return;
   builder.actions.push({ kind: 'delete', table: 'service', id, expect: service.meta.version });

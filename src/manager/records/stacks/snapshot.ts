@@ -1,4 +1,5 @@
 /** Reads what a stack has from the state, in the form of a revision. Objects belong to a stack by their label. */
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { predefinedNetwork } from '../../../model/network/predefined-networks.ts';
@@ -36,9 +37,9 @@ export function objectsOf(view: StateView, stack: string): StackObjects {
   return objectsByStack(view, stack).get(stack) ?? noObjects();
 }
 
-/** The services that deployments manage. The tasks of a framework with the stack's name are in no revision. */
+/** The services that deployments manage. One-offs, and the tasks of a framework with the stack's name, are in no revision. */
 export function deployedServices({ services }: StackObjects): Service[] {
-  return services.filter(({ launch }) => launch === undefined);
+  return services.filter(({ launch, spec }) => launch === undefined && !isOneOff(spec));
 }
 
 /** The spec with names instead of ids. */

@@ -12,6 +12,7 @@ import { type Clock, sleep } from '../../../base/clock.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import { INGRESS_ENGINE_PREFIX } from '../../../model/network/engine-names.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import type {
   ChannelFrame,
   ChannelPurpose,
@@ -37,6 +38,11 @@ const FIRST_RESIZE_TRIES = 10;
 const PID_TRIES = 200;
 /** Go's `os.ModeDir`, as used in the engine's file modes. */
 const DIRECTORY_MODE = 2 ** 31;
+
+/** Whether the container is a one-off that has not started. The client that attaches now owns it. */
+export function awaitsClient({ Config, State }: Dockerode.ContainerInspectInfo): boolean {
+  return State.Status === 'created' && isOneOff({ labels: Config.Labels ?? {} });
+}
 
 /** Opens channels to the containers of one engine. */
 export class DockerChannels {
@@ -131,7 +137,7 @@ export class DockerChannels {
     const query = { stream: true, stdout: true, stderr: true, stdin };
     // Without a body, the request would not be flushed until the first input.
     const socket = await this.#hijack(`${path}/attach`, query, { stream: true }, signal);
-    return socketChannel(socket, tty, {
+    const controls: SocketControls = {
       exitCode: async () => {
         const { State } = await this.#get<Dockerode.ContainerInspectInfo>(`${path}/json`);
         return State.Running ? null : State.ExitCode;
@@ -140,7 +146,40 @@ export class DockerChannels {
       kill: async (name) =>
         void (await this.#post(`${path}/kill?signal=${name}`, AbortSignal.timeout(15_000), {})),
       abandon: () => {},
-    });
+    };
+    return socketChannel(socket, tty, awaitsClient(info) ? this.#ownerControls(path, controls) : controls);
+  }
+
+  /** The owner of a one-off always learns how it ended, and stops it by leaving. */
+  #ownerControls(path: string, controls: SocketControls): SocketControls {
+    const left = new AbortController();
+    const state = async (): Promise<Dockerode.ContainerInspectInfo['State']> =>
+      (await this.#get<Dockerode.ContainerInspectInfo>(`${path}/json`)).State;
+    // A start may be under way, and the engine ignores a stop or a resize until it is done.
+    const started = async (): Promise<void> => {
+      for (let tries = PID_TRIES; tries > 0 && (await state()).Status === 'created'; tries--)
+        await sleep(this.#clock, EXIT_POLL_MS, new AbortController().signal);
+    };
+    return {
+      ...controls,
+      exitCode: async () => {
+        for (;;) {
+          const { Running, Status, ExitCode, Error: error } = await state();
+          if (Status === 'created')
+            throw failedPrecondition(`the command did not start: ${error || 'its task has ended'}`);
+          if (!Running) return ExitCode;
+          await sleep(this.#clock, EXIT_POLL_MS, left.signal);
+        }
+      },
+      resize: (size) => started().then(() => controls.resize(size)),
+      abandon: () => {
+        left.abort();
+        // The engine completes a stop whose request has timed out.
+        started()
+          .then(() => this.#post(`${path}/stop`, AbortSignal.timeout(15_000), {}))
+          .catch(() => {});
+      },
+    };
   }
 
   async #copyOut(container: string, path: string, signal: AbortSignal): Promise<TaskChannel> {

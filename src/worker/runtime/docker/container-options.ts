@@ -11,6 +11,7 @@ import { hasShortForm } from '../../../model/placement/engine-requirements.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { barePath } from '../../../model/pod.ts';
 import { isBound } from '../../../model/network/port-addresses.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import type { SecretId } from '../../../model/ids.ts';
 import type {
   FileReference,
@@ -104,6 +105,7 @@ export function containerCreateOptions(
     ...(container.dir === undefined ? {} : { WorkingDir: container.dir }),
     ...(container.tty === undefined ? {} : { Tty: container.tty }),
     ...(container.openStdin === undefined ? {} : { OpenStdin: container.openStdin }),
+    ...(isOneOff(container) ? { StdinOnce: true } : {}),
     ...(container.stopSignal === undefined ? {} : { StopSignal: container.stopSignal }),
     ...(container.healthCheck === undefined ? {} : { Healthcheck: healthConfig(container.healthCheck) }),
     HostConfig: {

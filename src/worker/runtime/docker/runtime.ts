@@ -21,7 +21,7 @@ import { isNamedVolume } from '../../../model/workload/volumes.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
 import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.ts';
 import { ApiMounts } from './api-mounts.ts';
-import { containerAddress, DockerChannels } from './channels.ts';
+import { awaitsClient, containerAddress, DockerChannels } from './channels.ts';
 import { containerCreateOptions, networkJoins, NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { DockerContainers, PARTIAL } from './containers.ts';
 import { DockerEngine } from './engine.ts';
@@ -32,6 +32,7 @@ import { DockerImages } from './image.ts';
 import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
 import { gathered, logBatches, parsePosition, sinceOf } from './logs.ts';
 import { eventLogPath } from './exit-recorder.ts';
+import { StartGates } from './start-gates.ts';
 import { isUp, listeningPort, taskState } from './state.ts';
 import { ContainerDownloads } from './storage/artifacts.ts';
 import { TaskStorage } from './storage/task-storage.ts';
@@ -109,6 +110,7 @@ export class DockerRuntime implements Runtime {
   readonly #storage: TaskStorage;
   readonly #downloads: ContainerDownloads;
   readonly #channels: DockerChannels;
+  readonly #gates: StartGates;
   readonly #apiMounts: ApiMounts | null;
   readonly #ids = new Map<TaskId, string>();
   /** Warnings that are shown with a task's status. */
@@ -150,6 +152,7 @@ export class DockerRuntime implements Runtime {
         ? null
         : new GarbageCollector(this.#engine, garbage.path, garbage.keep, dependencies.log);
     this.#channels = new DockerChannels(this.#engine, dependencies.clock);
+    this.#gates = new StartGates(dependencies.clock);
     const { taskApi: api } = dependencies;
     this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
   }
@@ -302,6 +305,7 @@ export class DockerRuntime implements Runtime {
         `task ${taskId} has no container on this node; it cannot be started`,
       );
     }
+    await this.#gates.pass(taskId, signal);
     await this.#files.require(taskId, found.id, signal);
     await this.#storage.beforeStart(taskId, found.id, signal);
     if (this.#fence.guards(taskId)) this.#fence.beforeStart(taskId, await this.#required(taskId, signal));
@@ -355,6 +359,7 @@ export class DockerRuntime implements Runtime {
     this.#ids.delete(taskId);
     this.#notes.delete(taskId);
     this.#exits.forget(taskId);
+    this.#gates.forget(taskId);
     this.#liveness.observe(taskId, null);
   }
 
@@ -387,6 +392,7 @@ export class DockerRuntime implements Runtime {
     signal: AbortSignal,
   ): Promise<RuntimeTaskState> {
     this.#fence.observe(taskId, info);
+    if (awaitsClient(info)) this.#gates.add(taskId);
     const note = [...(this.#notes.get(taskId) ?? [])].join('; ');
     const state = { ...taskState(taskId, info), ...(note === '' ? {} : { note }) };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
@@ -451,7 +457,10 @@ export class DockerRuntime implements Runtime {
   }
 
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
-    return await this.#channels.open(await this.#required(taskId, signal), purpose, signal);
+    const info = await this.#required(taskId, signal);
+    const channel = await this.#channels.open(info, purpose, signal);
+    if (purpose.kind === 'attach' && awaitsClient(info)) this.#gates.open(taskId, channel.closed);
+    return channel;
   }
 
   async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {

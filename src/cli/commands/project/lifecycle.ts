@@ -1,0 +1,217 @@
+/** `compose stop`, `start` and `restart`. A stopped service has no replicas, and a label says how many it had. */
+import { sleep } from '../../../base/clock.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import type { Task } from '../../../model/objects.ts';
+import { isPod } from '../../../model/pod.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { prerequisitesOf } from '../../../model/stack/dependencies.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
+import { hasEnded, isLive, isStopped } from '../../../model/task-state.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
+import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
+import { runWithApi } from '../../connection/run.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { POLL_MS } from '../../wait.ts';
+import { plainDeployOptions } from '../stack/deploy-options.ts';
+import { waitForStack } from '../stack/wait.ts';
+import { type DeployedProject, findDeployed, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
+import { INTERRUPTED } from './one-off.ts';
+import { withPrerequisites } from './selection.ts';
+
+export function registerLifecycle(compose: SwarmdCommand, run: Run): void {
+  const verb = (
+    name: string,
+    description: string,
+    work: (cli: CliEnv, api: ApiConnection, project: DeployedProject, force: boolean) => Promise<number>,
+  ): SwarmdCommand => {
+    const command = compose.sub(name, description).argument(...SERVICES_ARGUMENT);
+    if (name === 'start') command.flag('--wait', 'has no effect: the command always waits');
+    else
+      command
+        .flag('--force', 'go on even if anonymous volumes may be lost')
+        .refuses({ '-t, --timeout <seconds>': 'set stop_grace_period in the compose file' });
+    runWithApi(command, run, async (api, cli, keys) => {
+      const project = await findDeployed(cli, api, command, keys);
+      const services = project.services.filter(
+        ({ spec, launch }) => !isOneOff(spec) && !spec.selector && !launch,
+      );
+      return await work(cli, api, { ...project, services }, command.opts()['force'] === true);
+    });
+    return command;
+  };
+  verb('stop', 'stop services until "start" or "up"; their volumes stay', stop);
+  verb('start', 'start stopped services, and those that they depend on', start);
+  verb('restart', 'replace the containers of services; their volumes stay', restart);
+}
+
+function namesOf(services: readonly ServiceView[]): string[] {
+  return services.map(({ spec }) => spec.name);
+}
+
+function change(api: ApiConnection, ref: string, edit: (spec: ServiceSpec) => ServiceSpec): Promise<unknown> {
+  return retryOnConflict(async () => {
+    const { spec, meta } = await api.call('service.inspect', { ref });
+    return await api.call('service.update', { ref, version: meta.version, spec: edit(spec) });
+  });
+}
+
+/** Replaces the tasks of a service, or starts those of a stopped one. */
+export async function restartService(api: ApiConnection, ref: string): Promise<void> {
+  await change(api, ref, restarted);
+}
+
+function stopped(spec: ServiceSpec): ServiceSpec {
+  const { mode, labels } = spec;
+  if (mode.kind !== 'replicated' || mode.replicas === 0) return spec;
+  return {
+    ...spec,
+    mode: { ...mode, replicas: 0 },
+    labels: { ...labels, [STOPPED_LABEL]: String(mode.replicas) },
+  };
+}
+
+function restarted(spec: ServiceSpec): ServiceSpec {
+  const { [STOPPED_LABEL]: count, ...labels } = spec.labels;
+  const { mode, task } = spec;
+  if (count !== undefined && mode.kind === 'replicated' && mode.replicas === 0)
+    return { ...spec, labels, mode: { ...mode, replicas: Number(count) } };
+  return { ...spec, labels, task: { ...task, forceUpdate: task.forceUpdate + 1 } };
+}
+
+/** Compose keeps a stopped container. Says what goes with these, and throws if that may include volumes. */
+async function announceLoss(
+  cli: CliEnv,
+  api: ApiConnection,
+  { services, tasks }: DeployedProject,
+  { force, stops }: { readonly force: boolean; readonly stops: boolean },
+): Promise<void> {
+  const nodes = await api.call('node.list', {});
+  const old = new Set<string>(
+    nodes.filter(({ description }) => (description.featureLevel ?? 1) < LEVEL_0_3).map(({ id }) => id),
+  );
+  const affected = services.filter(({ id }) => tasks.some(({ serviceId }) => serviceId === id));
+  const riskOf = ({ spec }: ServiceView, task: Task): string | null => {
+    if (spec.task.runtime !== 'docker') return null;
+    if (!isOfProject(spec) || (stops && !isOfProject(task.serviceAnnotations)))
+      return 'it has containers from "stack deploy" or from an earlier version';
+    if (old.has(task.nodeId)) return 'its node has an earlier version';
+    if (stops && spec.mode.kind === 'replicated' && isLive(task) && task.slot > spec.mode.replicas)
+      return 'its replicas would get other numbers';
+    return isPod(spec.task) ? 'it is a pod' : null;
+  };
+  for (const service of force ? [] : affected) {
+    const [risk] = tasks.flatMap((task) =>
+      task.serviceId === service.id ? (riskOf(service, task) ?? []) : [],
+    );
+    if (risk !== undefined)
+      throw failedPrecondition(
+        `${service.spec.name} could lose its anonymous volumes, because ${risk}; nothing was changed. If its data is in named volumes or binds, use --force`,
+      );
+  }
+  if (affected.length > 0)
+    printError(
+      cli,
+      `warning: unlike under Compose, ${namesOf(affected).join(', ')} will start in new containers: ${stops ? 'logs and ' : ''}files outside volumes and binds are not kept`,
+    );
+}
+
+async function stop(
+  cli: CliEnv,
+  api: ApiConnection,
+  project: DeployedProject,
+  force: boolean,
+): Promise<number> {
+  const isOver = ({ id, spec }: ServiceView): boolean =>
+    isJob(spec) && !spec.schedule && project.tasks.every((task) => task.serviceId !== id || hasEnded(task));
+  let rest = project.services.filter((service) => !isOver(service));
+  const fixed = rest.filter(({ spec }) => spec.mode.kind !== 'replicated' || spec.autoscale !== undefined);
+  if (fixed.length > 0)
+    throw failedPrecondition(
+      `cannot stop ${namesOf(fixed).join(', ')}: only a service with a fixed number of replicas can be stopped; nothing was changed. Name the others, or use "swarmd down"`,
+    );
+  await announceLoss(cli, api, { ...project, services: rest }, { force, stops: true });
+  // Dependants stop first. The managers admit no cycle.
+  while (rest.length > 0) {
+    const needed = new Set(rest.flatMap(({ spec }) => prerequisitesOf(spec)));
+    const wave = rest.filter(({ spec }) => !needed.has(spec.name));
+    for (const { id } of wave) await change(api, id, stopped);
+    for (const service of wave) await awaitStop(cli, api, service);
+    rest = rest.filter((service) => !wave.includes(service));
+  }
+  return 0;
+}
+
+async function awaitStop(cli: CliEnv, api: ApiConnection, { id, spec }: ServiceView): Promise<void> {
+  for (;;) {
+    const left = (await api.call('task.list', { service: id, node: null, stack: null })).filter(
+      (task) => !isStopped(task),
+    );
+    if (left.length === 0) return printLine(cli, `Stopped ${spec.name}`);
+    const reachable = (await api.call('node.list', {})).filter(({ status }) => status.state !== 'down');
+    if (left.every(({ nodeId }) => nodeId !== '' && !reachable.some((node) => node.id === nodeId)))
+      return printError(
+        cli,
+        `warning: ${spec.name} has a task on a node that is down; it stops when the node returns`,
+      );
+    await sleep(cli.clock, POLL_MS, cli.interrupt);
+  }
+}
+
+function inStartOrder({ all, services }: DeployedProject): ServiceView[] {
+  const names = withPrerequisites(
+    all.map(({ spec }) => spec),
+    namesOf(services),
+  );
+  return names.flatMap((name) => all.filter(({ spec }) => spec.name === name));
+}
+
+async function start(cli: CliEnv, api: ApiConnection, project: DeployedProject): Promise<number> {
+  const { stack } = project;
+  if (project.all.length === 0) throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  const services = inStartOrder(project).filter(({ id, spec }) => {
+    const own = tasks.filter(({ serviceId }) => serviceId === id);
+    return !spec.schedule && !own.some(isLive) && (own.length > 0 || STOPPED_LABEL in spec.labels);
+  });
+  await announceLoss(cli, api, { ...project, services, tasks }, { force: true, stops: false });
+  return await startAgain(cli, api, stack, services);
+}
+
+async function restart(
+  cli: CliEnv,
+  api: ApiConnection,
+  project: DeployedProject,
+  force: boolean,
+): Promise<number> {
+  await announceLoss(cli, api, project, { force, stops: false });
+  return await startAgain(
+    cli,
+    api,
+    project.stack,
+    inStartOrder(project).filter((one) => project.services.includes(one)),
+  );
+}
+
+async function startAgain(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  services: readonly ServiceView[],
+): Promise<number> {
+  if (services.length === 0) return 0;
+  for (const { id } of services) await restartService(api, id);
+  const names = namesOf(services);
+  const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
+  const deployed = { stack, services: names, changed: new Set(names), before, revision: null };
+  const exitCode = await waitForStack(cli, api, deployed, {
+    ...plainDeployOptions,
+    detach: false,
+    strict: true,
+  });
+  return cli.interrupt.aborted ? INTERRUPTED : exitCode;
+}

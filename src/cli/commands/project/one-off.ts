@@ -1,0 +1,113 @@
+/** The life of a one-off on the client: it is created, awaited, used and removed, also after Ctrl-C. */
+import { sleep } from '../../../base/clock.ts';
+import { escapeValue } from '../../../base/control-characters.ts';
+import { errorMessage, failedPrecondition, hasCode } from '../../../base/errors.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import { STACK_LABEL, type Task } from '../../../model/objects.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
+import { foundNoNode, hasEnded, isLive } from '../../../model/task-state.ts';
+import { withSignal } from '../../connection/host.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+import { registryAuthFor } from '../../registry-auth.ts';
+import { POLL_MS } from '../../wait.ts';
+
+/** The exit code of a shell's command after Ctrl-C. */
+export const INTERRUPTED = 130;
+/** Concurrent one-offs of one service. */
+const ONE_OFFS_MAX = 99;
+/** Leaves room for `-run-99` in a DNS label. */
+const STEM_LENGTH_MAX = 56;
+const NO_NODE_WAIT_MS = 10_000;
+
+/** Throws unless every node knows one-offs: an older one would start the command without its client. */
+export async function requireOneOffs(api: ApiConnection): Promise<void> {
+  const old = (await api.call('node.list', {})).find(
+    ({ description }) => (description.featureLevel ?? 1) < LEVEL_0_3,
+  );
+  if (old !== undefined)
+    throw failedPrecondition(
+      `this command needs feature level ${LEVEL_0_3} on all nodes; upgrade ${escapeValue(old.description.hostname)}`,
+    );
+}
+
+/** Calls `use` once the container exists and waits for its client. */
+export async function withOneOff<T>(
+  cli: CliEnv,
+  api: ApiConnection,
+  spec: ServiceSpec,
+  withRegistryAuth: boolean,
+  use: (task: Task) => Promise<T>,
+): Promise<T> {
+  const service = await create(cli, api, spec, withRegistryAuth);
+  try {
+    return await use(await startingTask(cli, api, service));
+  } finally {
+    await remove(cli, api, service).catch((error: unknown) =>
+      printError(
+        cli,
+        `warning: ${service.spec.name} may still exist, until the cluster removes it: ${errorMessage(error)}`,
+      ),
+    );
+  }
+}
+
+/** Numbers are reused, because the records of volumes are kept by the names of services. */
+async function create(
+  cli: CliEnv,
+  api: ApiConnection,
+  spec: ServiceSpec,
+  withRegistryAuth: boolean,
+): Promise<ServiceView> {
+  const auth = withRegistryAuth ? registryAuthFor(cli, spec.task.container.image) : {};
+  for (let number = 1; ; number++) {
+    cli.interrupt.throwIfAborted();
+    // Ctrl-C must not lose the id of what was created.
+    const signal = AbortSignal.timeout(ONE_OFF_CLIENT_WAIT_MS);
+    const name = `${spec.name.slice(0, STEM_LENGTH_MAX)}-run-${number}`;
+    try {
+      return await api.call('service.create', { spec: { ...spec, name }, ...auth }, { signal });
+    } catch (error) {
+      if (!hasCode(error, 'ALREADY_EXISTS', 'CONFLICT') || number === ONE_OFFS_MAX) throw error;
+    }
+  }
+}
+
+async function startingTask(cli: CliEnv, api: ApiConnection, { id, spec }: ServiceView): Promise<Task> {
+  const failure = (reason: string): Error =>
+    failedPrecondition(escapeValue(`${spec.name} cannot start: ${reason}`));
+  let placeableAtMs = cli.clock.monotonicMs();
+  let shown = '';
+  for (;;) {
+    const [tasks, { dependencyStatus }] = await Promise.all([
+      api.call('task.list', { service: id, node: null, stack: null }),
+      api.call('service.inspect', { ref: id }),
+    ]);
+    const task = tasks.find((one) => !isLive(one)) ?? tasks[0];
+    const wait = dependencyStatus?.wait;
+    if (wait?.state === 'failed') throw failure(wait.problem);
+    if (task !== undefined && !isLive(task)) throw failure(task.status.error || 'its task was stopped');
+    if (task?.status.state === 'starting') return task;
+    if (task === undefined || !foundNoNode(task) || wait !== undefined)
+      placeableAtMs = cli.clock.monotonicMs();
+    else if (cli.clock.monotonicMs() - placeableAtMs > NO_NODE_WAIT_MS) throw failure(task.status.error);
+    const note = wait?.message ?? task?.status.error ?? '';
+    if (note !== '' && note !== shown) printError(cli, `${spec.name}: ${note}`);
+    shown = note;
+    await sleep(cli.clock, POLL_MS, cli.interrupt);
+  }
+}
+
+/** Waits until the command has ended, so that the next one does not meet it on its volumes. */
+async function remove(cli: CliEnv, interruptible: ApiConnection, { id, spec }: ServiceView): Promise<void> {
+  const signal = AbortSignal.timeout(Math.ceil(spec.task.container.stopGraceMs) + ONE_OFF_CLIENT_WAIT_MS);
+  const api = withSignal(interruptible, signal);
+  await api.call('service.remove', { ref: id }).catch((error: unknown) => {
+    if (!hasCode(error, 'NOT_FOUND')) throw error;
+  });
+  const query = { service: null, node: null, stack: spec.labels[STACK_LABEL] ?? null };
+  while ((await api.call('task.list', query)).some((task) => task.serviceId === id && !hasEnded(task)))
+    await sleep(cli.clock, POLL_MS, signal);
+}

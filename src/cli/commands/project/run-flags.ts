@@ -1,0 +1,101 @@
+/** The flags of `compose run`, and what they change in the service's container. */
+import { resolve } from 'node:path';
+import { compact } from '../../../base/compact.ts';
+import type { Mount, ServiceSpec } from '../../../model/spec.ts';
+import { splitShellWords } from '../../../stacks/compose/service/shell-words.ts';
+import type { OneOffOptions } from '../../../stacks/plan/project/one-off.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
+import { endpointOf, isRemote } from '../../connection/host.ts';
+import type { CliEnv } from '../../context.ts';
+import { keyValues, parsePublish, unwrap } from '../../flags/values.ts';
+import { REGISTRY_AUTH } from '../stack/deploy-options.ts';
+import { sessionFlagsOf, withSessionFlags } from './exec.ts';
+
+export interface RunFlags {
+  readonly rm?: boolean;
+  readonly deps: boolean;
+  readonly build?: boolean;
+  readonly entrypoint?: string;
+  readonly label: readonly string[];
+  readonly volume: readonly string[];
+  readonly publish: readonly string[];
+  readonly servicePorts?: boolean;
+  readonly useAliases?: boolean;
+  readonly withRegistryAuth?: boolean;
+}
+
+export function withRunFlags(command: SwarmdCommand): SwarmdCommand {
+  // A tag that has moved must not restart a dependency.
+  command.setOptionValue('resolveImage', 'changed');
+  return withSessionFlags(command)
+    .flag('--rm', 'remove the container afterwards; it always is')
+    .flag('--no-deps', 'do not start the services that it depends on')
+    .flag('--build', 'build the images, even if they exist')
+    .value('--entrypoint <command>', 'replace the entrypoint')
+    .list('-l, --label <key=value>', 'label of the container')
+    .list('-v, --volume <path:target[:ro]>', 'mount a path of this machine')
+    .list('-p, --publish <port>', 'publish a port, such as 8080:80')
+    .flag('-P, --service-ports', "publish the service's ports")
+    .flag('--use-aliases', "answer to the service's names in its networks")
+    .flag('-q, --quiet', 'suppress the output of builds')
+    .flag('--quiet-pull', 'has no effect: pulls print nothing')
+    .flag(...REGISTRY_AUTH)
+    .refuses({
+      '-d, --detach': 'the command ends with its client; use "swarmd compose exec -d", or a service',
+      '--name <name>': 'the container is named after its service',
+    });
+}
+
+/** Throws UsageError. */
+export function overridesOf(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  { task, endpoint }: ServiceSpec,
+  words: readonly string[],
+): Omit<OneOffOptions, 'constraints'> {
+  const flags = command.opts<RunFlags>();
+  const { env, tty, interactive, user, workdir } = sessionFlagsOf(cli, command);
+  const own = task.container;
+  const binds = flags.volume.map((text) => bindOf(cli, command, text));
+  const entrypoint =
+    flags.entrypoint === undefined
+      ? undefined
+      : unwrap('entrypoint', splitShellWords(flags.entrypoint, 'compose'));
+  const container = compact({
+    command: entrypoint?.length === 0 ? [''] : entrypoint,
+    args: words.length > 0 || entrypoint !== undefined ? words : undefined,
+    clearArgs: words.length > 0 && own.clearArgs === true ? false : undefined,
+    env: lastOfEach([...own.env, ...env], (entry) => entry.split('=')[0]),
+    mounts: lastOfEach([...own.mounts, ...binds], ({ target }) => target),
+    labels: { ...own.labels, ...keyValues('label', flags.label) },
+    tty: tty && interactive,
+    openStdin: interactive,
+    user,
+    dir: workdir,
+  });
+  const published = flags.publish.flatMap((text) => parsePublish('publish', text));
+  const ports = [...(flags.servicePorts === true ? endpoint.ports : []), ...published];
+  return { container, ports, usesAliases: flags.useAliases === true };
+}
+
+function lastOfEach<T>(items: readonly T[], keyOf: (item: T) => unknown): T[] {
+  return [...new Map(items.map((item) => [keyOf(item), item])).values()];
+}
+
+function bindOf(cli: CliEnv, command: SwarmdCommand, text: string): Mount {
+  const [, path, target = '', mode] = /^([./][^:]*):(\/[^:]*)(?::(ro|rw))?$/.exec(text) ?? [];
+  if (path === undefined)
+    throw new UsageError(
+      `--volume takes a path, as in ./out:/out, not "${text}"; mount volumes in the compose file`,
+      fullName(command),
+    );
+  if (isRemote(endpointOf(command, cli)))
+    throw new UsageError('--volume needs a daemon on this machine', fullName(command));
+  return {
+    type: 'bind',
+    source: resolve(cli.cwd, path),
+    target,
+    readOnly: mode === 'ro',
+    bind: { createMountpoint: true },
+  };
+}

@@ -1,0 +1,168 @@
+/** `compose run`: one command in a new container of a service. It makes only the calls that the caller's role allows. */
+import { assertDefined } from '../../../base/assert.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
+import { imageName } from '../../../model/images/reference.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { ObjectChange } from '../../../model/stack/api.ts';
+import { isTemplate } from '../../../model/task-template.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { splitVersion } from '../../../stacks/plan/file-versions.ts';
+import { replaceBridges } from '../../../stacks/plan/project/bridges.ts';
+import { oneOffSpec } from '../../../stacks/plan/project/one-off.ts';
+import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
+import { endpointOf, isRemote } from '../../connection/host.ts';
+import { mayCall } from '../../connection/permitted.ts';
+import { runWithApi } from '../../connection/run.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+import { runTerminalSession } from '../../terminal-session.ts';
+import { buildImages, keepBuiltImages } from '../image/build.ts';
+import { listPushed } from '../image/pushed.ts';
+import { prepareBinds } from '../stack/binds.ts';
+import { deployOptionsOf } from '../stack/deploy-options.ts';
+import { applyStack, reportWarnings } from '../stack/deployment.ts';
+import { hasStarted } from './deployed.ts';
+import { INTERRUPTED, requireOneOffs, withOneOff } from './one-off.ts';
+import { overridesOf, type RunFlags, withRunFlags } from './run-flags.ts';
+import { loadSelection, partOf, withPrerequisites } from './selection.ts';
+import { keepWithData } from './this-machine.ts';
+
+export function registerProjectRun(compose: SwarmdCommand, run: Run): void {
+  const command = compose
+    .sub('run', "run a command once, with a service's image, variables, volumes and networks")
+    .argument('<service>', 'name in the compose file')
+    .argument('[command...]', "command and arguments (default: the service's)");
+  runWithApi(withRunFlags(command), run, async (api, cli, [key = '', ...words]) => {
+    try {
+      return await runOnce(cli, api, command, key, words);
+    } catch (error) {
+      if (!cli.interrupt.aborted) throw error;
+      printError(cli, 'interrupted');
+      return INTERRUPTED;
+    }
+  });
+}
+
+function specOf({ services }: StackPlan, name: string): ServiceSpec {
+  return assertDefined(
+    services.find((spec) => spec.name === name),
+    'a selected service is in the plan',
+  );
+}
+
+async function runOnce(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  key: string,
+  words: readonly string[],
+): Promise<number> {
+  const flags = command.opts<RunFlags>();
+  const { plan, names } = await loadSelection(cli, command, [key]);
+  const [name = ''] = names;
+  requireRunnable(specOf(plan, name));
+  const overrides = overridesOf(cli, command, specOf(plan, name), words);
+  reportWarnings(cli, plan, false);
+  await requireOneOffs(api);
+  if (flags.rm !== true)
+    printError(cli, 'note: the container is removed when the command ends, as with --rm');
+  // Standard output belongs to the command.
+  const aside = { ...cli, terminal: { ...cli.terminal, stdout: cli.terminal.stderr, isTty: false } };
+  const spec = await prepare(aside, api, command, plan, name);
+  const constraints = await nodeConstraints(api, plan.name, spec, flags.volume.length > 0);
+  const job = oneOffSpec(flags.deps ? spec : { ...spec, dependsOn: [] }, { ...overrides, constraints });
+  const { tty = false, openStdin: stdin = false } = overrides.container;
+  return await withOneOff(cli, api, job, flags.withRegistryAuth === true, ({ id }) =>
+    runTerminalSession(
+      cli,
+      (size) => {
+        const channel = api.openChannel(
+          { ref: id, purpose: { kind: 'attach', stdin } },
+          { signal: cli.interrupt },
+        );
+        // Channel errors surface where its output is read.
+        if (size !== null) channel.write({ kind: 'resize', size }).catch(() => {});
+        return channel;
+      },
+      { stdin, tty, detachKeys: null },
+    ),
+  );
+}
+
+function requireRunnable({ name, task, selector }: ServiceSpec): void {
+  if (task.runtime !== 'docker' || selector !== undefined)
+    throw failedPrecondition(`service ${name} has no container to run a command in`);
+  if (task.container.mounts.some(({ source = '' }) => isTemplate(source)))
+    throw failedPrecondition(
+      `the volumes of ${name} are named by a template, so a new container would not get them; use "swarmd compose exec"`,
+    );
+}
+
+/** Deploys what the service needs, but not the service. Resolves to its spec. */
+async function prepare(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  whole: StackPlan,
+  name: string,
+): Promise<ServiceSpec> {
+  const flags = command.opts<RunFlags>();
+  const endpoint = endpointOf(command, cli);
+  const options = deployOptionsOf(cli, command);
+  const needed = flags.deps ? withPrerequisites(whole.services, [name]) : [name];
+  const part = partOf(await keepWithData(cli, api, endpoint, whole, options), needed);
+  const builds = flags.build === true ? part.builds : await missingBuilds(api, part);
+  const plan = builds.length > 0 ? await buildImages(cli, command, api, part, options) : part;
+  await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: false });
+  const others = partOf(plan, needed.slice(0, -1));
+  let changes: readonly ObjectChange[] = [];
+  await applyStack(cli, api, builds.length > 0 ? others : await keepBuiltImages(api, others), {
+    ...options,
+    quiet: true,
+    retry: true,
+    check: (planned) => void (changes = planned.changes),
+  });
+  for (const one of changes)
+    if (one.action !== 'keep') printError(cli, `${one.action}d ${one.kind} ${one.name}`);
+  const existing = await api.call('service.list', { stack: plan.name });
+  const services = await options.withImages(api, [specOf(plan, name)], existing);
+  const networks = await api.call('network.list', { stack: plan.name });
+  const { definition } = replaceBridges({ ...plan, services }, { networks, services: existing });
+  return mapServiceFiles(specOf(definition, name), (kind, reference) => {
+    const names = changes.filter((one) => one.kind === kind).map((one) => one.name);
+    const version = names.find((one) => splitVersion(one).stem === reference.name);
+    return version === undefined || names.includes(reference.name) ? reference : { id: '', name: version };
+  });
+}
+
+async function missingBuilds(api: ApiConnection, { builds }: StackPlan): Promise<StackPlan['builds']> {
+  if (builds.length === 0) return [];
+  const pushed = (await listPushed(api)).flatMap(({ names }) => names);
+  const mayBuild = await mayCall(api, 'image.push');
+  return builds.filter(
+    ({ image, hasImage }) => (mayBuild || !hasImage) && !pushed.includes(imageName(image)),
+  );
+}
+
+/** The files that a service mounts are where its first replica runs, and those of `--volume` are on the daemon's node. */
+async function nodeConstraints(
+  api: ApiConnection,
+  stack: string,
+  { name, task }: ServiceSpec,
+  hasBinds: boolean,
+): Promise<string[]> {
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  const nodeIds: string[] = tasks
+    .filter(
+      (one) => task.container.mounts.length > 0 && one.serviceAnnotations.name === name && hasStarted(one),
+    )
+    .sort((a, b) => a.slot - b.slot)
+    .map(({ nodeId }) => nodeId);
+  const nodeId = hasBinds ? (await api.call('info', {})).nodeId : nodeIds[0];
+  if (nodeId === undefined) return [];
+  if (nodeIds.length === 0 || nodeIds.includes(nodeId)) return [`node.id==${nodeId}`];
+  throw failedPrecondition(
+    `the path of --volume is on this node, but the data of ${name} is on another; pass the files through standard input or output`,
+  );
+}

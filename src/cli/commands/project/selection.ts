@@ -1,0 +1,68 @@
+/** Loads a project for a command that names some of its services. */
+import { prerequisitesOf } from '../../../model/stack/dependencies.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import type { SwarmdCommand } from '../../command.ts';
+import type { CliEnv } from '../../context.ts';
+import { loadAnyFormat } from '../stack/manifests.ts';
+import { nameOf } from './deployed.ts';
+import { findProject, type Project, type ProjectFlags } from './find-project.ts';
+
+export interface Selection extends Project {
+  /** The whole project. */
+  readonly plan: StackPlan;
+  /** The full names of the services that the command names, or else of all. */
+  readonly names: readonly string[];
+}
+
+/** Naming a service activates its profiles. Throws NOT_FOUND for an unknown one. */
+export async function loadSelection(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  keys: readonly string[],
+): Promise<Selection> {
+  const { input, files } = await findProject(cli, command.opts<ProjectFlags>());
+  const plan = await loadAnyFormat(cli, command, input, files);
+  const enabled = plan.services.map(({ name }) => name);
+  const known = [...enabled, ...plan.disabledServices];
+  const names = keys.length === 0 ? enabled : keys.map((key) => nameOf(plan.name, known, key));
+  if (names.every((name) => enabled.includes(name))) return { input, files, plan, names };
+  const { profilesFor } = await import('../../../stacks/compose/render.ts');
+  const wider = { ...input, profiles: profilesFor(input, keys) };
+  return { input: wider, files, plan: await loadAnyFormat(cli, command, wider, files), names };
+}
+
+/** `names` and all that they need, each after its prerequisites. */
+export function withPrerequisites(specs: readonly ServiceSpec[], names: readonly string[]): string[] {
+  const unvisited = new Map(specs.map((spec) => [spec.name, spec]));
+  const visit = (name: string): string[] => {
+    const spec = unvisited.get(name);
+    unvisited.delete(name);
+    return spec === undefined ? [] : [...prerequisitesOf(spec).flatMap(visit), name];
+  };
+  return names.flatMap(visit);
+}
+
+/** The part of the plan that deploys `names`, and leaves the other services as they are. */
+export function partOf(plan: StackPlan, names: readonly string[]): StackPlan {
+  const others = plan.services.map(({ name }) => name).filter((name) => !names.includes(name));
+  if (others.length === 0) return plan;
+  const isOwn = ({ service }: { readonly service: string }): boolean => names.includes(service);
+  const builds = new Set(plan.builds.filter(isOwn));
+  const services = plan.services.filter(({ name }) => names.includes(name));
+  for (const build of plan.builds)
+    if (services.some(({ task }) => task.container.image === build.image)) builds.add(build);
+  for (const { recipe } of builds) {
+    const contexts = 'error' in recipe ? [] : Object.values(recipe.additionalContexts);
+    for (const base of plan.builds) if (contexts.includes(`service:${base.key}`)) builds.add(base);
+  }
+  return {
+    ...plan,
+    services,
+    disabledServices: [],
+    unselectedServices: [...others, ...plan.disabledServices, ...(plan.unselectedServices ?? [])],
+    builds: plan.builds.filter((build) => builds.has(build)),
+    binds: plan.binds.filter(isOwn),
+    relativeBinds: plan.relativeBinds.filter(isOwn),
+  };
+}

@@ -1,0 +1,15 @@
+/** One-offs: jobs that run a single command for a client that is attached to it (ADR 99). */
+import type { Labels } from '../meta.ts';
+
+/** On a one-off and on its container: the name of the service that it is a copy of. */
+export const ONE_OFF_LABEL = 'swarmd.one-off';
+
+/** How long a container waits for its client, and how long the client then has to read its outcome. */
+export const ONE_OFF_CLIENT_WAIT_MS = 30_000;
+
+/** How long a one-off may wait for its dependencies and for a node. */
+export const ONE_OFF_START_WAIT_MS = 10 * 60_000;
+
+export function isOneOff({ labels }: { readonly labels: Labels }): boolean {
+  return Object.hasOwn(labels, ONE_OFF_LABEL);
+}
