@@ -16,6 +16,8 @@ export type OpenChannel = (
   caller: Caller,
 ) => Promise<TaskChannel>;
 
+const PROBE_INTERVAL_MS = 2_000;
+
 /** Whether an upgrade request is for a channel. */
 export function isChannelRequest({ url, headers }: IncomingMessage): boolean {
   return url === `${API_PREFIX}/${CHANNEL_METHOD}` && headers.upgrade === CHANNEL_PROTOCOL;
@@ -35,7 +37,7 @@ export class ChannelServer {
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${CHANNEL_PROTOCOL}\r\n\r\n`,
     );
-    void this.#serve(new SocketChannel(socket, head), caller, lost);
+    void this.#serve(socket, head, caller, lost);
   }
 
   /** Closes every channel with an UNAVAILABLE error. */
@@ -44,7 +46,8 @@ export class ChannelServer {
     for (const channel of this.#channels) channel.destroy(reason);
   }
 
-  async #serve(client: SocketChannel, caller: Caller, lost: AbortSignal): Promise<void> {
+  async #serve(socket: Duplex, head: Buffer, caller: Caller, lost: AbortSignal): Promise<void> {
+    const client = new SocketChannel(socket, head);
     const gone = new AbortController();
     this.#channels.add(client);
     lost.addEventListener('abort', () => {
@@ -58,6 +61,12 @@ export class ChannelServer {
     try {
       const params = readChannelParams(await client.readRequest());
       if (!params.ok) throw invalidArgument(params.reason);
+      const { kind } = params.value.purpose;
+      // Only a write tells a client that has died from one that has no more input, and a silent command makes none.
+      using _probes = setInterval(() => {
+        if (socket.writableLength === 0 && (kind === 'attach' || (kind === 'exec' && socket.readableEnded)))
+          client.write({ kind: 'data', bytes: new Uint8Array() }).catch(() => {});
+      }, PROBE_INTERVAL_MS).unref();
       await joinChannels(client, await this.#open(params.value, gone.signal, caller));
       client.finish();
     } catch (error) {
