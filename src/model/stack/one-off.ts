@@ -1,7 +1,7 @@
 /** One-offs: jobs that run a single command for a client that is attached to it (ADR 99). */
 import type { Labels } from '../meta.ts';
 
-/** On a one-off and on its container: the name of the service that it is a copy of. */
+/** On a one-off: the name of the service that it is a copy of. Workers also mark its main container. */
 export const ONE_OFF_LABEL = 'swarmd.one-off';
 
 /** How long a container waits for its client, and how long the client then has to read its outcome. */

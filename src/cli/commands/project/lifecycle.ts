@@ -97,7 +97,15 @@ async function announceLoss(
   const affected = services.filter(({ id }) => tasks.some(({ serviceId }) => serviceId === id));
   const riskOf = ({ spec }: ServiceView, task: Task): string | null => {
     if (spec.task.runtime !== 'docker') return null;
-    if (!isOfProject(spec) || (stops && !isOfProject(task.serviceAnnotations)))
+    // A later container of the project has taken the volumes over.
+    const isAdopted = tasks.some(
+      (one) =>
+        one.serviceId === task.serviceId &&
+        one.slot === task.slot &&
+        isOfProject(one.serviceAnnotations) &&
+        (one === task || one.status.container !== undefined),
+    );
+    if (!isOfProject(spec) || (stops && !isAdopted))
       return 'it has containers from "stack deploy" or from an earlier version';
     if (old.has(task.nodeId)) return 'its node has an earlier version';
     if (stops && spec.mode.kind === 'replicated' && isLive(task) && task.slot > spec.mode.replicas)

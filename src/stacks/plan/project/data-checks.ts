@@ -2,6 +2,7 @@
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { barePath, containersOf, isPod } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import { type InventoryQuery, parseAnonymous, type StackInventory } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { holdersOf, nodesWith, type ProjectFacts } from './members.ts';
@@ -105,7 +106,7 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
   );
   const held = facts.inventory.nodes.flatMap(({ volumes }) => volumes);
   const unadopted = facts.deployed.flatMap(({ id, spec }) => {
-    const own = held.filter(({ anonymousOf }) => anonymousOf === id);
+    const own = held.filter(({ anonymousOf }) => anonymousOf === id && !isOneOff(spec));
     const isOwner = !isPod(spec.task) && spec.task.shares?.some(({ kind }) => kind === 'volumes') !== true;
     return isOwner && own.length > 0 && own.every(({ name }) => parseAnonymous(name) === null) ? spec : [];
   });

@@ -21,10 +21,9 @@ export function oneOffSpec(spec: ServiceSpec, options: OneOffOptions): ServiceSp
   const { affinities = [], ...placement } = task.placement;
   // A rule that keeps replicas apart would keep the job from their data.
   const kept = affinities.filter(({ kind }) => kind === 'affinity');
-  const mark = { [ONE_OFF_LABEL]: name };
   return {
     name,
-    labels: { ...labels, ...mark },
+    labels: { ...labels, [ONE_OFF_LABEL]: name },
     mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 },
     update: defaultUpdateConfig,
     rollback: defaultUpdateConfig,
@@ -33,7 +32,7 @@ export function oneOffSpec(spec: ServiceSpec, options: OneOffOptions): ServiceSp
     ...(dependsOn.length > 0 && { dependsOn: dependsOn.map((one) => ({ ...one, restart: false })) }),
     task: {
       ...task,
-      container: { ...container, labels: { ...container.labels, ...mark }, healthCheck: { test: ['NONE'] } },
+      container: { ...container, healthCheck: { test: ['NONE'] } },
       restart: { condition: 'none', delayMs: 0, maxAttempts: 0, windowMs: 0 },
       placement: {
         ...placement,

@@ -11,7 +11,7 @@ import { hasShortForm } from '../../../model/placement/engine-requirements.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { barePath } from '../../../model/pod.ts';
 import { isBound } from '../../../model/network/port-addresses.ts';
-import { isOneOff } from '../../../model/stack/one-off.ts';
+import { isOneOff, ONE_OFF_LABEL } from '../../../model/stack/one-off.ts';
 import type { SecretId } from '../../../model/ids.ts';
 import type {
   FileReference,
@@ -89,10 +89,17 @@ export function containerCreateOptions(
     pod === undefined ? {} : { [TASK_LABEL]: task.id, [POD_LABEL]: JSON.stringify(pod.shape) };
   const origin =
     identity.dataDir === undefined ? {} : { [DATA_DIR_LABEL]: `${setup.hostname}:${identity.dataDir}` };
+  const hasClient = task.id === whole.id && isOneOff(task.serviceAnnotations);
   const body: Dockerode.ContainerCreateOptions = {
     Image: engineImage(container.image),
     Env: [...container.env, ...genericResourceEnv(task)],
-    Labels: { ...containerLabels(whole, identity), ...podLabels, ...origin, ...setupLabels(setup) },
+    Labels: {
+      ...containerLabels(whole, identity),
+      ...podLabels,
+      ...origin,
+      ...(hasClient && { [ONE_OFF_LABEL]: '' }),
+      ...setupLabels(setup),
+    },
     StopTimeout: Math.ceil(container.stopGraceMs / 1_000),
     ExposedPorts: Object.fromEntries([...exposed, ...Object.keys(ports)].map((port) => [port, {}])),
     ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),
@@ -105,7 +112,7 @@ export function containerCreateOptions(
     ...(container.dir === undefined ? {} : { WorkingDir: container.dir }),
     ...(container.tty === undefined ? {} : { Tty: container.tty }),
     ...(container.openStdin === undefined ? {} : { OpenStdin: container.openStdin }),
-    ...(isOneOff(container) ? { StdinOnce: true } : {}),
+    ...(hasClient ? { StdinOnce: true } : {}),
     ...(container.stopSignal === undefined ? {} : { StopSignal: container.stopSignal }),
     ...(container.healthCheck === undefined ? {} : { Healthcheck: healthConfig(container.healthCheck) }),
     HostConfig: {
