@@ -1,5 +1,6 @@
 /** The limits and defaults of docs/reference/limits.md, with the values that the code uses. */
 import { REPOSITORY_PACKAGES_MAX } from '../../src/cli/commands/package/catalogue.ts';
+import { SENT_BYTES_MAX, SENT_FILES_MAX } from '../../src/cli/commands/project/binds/reader.ts';
 import { STACK_NAME_MAX } from '../../src/stacks/compose/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../src/stacks/compose/package/package.ts';
 import { ENV_EXPANSION_MAX } from '../../src/stacks/compose/env-file.ts';
@@ -346,6 +347,11 @@ const blocks: readonly string[] = [
       'rejected, or read [raw](compose.md#files-of-variables) with a warning',
     ],
     ['services, networks, secrets and configs of a stack', count(STACK_OBJECTS_MAX), 'rejected'],
+    [
+      'the files that a remote `up` sends',
+      `${SENT_FILES_MAX.toLocaleString('en-US')} with their directories, ${size(SENT_BYTES_MAX)}; each is a secret`,
+      'refused',
+    ],
     ['a stack as JSON, with its secrets and configs in base64', size(STACK_REQUEST_BYTES_MAX), 'rejected'],
     ['a package', size(PACKAGE_BYTES_MAX), 'rejected'],
     ['packages in a git repository', count(REPOSITORY_PACKAGES_MAX), 'rejected'],

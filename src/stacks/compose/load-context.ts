@@ -32,6 +32,8 @@ export interface StackBind {
   readonly service: string;
   /** An absolute path. */
   readonly source: string;
+  /** The project's directory. */
+  readonly directory: string;
   /** Where it is written: `compose.yml:7: services.web.volumes[0]`. */
   readonly origin: string;
   /** Whether the file gives the path relative to itself or to the home directory. */

@@ -4,42 +4,49 @@ import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { composeRunsText, inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
+import { volumesAbove } from '../../../stacks/plan/project/directory-volumes.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
 import { isRemote } from '../../connection/host.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { listPushed } from '../image/pushed.ts';
+import { bindReader } from './binds/reader.ts';
+import { replaceBinds } from './binds/replace.ts';
+import { bindUses } from './binds/uses.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
 import { imagesToShare, shareImages, withoutClusterImages } from './local-images.ts';
 
 /**
  * Keeps the plan's services with their data, and shares the images that only this node has. Throws, before it changes
- * anything, if the data is missing, out of reach or in use. A dry run only warns of that.
+ * anything, if the data is missing, out of reach or in use. A dry run only warns of that. For a remote daemon, relative
+ * binds become copies and volumes.
  */
 export async function keepWithData(
   cli: CliEnv,
   api: ApiConnection,
   endpoint: Endpoint,
-  plan: StackPlan,
+  loaded: StackPlan,
   { dryRun }: { readonly dryRun: boolean },
 ): Promise<StackPlan> {
-  const { name: stack, relativeBinds } = plan;
-  const [first] = relativeBinds;
-  if (first !== undefined && isRemote(endpoint)) {
-    throw new SwarmdError(
-      'COMPOSE',
-      `${first.origin}: ${first.source} is on this machine, but the cluster is reached at ${endpoint.host}. Use a config, a named volume or an absolute path on the nodes, or run "swarmd up" on a manager`,
-    );
-  }
+  const { name: stack } = loaded;
+  const query = inventoryQuery(stack, loaded.services);
+  // A node that does not answer is only searched for the volumes that the query names.
+  const ofBinds = bindUses(loaded).flatMap(({ path }) => volumesAbove(stack, path));
   const [{ nodeId: here }, nodes, deployed, tasks, pushed, found] = await Promise.all([
     api.call('info', {}),
     api.call('node.list', {}),
     api.call('service.list', { stack }),
     api.call('task.list', { service: null, node: null, stack }),
     listPushed(api),
-    takeInventory(api, inventoryQuery(stack, plan.services)),
+    takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }),
   ]);
+  const { plan, lines } = replaceBinds(loaded, {
+    deployed: deployed.map(({ spec }) => spec),
+    inventory: withoutStaleRecords(found),
+    reader: isRemote(endpoint) ? bindReader() : null,
+  });
+  const { relativeBinds } = plan;
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
   if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
   const built = plan.builds.map(({ image }) => image);
@@ -53,6 +60,7 @@ export async function keepWithData(
     await rejectRunningCompose(cli, endpoint, stack);
   if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
   printWarnings(cli, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
+  for (const line of lines) printError(cli, line);
   for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
     printError(cli, `note: ${service} mounts ${sources}, so it stays on this node`);

@@ -58,7 +58,8 @@ export function readMounts(
     mounts.set(target, { mount, item, at });
   }
   for (const { mount, item, at } of mounts.values())
-    if (mount.type === 'bind') context.binds?.push(describeBind(mount, item, at));
+    if (mount.type === 'bind')
+      context.binds?.push({ ...describeBind(mount, item, at), directory: context.directory });
   const tmpfs = optional(service, path, 'tmpfs', (node, at) =>
     textOrList(node, at).map((entry) => readTmpfsShort(entry, node.mark, at, context)),
   );
@@ -69,7 +70,7 @@ function describeBind(
   { source = '', bind }: Mount,
   item: YamlNode,
   path: string,
-): Omit<StackBind, 'service'> {
+): Omit<StackBind, 'service' | 'directory'> {
   const written = item.kind === 'mapping' ? get(item, 'source') : item;
   return {
     source,

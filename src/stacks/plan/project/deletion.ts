@@ -1,6 +1,7 @@
 /** Chooses the volumes that `down -v` deletes. Invariant: none is external, another stack's, or mounted by another stack. */
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { HeldVolume, NodeInventory, StackInventory } from '../../../model/stack/project.ts';
+import { directoryOf } from './directory-volumes.ts';
 import { engineVolumes } from './ties.ts';
 
 export interface VolumeFate {
@@ -31,6 +32,7 @@ export function volumeFates(
   const external = engineVolumes([...(declared ?? []), ...deployed]).filter(({ isExternal }) => isExternal);
   const reasonToKeep = ({ name, owner, anonymousOf, isLocal }: HeldVolume): string | null => {
     if (external.some((one) => isNamedBy(one.name, name))) return 'it is external';
+    if (directoryOf(stack, name) !== null) return 'it stands for a bind, which Compose never deletes';
     if (inventory.shared.includes(name)) return 'a service outside the stack mounts it';
     if (owner !== '' && owner !== stack) return `it was created for ${owner}`;
     if (declared === null && !isLocal) return 'its data is outside the node, and no compose file declares it';

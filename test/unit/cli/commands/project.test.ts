@@ -116,11 +116,11 @@ test('services stay with their volumes and relative binds', async (t) => {
   );
 });
 
-test('a relative bind is refused for a remote daemon', async (t) => {
-  const { refused, services } = await project(t, { 'compose.yaml': WITH_DATA });
+test('a bind outside the project is refused for a remote daemon', async (t) => {
+  const { refused, services } = await project(t, { 'compose.yaml': WITH_DATA.replace('./site', '../site') });
   assert.match(
     await refused('-H', 'ssh://server'),
-    /compose\.yaml:5: services\.web\.volumes\[0\]: .*site\/public is on this machine/,
+    /compose\.yaml:5: services\.web\.volumes\[0\]: .*site\/public is outside the project/,
   );
   assert.equal(await services(), '');
 });

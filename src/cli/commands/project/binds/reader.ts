@@ -1,0 +1,112 @@
+/** Reads the sources of relative binds for a remote daemon. It stops at the first limit, and stays inside the project. */
+import { hash } from 'node:crypto';
+import { lstatSync, opendirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { errorMessage, SwarmdError } from '../../../../base/errors.ts';
+import { SECRET_BYTES_MAX } from '../../../../model/defaults.ts';
+import { type BindContent, bindError, type BindReader, type BindUse, pathInside } from './uses.ts';
+
+/** For all binds of a project. Directories count as files. */
+export const SENT_FILES_MAX = 1_000;
+export const SENT_BYTES_MAX = 16 * 2 ** 20;
+
+/** Files that do not make a directory full. */
+const PLACEHOLDERS: ReadonlySet<string> = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store']);
+
+export function bindReader(): BindReader {
+  const sizes = new Map<string, number>();
+  let totalBytes = 0;
+  const count = (use: BindUse, path: string, stats: Stats): void => {
+    const size = stats.isFile() ? stats.size : 0;
+    totalBytes += size - (sizes.get(path) ?? 0);
+    sizes.set(path, size);
+    if (size <= SECRET_BYTES_MAX && totalBytes <= SENT_BYTES_MAX && sizes.size <= SENT_FILES_MAX) return;
+    throw bindError(
+      use,
+      `is too large to send, at ${path}: the limit is ${SECRET_BYTES_MAX / 1024} KiB for a file, and ${SENT_FILES_MAX} files or ${SENT_BYTES_MAX / 2 ** 20} MiB for the project`,
+    );
+  };
+  const read: BindReader['read'] = (use, isCovered) => {
+    const root = realInside(use, realpathSync.native(use.bind.directory), use.bind.source);
+    const content: BindContent = { files: [], omitted: [] };
+    const visit = (name: string): void => {
+      // Under Compose, a link does not reach the rest of the project either.
+      const real = realInside(use, root, join(root, name));
+      const [path, stats] = [join(use.path, name), statSync(real)];
+      count(use, path, stats);
+      if (stats.isFile()) {
+        const { mode, uid, gid } = stats;
+        const key = hash('sha256', path).slice(0, 12);
+        content.files.push({ name, key, data: readFileSync(real, 'base64'), mode, uid, gid });
+        return;
+      }
+      if (!stats.isDirectory()) throw bindError(use, `cannot be sent: ${path} is a socket, pipe or device`);
+      const children = namesIn(real);
+      if (children.length === 0) content.omitted.push(`the empty directory ${name}`);
+      if (children.length > SENT_FILES_MAX)
+        throw bindError(use, `is too large to send: the limit is ${SENT_FILES_MAX} files`);
+      for (const child of children) {
+        if (child === '.git') content.omitted.push(join(name, child));
+        else if (!isCovered(join(name, child))) visit(join(name, child));
+      }
+    };
+    visit('');
+    return content;
+  };
+  return {
+    kindOf: (use) => reading(use, () => kindOf(use)),
+    read: (use, isCovered) => reading(use, () => read(use, isCovered)),
+  };
+}
+
+function reading<T>(use: BindUse, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw error instanceof SwarmdError ? error : bindError(use, `cannot be read: ${errorMessage(error)}`);
+  }
+}
+
+function realInside(use: BindUse, root: string, path: string): string {
+  const real = realpathSync.native(path);
+  if (pathInside(root, real) === null)
+    throw bindError(use, `is not sent: ${path} is a link to ${real}, outside ${root}`);
+  return real;
+}
+
+/** Sorted, and at most one more than the limit. */
+function namesIn(path: string): string[] {
+  const names: string[] = [];
+  const directory = opendirSync(path);
+  try {
+    for (let one = directory.readSync(); one && names.length <= SENT_FILES_MAX; one = directory.readSync())
+      names.push(one.name);
+  } finally {
+    directory.closeSync();
+  }
+  return names.sort();
+}
+
+function kindOf(use: BindUse): ReturnType<BindReader['kindOf']> {
+  const { source } = use.bind;
+  let existing = source;
+  while (lstatSync(existing, { throwIfNoEntry: false }) === undefined) existing = dirname(existing);
+  const real = realInside(use, realpathSync.native(use.bind.directory), existing);
+  if (existing !== source) return 'missing';
+  if (!statSync(real).isDirectory()) return 'file';
+  return isEmpty(real) ? 'empty' : 'directory';
+}
+
+/** False if that cannot be told, as for the directory of a database that ran here. */
+function isEmpty(directory: string): boolean {
+  const paths = [directory];
+  try {
+    for (const path of paths) {
+      if (paths.length > SENT_FILES_MAX || !lstatSync(path).isDirectory()) return false;
+      paths.push(...namesIn(path).flatMap((name) => (PLACEHOLDERS.has(name) ? [] : join(path, name))));
+    }
+  } catch {
+    return false;
+  }
+  return true;
+}

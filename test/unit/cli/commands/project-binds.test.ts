@@ -1,0 +1,216 @@
+/** The relative binds of a project whose daemon is remote. The CLI's connection is in memory, whatever the address. */
+import assert from 'node:assert/strict';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { reportedInventory } from '../../../../src/model/stack/project.ts';
+import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
+import { volumeFates } from '../../../../src/stacks/plan/project/deletion.ts';
+import { directoryOf, directoryVolume } from '../../../../src/stacks/plan/project/directory-volumes.ts';
+import { aCaller } from '../../../support/access/scene.ts';
+import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+
+async function project(t: TestContext, initial: Record<string, string> = {}) {
+  const cli = await ManagedCli.start(t);
+  const parent = mkdtempSync(join(tmpdir(), 'swarmd-binds-'));
+  t.after(() => rmSync(parent, { recursive: true }));
+  cli.cwd = join(parent, 'shop');
+  const at = (path: string): string => join(cli.cwd, path);
+  const write = (files: Record<string, string>): void => {
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(at(path)), { recursive: true });
+      writeFileSync(at(path), text);
+    }
+  };
+  write(initial);
+  const upWith =
+    (...flags: string[]) =>
+    async (binds: Record<string, unknown[] | object>, exitCode = 0): Promise<string> => {
+      const services = Object.entries(binds).map(([name, keys]) => [
+        name,
+        { image: 'x', ...(Array.isArray(keys) ? { volumes: keys } : keys) },
+      ]);
+      write({ 'compose.yaml': JSON.stringify({ services: Object.fromEntries(services) }) });
+      const result = await cli.run('up', '--no-wait', '--resolve-image', 'never', ...flags);
+      assert.equal(result.exitCode, exitCode, result.stderr);
+      return result.stdout + result.stderr;
+    };
+  const { store } = cli.node.log;
+  const spec = (name: string) =>
+    [...store.all('service')].find((one) => one.spec.name === `shop_${name}`)?.spec ?? assert.fail(name);
+  /** The content or the source of each path in the container. */
+  const seen = (name: string) => {
+    const { secrets, mounts } = spec(name).task.container;
+    return Object.fromEntries([
+      ...secrets.map(({ id, directory = '/', file }) => [
+        join(directory, file.name),
+        atob(store.get('secret', id)?.spec.data ?? '?'),
+      ]),
+      ...mounts.map(({ target, source = '', volume }) => [target, join(source, volume?.subpath ?? '')]),
+    ]) as Record<string, string>;
+  };
+  return { cli, store, at, write, spec, seen, up: upWith('-H', 'ssh://server'), upLocally: upWith() };
+}
+
+test('files travel as secrets, follow edits and roll back', async (t) => {
+  const { cli, store, at, write, spec, seen, up } = await project(t, {
+    'run.sh': 'hunter2',
+    'html/a b/ü.html': 'one',
+    'html/empty': '',
+  });
+  chmodSync(at('run.sh'), 0o700);
+  symlinkSync('a b/ü.html', at('html/link'));
+  const binds = { web: ['./html:/www/', './run.sh:/run.sh:ro'], other: ['./run.sh:/x:ro'] };
+  const output = await up(binds);
+  assert.match(output, /warning: shop_web: \.\/html is sent as a read-only copy; writing to it fails/);
+  assert.match(output, /note: shop_web: \.\/run\.sh is sent as a read-only copy\n/);
+  assert.doesNotMatch(output, /hunter2/);
+  const first = { '/www/a b/ü.html': 'one', '/www/empty': '', '/www/link': 'one', '/run.sh': 'hunter2' };
+  assert.deepEqual(seen('web'), first);
+  const other = spec('other');
+  assert.equal(other.task.container.secrets[0]?.file.mode, 0o700);
+  await up(binds);
+  assert.deepEqual([[...store.all('secret')].length, [...store.all('config')].length], [4, 0]);
+  write({ 'html/a b/ü.html': 'two' });
+  rmSync(at('html/empty'));
+  await up(binds);
+  assert.deepEqual(seen('web'), { '/www/a b/ü.html': 'two', '/www/link': 'two', '/run.sh': 'hunter2' });
+  assert.deepEqual(spec('other'), other);
+  await cli.run('stack', 'rollback', '--detach', 'shop');
+  assert.deepEqual(seen('web'), first);
+});
+
+test('an empty directory becomes one volume, and stays it when it fills or up runs on the node', async (t) => {
+  const { cli, at, write, spec, seen, up, upLocally } = await project(t, { 'out/.gitkeep': '' });
+  const binds = { db: { user: '70', volumes: ['./data:/d', './out:/o'] }, web: ['./data/pub:/p:ro'] };
+  const expected = [{ '/d': 'shop_bind.data', '/o': 'shop_bind.out' }, { '/p': 'shop_bind.data/pub' }];
+  assert.match(await up(binds), /\.\/data is missing here, so it lives on its node/);
+  assert.equal(existsSync(at('data')), false);
+  assert.deepEqual([seen('db'), seen('web')], expected);
+  assert.deepEqual([spec('db'), spec('web')].flatMap(pinsOf), [cli.node.nodeId, cli.node.nodeId]);
+  assert.equal(spec('db').task.container.mounts[0]?.volume?.uid, 70);
+  write({ 'data/pub/rows': 'mine' });
+  for (const again of [up, upLocally]) {
+    assert.match(await again(binds), /warning: shop_db: \.\/data lives .* the files here are not used/);
+    assert.deepEqual([seen('db'), seen('web')], expected);
+  }
+});
+
+test('a volume that is left on a node is found again, and down -v keeps it', async (t) => {
+  const { cli, store, seen, up } = await project(t, { 'data/rows': 'mine' });
+  const name = 'shop_bind.data';
+  const node = store.get('node', cli.node.nodeId) ?? assert.fail();
+  const object = { ...node, description: { ...node.description, volumes: { local: [name], other: [] } } };
+  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  await up({ db: ['./data:/d'] });
+  assert.deepEqual(seen('db'), { '/d': name });
+  const deployed = Array.from(store.all('service'), ({ spec }) => spec);
+  const nodes = [reportedInventory(object, [name])];
+  const [fate] = volumeFates('shop', null, deployed, { nodes, searched: [], records: [], shared: [] });
+  assert.match(fate?.keptBecause ?? '', /stands for a bind/);
+});
+
+test('a parent directory shows the volumes below it, and omits what other mounts cover', async (t) => {
+  const { seen, up } = await project(t, {
+    'app/main': 'm',
+    'app/lib/x': 'x',
+    'app/.git/HEAD': 'h',
+    'app/c': 'old',
+    c: 'new',
+  });
+  const output = await up({ web: ['./app:/app:ro', '/app/lib', './c:/app/c'], db: ['./app/state:/s'] });
+  assert.match(output, /it lacks \.git/);
+  assert.deepEqual(seen('web'), {
+    '/app/main': 'm',
+    '/app/c': 'new',
+    '/app/lib': '.',
+    '/app/state': 'shop_bind.app.state',
+  });
+});
+
+test('a directory that nobody writes is sent once it has files, and is missed when it is gone', async (t) => {
+  const { at, write, spec, seen, up } = await project(t);
+  const binds = { web: ['./dist:/www:ro'] };
+  assert.match(await up(binds), /warning: .*gets an empty directory/);
+  assert.deepEqual(spec('web').task.container.mounts, [{ type: 'tmpfs', target: '/www', readOnly: true }]);
+  write({ 'dist/a': 'a' });
+  await up(binds);
+  rmSync(at('dist'), { recursive: true });
+  assert.match(await up(binds, 1), /does not exist here, but the deployed service has files/);
+  assert.deepEqual(seen('web'), { '/www/a': 'a' });
+});
+
+test('a real bind that may have been written is not replaced unasked', async (t) => {
+  const { at, seen, up, upLocally } = await project(t, { 'html/a': 'a' });
+  await upLocally({ db: ['./data:/d', './html:/h'] });
+  for (const binds of [
+    { db: ['./data:/d'] },
+    { db: ['./other:/d'] },
+    { renamed: ['./data:/e'] },
+    { db: ['./html:/h'] },
+  ])
+    assert.match(await up(binds, 1), /is deployed as \/.* on the node/);
+  assert.match(await up({ db: [`${at('data')}:/d`, './html:/h:ro'] }), /html stays on the node/);
+  assert.deepEqual(seen('db'), { '/d': at('data'), '/h/a': 'a' });
+});
+
+test('what cannot be sent is refused, and nothing is stored', async (t) => {
+  const { store, at, write, up } = await project(t, {
+    '../key': 'k',
+    'big/f': '',
+    'www/a': 'a',
+    'loop/a': 'a',
+    'data/rows': 'r',
+    'acme.json': '',
+    'a.conf': 'c',
+  });
+  truncateSync(at('big/f'), 5 * 2 ** 30);
+  for (let index = 0; index <= 1000; index++) write({ [`many/${index}`]: '' });
+  for (let index = 0; index < 34; index++) write({ [`sum/${index}`]: 'x'.repeat(500_000) });
+  symlinkSync('..', at('out'));
+  symlinkSync('../a.conf', at('www/link'));
+  symlinkSync('.', at('loop/self'));
+  const cases: [unknown, RegExp][] = [
+    ['./big:/x', /compose\.yaml:1: services\.web\.volumes\[0\]: \.\/big is too large .* 500 KiB/],
+    ['./many:/x', /too large .* 1000 files/],
+    ['./sum:/x', /too large .* 16 MiB/],
+    ['../key:/x', /outside the project's directory/],
+    ['./out/key:/x', /is a link to .*, outside/],
+    ['./out/missing:/x', /is a link to .*, outside/],
+    ['./www:/x', /www\/link is a link to .*, outside/],
+    ['./loop:/x', /ELOOP/],
+    ['./data:/x', /looks like data/],
+    ['./acme.json:/x', /looks like data/],
+    [{ type: 'bind', source: './none', target: '/x' }, /does not exist/],
+  ];
+  for (const [bind, message] of cases) assert.match(await up({ web: [bind] }, 1), message);
+  assert.match(await up({ a: ['./a.conf:/x'], b: { volumes_from: ['a'] } }, 1), /cannot be passed on/);
+  assert.deepEqual([...store.all('service'), ...store.all('secret')], []);
+});
+
+test('a deployer sends files without a grant, and gets no path of a node', async (t) => {
+  const { cli, at, seen, up } = await project(t, { 'a.conf': 'c' });
+  cli.node.caller = aCaller('deployer');
+  await up({ web: ['./a.conf:/a', './data:/d'] });
+  assert.match(await up({ web: [`${at('a.conf')}:/a`] }, 1), /grant/);
+  assert.deepEqual(seen('web'), { '/a': 'c', '/d': 'shop_bind.data' });
+});
+
+test("a volume's name gives its directory back", () => {
+  for (const path of ['a/b', 'a.b', 'a_2e_b', '.x/ü 😀']) {
+    assert.match(directoryVolume('shop', path), /^[\w.-]+$/);
+    assert.equal(directoryOf('shop', directoryVolume('shop', path)), path);
+  }
+  for (const name of ['shop_data', 'bank_bind.a', 'shop_bind.'])
+    assert.equal(directoryOf('shop', name), null);
+});
