@@ -126,13 +126,30 @@ export function reportsVolume(node: ClusterNode, name: string): boolean {
 
 /**
  * The volumes that the task's node must not create. That goes for every task, whatever its affinity: the one that
- * requires the data would take the new volume for it.
+ * requires the data would take the new volume for it, also on a machine that has rejoined.
  */
 export function existingVolumes(view: StateView, task: Task): string[] {
   return localVolumes(task).flatMap(({ name }) => {
-    const records = view.derived(volumeIndex).requiredOn(name, task.nodeId);
+    const [index, node] = [view.derived(volumeIndex), view.get('node', task.nodeId)];
+    const former = index
+      .records(name)
+      .filter((one) => node !== undefined && isRequiredData(one) && isLaterNode(view, one, node));
+    const records = [...index.requiredOn(name, task.nodeId), ...former];
     return records.some(({ unused }) => unused !== true) ? name : [];
   });
+}
+
+/** The record's node, and those as which its machine has joined since. */
+export function nodesOfMachine(view: StateView, record: VolumeLocation): NodeId[] {
+  const own = view.get('node', record.nodeId);
+  if (own !== undefined && isNodeUp(own)) return [own.id];
+  const later = [...view.all('node')].filter((node) => isLaterNode(view, record, node));
+  return [record.nodeId, ...later.map(({ id }) => id)];
+}
+
+function isLaterNode(view: StateView, record: VolumeLocation, node: ClusterNode): boolean {
+  const former = view.get('node', record.nodeId);
+  return former === undefined ? isRejoined(record, node) : !isNodeUp(former) && isSameMachine(former, node);
 }
 
 /** The node that now has `node`'s volume: the same machine after it rejoined, or else `node` itself. */

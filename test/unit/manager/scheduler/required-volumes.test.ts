@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { assignedTask } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { planAbandonment } from '../../../../src/manager/planning/scheduler/volume-abandon.ts';
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
-import { existingVolumes } from '../../../../src/manager/state/volume-index.ts';
+import { existingVolumes, nodesOfMachine } from '../../../../src/manager/state/volume-index.ts';
 import { specWarnings } from '../../../../src/model/workload/warnings.ts';
 import { makeService } from '../../../support/fixtures/planner.ts';
 import { aLaunch, bedOf } from '../../../support/frameworks.ts';
@@ -236,6 +236,23 @@ it('a node may create the volume only for its first task, and once after it was 
     assert.equal(abandon(cluster, 'data'), '');
   }
 });
+
+for (const loss of ['its node is down', 'its node is removed'])
+  it(`no other replica may create the volume on a machine that returns wiped while ${loss}`, () => {
+    const cluster = database(required);
+    const replica = { ...current(cluster), slot: 2 };
+    losses[loss]?.(cluster);
+    cluster.advance(60_000);
+    const { id } = cluster.node('n1');
+    cluster.addNode('n4', { description: { hostname: 'host-n3', volumes: listing([]) } });
+    const wiped = { ...replica, nodeId: cluster.node('n4').id };
+    const [record] = cluster.store.all('volume');
+    assert.deepEqual(record && nodesOfMachine(cluster.store, record), ['n3', 'n4']);
+    assert.deepEqual(existingVolumes(cluster.store, wiped), ['data']);
+    assert.deepEqual(existingVolumes(cluster.store, { ...replica, nodeId: id }), []);
+    assert.equal(abandon(cluster, 'data'), '');
+    assert.deepEqual(existingVolumes(cluster.store, wiped), []);
+  });
 
 it('abandoning gives up one copy, and never one that is in use', () => {
   const cluster = database(required);

@@ -15,6 +15,7 @@ import { changedMembers } from './members.ts';
 import { canaryWeightOf, isCanary } from '../../../../model/canary/status.ts';
 import { selectedTasks, selectorsOfTask } from '../../../state/selector-index.ts';
 import { isRequiredData, localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
+import { nodesOfMachine } from '../../../state/volume-index.ts';
 import { prepullingNode } from '../../../state/prepulls.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
@@ -57,8 +58,9 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         break;
       case 'volume':
         for (const record of [change.before, change.after]) {
-          if (record !== null && record.unused !== true && isRequiredData(record))
-            volumes.getOrInsertComputed(record.nodeId, () => new Set()).add(volumeName(record));
+          if (record === null || record.unused === true || !isRequiredData(record)) continue;
+          for (const nodeId of nodesOfMachine(view, record))
+            volumes.getOrInsertComputed(nodeId, () => new Set()).add(volumeName(record));
         }
         break;
       case 'cluster':
