@@ -14,9 +14,10 @@ import { lentMountNeeds, podBorrowers, writesVolume } from './mounts.ts';
 import { hostnameNeeds, shadowingNeeds } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
 import { NeighbourNames } from './neighbour-names.ts';
-import { stackOf } from './patterns.ts';
+import { mayOverlap, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { foreignReferences, indirectAccess, inVolumes } from './references.ts';
+import { anonymousPattern, isOfProject } from '../../model/stack/project.ts';
 
 export class ServiceNeeds {
   readonly #state: ProposedState;
@@ -95,7 +96,7 @@ export class ServiceNeeds {
       return beside(
         'volume',
         volume,
-        uses.values().map(({ service }) => service),
+        [...uses.map(({ service }) => service), ...this.#anonymousOwners(volume)].values(),
         ways.values().map(({ service }) => service),
       );
     });
@@ -106,6 +107,14 @@ export class ServiceNeeds {
         ]
       : [];
     return state.ungranted(stack, [...below('task.networks', networks), ...volumes, ...names]);
+  }
+
+  /** The services that may have an anonymous volume of this name, which is in no spec. */
+  #anonymousOwners(volume: string): Service[] {
+    if (!mayOverlap(volume, anonymousPattern())) return [];
+    return [...this.#state.view.all('service')].filter(
+      ({ id, spec }) => isOfProject(spec) && mayOverlap(volume, anonymousPattern(id)),
+    );
   }
 
   #ofSpec(spec: ServiceSpec): Need[] {

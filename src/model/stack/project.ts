@@ -16,6 +16,11 @@ export function anonymousPrefix({ serviceId, slot }: Pick<Task, 'serviceId' | 's
   return `swarmd-anonymous-${serviceId}-${slot}`;
 }
 
+/** Matches the anonymous volumes of one service, or of all. */
+export function anonymousPattern(serviceId = '*'): string {
+  return `swarmd-anonymous-${serviceId}-*`;
+}
+
 /** Null for the name of any other volume. */
 export function parseAnonymous(name: string): { readonly prefix: string; readonly serviceId: string } | null {
   const [, prefix, serviceId = ''] = ANONYMOUS_VOLUME.exec(name) ?? [];
@@ -46,6 +51,12 @@ export interface HeldVolume {
   readonly anonymousOf: string;
   /** The running containers outside the stack that can write to it. */
   readonly writers: readonly { readonly name: string; readonly isTask: boolean }[];
+}
+
+/** Why the stack may not delete the volume; null if it may. One without an owner goes by its name. */
+export function foreignReason(stack: string, { name, owner, anonymousOf }: HeldVolume): string | null {
+  if (owner !== '') return owner === stack ? null : `it was created for ${owner}`;
+  return anonymousOf !== '' || name.startsWith(`${stack}_`) ? null : `it was not created for ${stack}`;
 }
 
 /** What a node's engine has. */

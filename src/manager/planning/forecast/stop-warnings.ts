@@ -15,6 +15,7 @@ import { dirtyCheck } from '../update/dirty.ts';
 import { resumesFailure } from '../update/start.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
+import { isOfProject, parseAnonymous } from '../../../model/stack/project.ts';
 
 /** Judges by the new spec, also while dependencies hold it back. */
 function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: Service): boolean {
@@ -27,6 +28,7 @@ export function serviceStopWarnings(view: StateView, services: readonly Service[
   return [
     ...services.flatMap((next) => [...noNodeWarnings(view, next), ...resumeWarnings(view, next)]),
     ...newFenceWarnings(view, services),
+    ...anonymousVolumeWarnings(view, services),
   ];
 }
 
@@ -109,4 +111,20 @@ function withoutRoom(view: StateView, evicted: readonly Task[], nowMs: number): 
     }
   });
   return left;
+}
+
+/** `stack deploy`, or a rollback to before the first `up`, takes away the label that makes anonymous volumes last. */
+function anonymousVolumeWarnings(view: StateView, services: readonly Service[]): string[] {
+  const leaving = services.filter(
+    ({ id, spec }) => !isOfProject(spec) && isOfProject(view.get('service', id)?.spec ?? spec),
+  );
+  if (leaving.length === 0) return [];
+  const reported = [...view.all('node')].flatMap(({ description }) => description.volumes?.local ?? []);
+  const owners = new Set(reported.map((name) => parseAnonymous(name)?.serviceId));
+  return leaving
+    .filter(({ id }) => owners.has(id))
+    .map(
+      ({ spec }) =>
+        `service ${spec.name} is no longer part of a Compose project, so each new task starts with empty anonymous volumes; "swarmd up" brings the present ones back`,
+    );
 }

@@ -27,7 +27,7 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
   },
   'volume.remove': {
     summary:
-      'Deletes a volume and its data from one node, unless it is in use or was created for another stack.',
+      'Deletes a volume and its data from one node, unless it is in use or does not belong to the stack.',
     parameters: {
       stack,
       name: z

@@ -101,10 +101,13 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
   const old = facts.nodes
     .filter(({ description }) => (description.featureLevel ?? 1) < LEVEL_0_3)
     .map(({ id }) => id);
-  const declaring = services.filter(({ task }) =>
-    task.container.mounts.some((one) => barePath(one) !== null),
-  );
   const held = facts.inventory.nodes.flatMap(({ volumes }) => volumes);
+  const owners = new Set(held.map(({ anonymousOf }) => anonymousOf));
+  // Only the nodes know of an image's volumes.
+  const holding = new Set(facts.deployed.flatMap(({ id, spec }) => (owners.has(id) ? spec.name : [])));
+  const users = services.filter(
+    ({ name, task }) => holding.has(name) || task.container.mounts.some((one) => barePath(one) !== null),
+  );
   const unadopted = facts.deployed.flatMap(({ id, spec }) => {
     const own = held.filter(({ anonymousOf }) => anonymousOf === id && !isOneOff(spec));
     const isOwner = !isPod(spec.task) && spec.task.shares?.some(({ kind }) => kind === 'volumes') !== true;
@@ -123,11 +126,11 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
       'stopping the service deletes its anonymous volumes, until an update or "swarmd service update --force" has replaced its task once',
     ),
     ...line(
-      declaring.filter(({ task }) => isPod(task)),
+      users.filter(({ task }) => isPod(task)),
       'the anonymous volumes of a pod are emptied whenever its task is replaced; name them to keep their files',
     ),
     ...line(
-      declaring.filter(({ task, update }) => !isPod(task) && update.order === 'start-first'),
+      users.filter(({ task, update }) => !isPod(task) && update.order === 'start-first'),
       'during a start-first update, two tasks use the same anonymous volumes',
     ),
   ];

@@ -1,6 +1,12 @@
 /** Chooses the volumes that `down -v` deletes. Invariant: none is external, another stack's, or mounted by another stack. */
 import type { ServiceSpec } from '../../../model/spec.ts';
-import type { HeldVolume, NodeInventory, StackInventory } from '../../../model/stack/project.ts';
+import {
+  foreignReason,
+  type HeldVolume,
+  type NodeInventory,
+  parseAnonymous,
+  type StackInventory,
+} from '../../../model/stack/project.ts';
 import { directoryOf } from './directory-volumes.ts';
 import { engineVolumes } from './ties.ts';
 
@@ -30,17 +36,27 @@ export function volumeFates(
 ): VolumeFate[] {
   const own = engineVolumes(declared ?? deployed);
   const external = engineVolumes([...(declared ?? []), ...deployed]).filter(({ isExternal }) => isExternal);
-  const reasonToKeep = ({ name, owner, anonymousOf, isLocal }: HeldVolume): string | null => {
+  const reasonToKeep = (volume: HeldVolume, isCurrent: boolean): string | null => {
+    const { name, anonymousOf, isLocal } = volume;
     if (external.some((one) => isNamedBy(one.name, name))) return 'it is external';
     if (directoryOf(stack, name) !== null) return 'it stands for a bind, which Compose never deletes';
     if (inventory.shared.includes(name)) return 'a service outside the stack mounts it';
-    if (owner !== '' && owner !== stack) return `it was created for ${owner}`;
+    // A report names no owners. The node checks again before it deletes.
+    const foreign = isCurrent ? foreignReason(stack, volume) : null;
+    if (foreign !== null) return foreign;
     if (declared === null && !isLocal) return 'its data is outside the node, and no compose file declares it';
     return anonymousOf !== '' || own.some((one) => isNamedBy(one.name, name))
       ? null
       : 'no service of the project mounts it';
   };
-  const fatesOn = ({ nodeId, hostname, volumes }: NodeInventory): VolumeFate[] =>
-    volumes.map((volume) => ({ name: volume.name, nodeId, hostname, keptBecause: reasonToKeep(volume) }));
-  return inventory.nodes.flatMap(fatesOn);
+  const fatesOn = ({ nodeId, hostname, volumes, isCurrent }: NodeInventory): VolumeFate[] =>
+    volumes.map((volume) => ({
+      name: volume.name,
+      nodeId,
+      hostname,
+      keptBecause: reasonToKeep(volume, isCurrent),
+    }));
+  // An adopted volume is the stack's only while the one that points to it exists.
+  const rank = ({ name }: VolumeFate): number => (parseAnonymous(name) === null ? 0 : 1);
+  return inventory.nodes.flatMap(fatesOn).sort((a, b) => rank(a) - rank(b));
 }

@@ -3,7 +3,12 @@ import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import type { NodeInventory, StackInventory } from '../../../model/stack/project.ts';
+import {
+  isOfProject,
+  type NodeInventory,
+  parseAnonymous,
+  type StackInventory,
+} from '../../../model/stack/project.ts';
 import { asksForNodes, type HostPath, hostPaths, hostTies, nodeVolumes, replicasOf } from './ties.ts';
 
 export const PIN = 'node.id==';
@@ -89,9 +94,14 @@ function keptData(
   current: readonly string[],
 ): Location[] {
   const last = current.length > 0 ? current : pinsOf(before.spec);
-  const anonymous = nodesWith(inventory, ({ volumes }) =>
-    volumes.some(({ anonymousOf }) => anonymousOf === before.id),
-  );
+  const holders = (isLasting: boolean): string[] =>
+    nodesWith(inventory, ({ volumes }) =>
+      volumes.some(
+        ({ name, anonymousOf }) => anonymousOf === before.id && (!isLasting || parseAnonymous(name) !== null),
+      ),
+    );
+  // While it was no part of the project, the service may have run elsewhere, on volumes that end with their task.
+  const left = isOfProject(before.spec) ? [] : holders(true);
   const written = hostPaths(before.spec).filter(
     ({ path, isWritten }) => isWritten && hostPaths(spec).some((one) => one.path === path),
   );
@@ -99,7 +109,7 @@ function keptData(
     ...written.map(({ path }) => ({ what: `the files in ${path}`, nodeIds: last })),
     {
       what: 'its anonymous volumes',
-      nodeIds: anonymous.filter((id) => last.length === 0 || last.includes(id)),
+      nodeIds: left.length > 0 ? left : holders(false).filter((id) => last.length === 0 || last.includes(id)),
     },
   ].filter(({ nodeIds }) => nodeIds.length > 0);
 }

@@ -9,6 +9,7 @@ import {
   type HeldVolume,
   type InventoryQuery,
   parseAnonymous,
+  foreignReason,
 } from '../../../model/stack/project.ts';
 import { ADOPTED_LABEL } from './anonymous-volumes.ts';
 import { NODE_LABEL, TASK_LABEL } from './container-options.ts';
@@ -116,15 +117,17 @@ export async function removeEngineVolume(
   nodeId: string,
   { stack, name }: { readonly stack: string; readonly name: string },
 ): Promise<boolean> {
-  const path = `/volumes/${encodeURIComponent(name)}`;
   const containers = JSON.parse(await request('GET', '/containers/json?all=1')) as Dockerode.ContainerInfo[];
-  const volume = await find<EngineVolume>(request, path);
-  if (volume === null) return true;
-  if (!['', stack].includes(ownerOf(volume)))
-    throw failedPrecondition(`it was created for ${ownerOf(volume)}`);
+  const { volumes } = await engineInventory(request, nodeId, { stack, volumes: [name], images: [] });
+  const volume = volumes.find((one) => one.name === name);
+  if (volume === undefined) return true;
   const users = containers.filter(({ Mounts }) => Mounts.some(({ Name }) => Name === name));
   const other = users.find((one) => !isTaskOf(one, nodeId, stack));
   if (other !== undefined) throw failedPrecondition(`container ${nameOf(other)} uses it`);
-  if (users.length === 0) await request('DELETE', path);
-  return users.length === 0;
+  const foreign = foreignReason(stack, volume);
+  // The engine deletes a volume that it named a moment after the container.
+  if (users.length > 0 || (foreign !== null && ANONYMOUS.test(name))) return false;
+  if (foreign !== null) throw failedPrecondition(foreign);
+  await request('DELETE', `/volumes/${encodeURIComponent(name)}`);
+  return true;
 }

@@ -100,7 +100,19 @@ async function site(t: TestContext) {
   const up = (exitCode = 0) => run(exitCode, 'up', '--no-wait', '--resolve-image', 'never');
   const deploy = (name = 'shop') =>
     run(0, 'stack', 'deploy', '--resolve-image', 'never', '-c', 'compose.yaml', name);
-  return { cli, store, vm, far, run, write, start, down, homes, up, deploy };
+  /** Gives the service an anonymous volume on `far`, as its image would, and returns the name. */
+  const holdAnonymous = (service: string): string => {
+    const name = `swarmd-anonymous-${store.byName('service', service)?.id}-1-ab`;
+    far.volumes.set(name, OWN);
+    const node = store.get('node', 'far');
+    assert.ok(node !== undefined);
+    const description = { ...node.description, volumes: { engineId: 'e', local: [name], other: [] } };
+    log.apply([
+      { kind: 'update', table: 'node', object: { ...node, description }, expect: node.meta.version },
+    ]);
+    return name;
+  };
+  return { holdAnonymous, cli, store, vm, far, run, write, start, down, homes, up, deploy };
 }
 
 const DATA = { volumes: ['data:/data'] };
@@ -329,4 +341,77 @@ test('with older managers, up keeps services together and says what it cannot ch
   age();
   assert.match(await run(1, 'down', '-v'), /upgrade the managers first; nothing was removed/);
   assert.deepEqual(homes(), { a: 'vm', b: 'vm' });
+});
+
+test("a volume without the stack's label or prefix is deleted only if the stack has adopted it", async (t) => {
+  const { cli, vm, far, write, down } = await site(t);
+  const [adopted, stray] = ['a'.repeat(64), 'b'.repeat(64)];
+  vm.volumes.set('pgdata', OWN);
+  far.volumes.set('swarmd-anonymous-gone-1-ab', { ...OWN, 'swarmd.adopted-volume': adopted });
+  for (const name of ['pgdata', adopted, stray]) far.volumes.set(name, {});
+  write({ db: DATA }, { data: { name: 'pgdata' } });
+  assert.match(await down(0, '-v'), /Keeping volume pgdata on far: it was not created for shop/);
+  const remove = async (name: string) =>
+    JSON.stringify(
+      (
+        await cli.node.send(
+          'POST',
+          '/swarmd/v1/volume.remove',
+          JSON.stringify({ stack: 'shop', name, node: 'far' }),
+        )
+      ).body,
+    );
+  assert.match(await remove('pgdata'), /it was not created for shop/);
+  assert.match(await remove(stray), /"isRemoved":false/);
+  assert.deepEqual([...vm.volumes.keys(), ...far.volumes.keys()], ['pgdata', stray]);
+});
+
+test('anonymous volumes are closed to deployers, and those of a locked service to operators too', async (t) => {
+  const { cli, write, up, holdAnonymous } = await site(t);
+  write({ locked: { cap_add: ['SYS_ADMIN'] }, plain: {} });
+  await up();
+  const mount = (role: 'deployer' | 'operator', service: string) => {
+    write({ reader: DATA }, { data: { external: true, name: holdAnonymous(service) } });
+    return cli.runAs(
+      aCaller(role),
+      'stack',
+      'deploy',
+      '--resolve-image',
+      'never',
+      '-c',
+      'compose.yaml',
+      'shop',
+    );
+  };
+  assert.match((await mount('deployer', 'shop_plain')).stderr, /does not start with shop_/);
+  assert.match((await mount('operator', 'shop_locked')).stderr, /host access that is not granted uses/);
+  assert.equal((await mount('operator', 'shop_plain')).exitCode, 0);
+});
+
+test('a change that takes a service from its anonymous volumes says so, and up returns to them', async (t) => {
+  const { run, write, up, deploy, start, homes, holdAnonymous } = await site(t);
+  const db = { volumes: ['/proc:/p:ro'] };
+  write({ db: { ...db, ...on('vm') }, web: {} });
+  await deploy();
+  start();
+  write({ db, web: {} });
+  await up();
+  holdAnonymous('shop_db');
+  for (const change of [
+    () => run(0, 'stack', 'rollback', '--detach', 'shop'),
+    () => run(0, 'service', 'rollback', '--detach', 'shop_db'),
+    deploy,
+  ]) {
+    assert.deepEqual((await change()).match(/\w+(?= is no longer part of a Compose project)/g), ['shop_db']);
+    await up();
+    assert.deepEqual(homes(), { db: 'far', web: '' });
+  }
+});
+
+test("up warns of two writers on an image's anonymous volume", async (t) => {
+  const { write, up, holdAnonymous } = await site(t);
+  write({ db: { deploy: { update_config: { order: 'start-first' } } } });
+  await up();
+  holdAnonymous('shop_db');
+  assert.match(await up(), /shop_db: during a start-first update, two tasks use the same anonymous volumes/);
 });
