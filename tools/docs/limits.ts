@@ -266,8 +266,8 @@ const blocks: readonly string[] = [
 
   '## Objects',
   table(LIMIT_COLUMNS, [
-    ['name of a service or network', `${NAME_LENGTH_MAX} characters`, 'rejected'],
-    ['name of a secret or config', `${FILE_OBJECT_NAME_LENGTH_MAX} characters`, 'rejected'],
+    ['name of a service or network, after `STACK_`', `${NAME_LENGTH_MAX} characters`, 'rejected'],
+    ['name of a secret or config, after `STACK_`', `${FILE_OBJECT_NAME_LENGTH_MAX} characters`, 'rejected'],
     ['rules, peers and ports of a network policy', `${count(POLICY_ENTRIES_MAX)} together`, 'rejected'],
     ['replicas of a service', count(REPLICAS_MAX), 'rejected'],
     ['tasks of a gang', count(GANG_SIZE_MAX), 'rejected'],

@@ -207,3 +207,12 @@ test('down needs only the name, outwaits no lost node, and succeeds twice', asyn
   assert.equal(await services(), '');
   assert.match(await run(0, 'down'), /stack myappv2 is not deployed/);
 });
+
+test('during an upgrade, up omits the mount options that older nodes lack, and says so', async (t) => {
+  const { cli, up, run } = await project(t, {
+    'compose.yml': 'services: {web: {image: a, tmpfs: "/t:uid=7"}}',
+  });
+  cli.hidesLevel = true;
+  assert.match(await up(), /warning: until all nodes are upgraded: z, Z and tmpfs options/);
+  assert.doesNotMatch(await run(0, 'service', 'inspect', 'myappv2_web'), /uid=7/);
+});
