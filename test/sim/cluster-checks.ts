@@ -6,6 +6,7 @@
  * - An update has at most `parallelism` slots in progress.
  * - An endpoint is published only for a task that was up.
  */
+import { isOfProject } from '../../src/model/stack/project.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { slotsInChange } from '../support/fakes/cluster.ts';
 import type { TaskId } from '../../src/model/ids.ts';
@@ -48,7 +49,7 @@ export class ClusterChecks {
   #isRewound = false;
   /** Tasks whose assignment was lost in a rewind, with the node that may still start them. */
   readonly #orphans = new Map<TaskId, string>();
-  /** Tasks that were up in the lost part of the history. */
+  /** Tasks that were up in the lost part of the history, and those of projects that were starting. */
   readonly #wereUp = new Set<string>();
   /** The index up to which changes were checked. */
   #index = 0;
@@ -86,7 +87,7 @@ export class ClusterChecks {
     for (const change of changes ?? []) {
       if (change.table !== 'task' || change.after === null) continue;
       if (change.after.nodeId !== '') this.#orphans.set(change.after.id, change.after.nodeId);
-      if (isUp(change.after)) this.#wereUp.add(change.id);
+      if (isUp(change.after) || isPublishedEarly(change.after)) this.#wereUp.add(change.id);
     }
   }
 
@@ -214,6 +215,7 @@ export class ClusterChecks {
     Object.assign(past, { nodeId: task.nodeId, rank, desired });
     if (isUp(task) && !past.wasUp) this.seen.up += 1;
     past.wasUp ||= isUp(task);
+    if (isPublishedEarly(task)) this.#wereUp.add(task.id);
     past.wasDesired ||= isDesired;
   }
 
@@ -304,4 +306,9 @@ export class ClusterChecks {
         this.#violation(`${host} received the endpoint of task ${id}, which never ran healthy`);
     }
   }
+}
+
+/** As under Compose, a project's task can be reached before it is healthy. */
+function isPublishedEarly({ serviceAnnotations, status }: Task): boolean {
+  return isOfProject(serviceAnnotations) && status.state === 'starting';
 }

@@ -1,4 +1,5 @@
 /** The settings from which the mix draws its services. fields.test.ts checks that they cover the schema. */
+import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
 import type { ConfigId, NetworkId, SecretId } from '../../../src/model/ids.ts';
 import { STACK_LABEL } from '../../../src/model/meta.ts';
 import type {
@@ -339,6 +340,7 @@ export function newRecipe(
   const { name } = subject;
   const labels = {
     app: name,
+    ...(name === `${STACK}_a` && { [PROJECT_LABEL]: 'true' }),
     ...(name.startsWith(`${STACK}_`) && { [STACK_LABEL]: STACK, [SLOW_START_LABEL]: 'true' }),
   };
   const runs = task({
