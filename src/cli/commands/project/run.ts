@@ -63,7 +63,8 @@ async function runOnce(
   const { plan, names } = await loadSelection(cli, command, [key]);
   const [name = ''] = names;
   requireRunnable(specOf(plan, name));
-  const overrides = overridesOf(cli, command, specOf(plan, name), words);
+  // Rejects bad flags before anything is deployed.
+  overridesOf(cli, command, specOf(plan, name), words);
   reportWarnings(cli, plan, false);
   await requireOneOffs(api);
   if (flags.rm !== true)
@@ -71,6 +72,7 @@ async function runOnce(
   // Standard output belongs to the command.
   const aside = { ...cli, terminal: { ...cli.terminal, stdout: cli.terminal.stderr, isTty: false } };
   const spec = await prepare(aside, api, command, plan, name);
+  const overrides = overridesOf(cli, command, spec, words);
   const constraints = await nodeConstraints(api, plan.name, spec, flags.volume.length > 0);
   const job = oneOffSpec(flags.deps ? spec : { ...spec, dependsOn: [] }, { ...overrides, constraints });
   const { tty = false, openStdin: stdin = false } = overrides.container;

@@ -13,6 +13,8 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { failedPrecondition } from '../../../../src/base/errors.ts';
+import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
 import { reportedInventory } from '../../../../src/model/stack/project.ts';
 import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
 import { volumeFates } from '../../../../src/stacks/plan/project/deletion.ts';
@@ -196,6 +198,21 @@ test('what cannot be sent is refused, and nothing is stored', async (t) => {
   for (const [bind, message] of cases) assert.match(await up({ web: [bind] }, 1), message);
   assert.match(await up({ a: ['./a.conf:/x'], b: { volumes_from: ['a'] } }, 1), /cannot be passed on/);
   assert.deepEqual([...store.all('service'), ...store.all('secret')], []);
+});
+
+test('compose run gets the same copies and volumes', async (t) => {
+  const { cli, store, seen, up } = await project(t, { 'html/a': 'a' });
+  const node = store.get('node', cli.node.nodeId) ?? assert.fail();
+  await up({ web: ['./html:/www', './data:/d'] });
+  const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 } };
+  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  cli.interceptors.set('service.create', async (call) => {
+    await call();
+    throw failedPrecondition('no task runs here');
+  });
+  const { stderr } = await cli.run('compose', 'run', '-H', 'ssh://server', 'web');
+  assert.match(stderr, /no task runs here/);
+  assert.deepEqual(seen('web-run-1'), { '/www/a': 'a', '/d': 'shop_bind.data' });
 });
 
 test('a deployer sends files without a grant, and gets no path of a node', async (t) => {
