@@ -1,10 +1,9 @@
 /** Compose's `expose`. It opens nothing, but proxies and monitors read it from the engine. */
 import type { Labels } from '../spec.ts';
+import { PORT_MAX } from './port-syntax.ts';
 
 /** A label of the container: `80,5000-5010/udp`. */
 export const EXPOSE_LABEL = 'swarmd.expose';
-
-const PORT_MAX = 65_535;
 
 interface PortRange {
   readonly first: number;

@@ -6,7 +6,9 @@ import type { ExposedPort, SelectorPort } from './selector.ts';
 const SELECTOR_PORT = /^(?:([\w-]+)=)?(\d+)(?::([\w-]+))?(?:\/(tcp|udp|sctp))?$/;
 const EXPOSED_PORT = /^(?:([\w-]+)=)?(\d+)(?:\/(tcp|udp|sctp))?(,ingress)?$/;
 
-const isPort = (text: string): boolean => Number(text) >= 1 && Number(text) <= 65_535;
+export const PORT_MAX = 65_535;
+
+const isPort = (text: string): boolean => Number(text) >= 1 && Number(text) <= PORT_MAX;
 
 /** `[NAME=]PORT[:TARGET][/PROTOCOL]` */
 export function parseSelectorPort(text: string): Result<SelectorPort> {

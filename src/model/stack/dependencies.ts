@@ -19,12 +19,28 @@ export interface ServiceDependency {
   readonly restart: boolean;
 }
 
-/** The names of the services that start before this one and stop after it: its dependencies and its providers. */
-export function prerequisitesOf(spec: {
+interface Dependant {
   readonly dependsOn?: readonly ServiceDependency[];
   readonly task: { readonly shares?: readonly Share[] };
-}): string[] {
+}
+
+/** The names of the services that start before this one and stop after it: its dependencies and its providers. */
+export function prerequisitesOf(spec: Dependant): string[] {
   return [...(spec.dependsOn ?? []).map(({ service }) => service), ...providerNames(spec.task)];
+}
+
+/** `names` and all that they need, each after its prerequisites. */
+export function withPrerequisites(
+  specs: readonly (Dependant & { readonly name: string })[],
+  names: readonly string[],
+): string[] {
+  const unvisited = new Map(specs.map((spec) => [spec.name, spec]));
+  const visit = (name: string): string[] => {
+    const spec = unvisited.get(name);
+    unvisited.delete(name);
+    return spec === undefined ? [] : [...prerequisitesOf(spec).flatMap(visit), name];
+  };
+  return names.flatMap(visit);
 }
 
 /** The most dependencies of one service. */

@@ -1,12 +1,18 @@
 /** Stacks that have Compose's meaning, and what the nodes hold of their data (ADR 97). */
 import type { ClusterNode, Task } from '../objects.ts';
 import type { Annotations } from '../spec.ts';
+import { BASE_FEATURE_LEVEL, LEVEL_0_3 } from '../../base/feature-level.ts';
 
 /** Marks a service that `up` deployed. It is a label of the service, so adding it replaces no task. */
 export const PROJECT_LABEL = 'swarmd.project';
 
 export function isOfProject({ labels }: Pick<Annotations, 'labels'>): boolean {
   return labels[PROJECT_LABEL] === 'true';
+}
+
+/** Whether the node's version is too old to give a task Compose's meaning. */
+export function predatesProjects({ description }: ClusterNode): boolean {
+  return (description.featureLevel ?? BASE_FEATURE_LEVEL) < LEVEL_0_3;
 }
 
 const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;

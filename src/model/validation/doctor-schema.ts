@@ -9,7 +9,8 @@ import type {
   OverlayProbe,
   VxlanMeasurement,
 } from '../doctor.ts';
-import { integer, list, openObject, parse, PORT_MAX, record, text } from './schema.ts';
+import { integer, list, openObject, parse, record, text } from './schema.ts';
+import { PORT_MAX } from '../network/port-syntax.ts';
 
 function throwing<T>(schema: z.ZodType<T>): (value: unknown) => T {
   return (value) => {

@@ -8,6 +8,7 @@
 import * as z from 'zod';
 import { isObject } from '../../base/is-object.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
+import { PORT_MAX } from '../network/port-syntax.ts';
 
 /** Validation errors, each as `path: what is wrong and how to fix it`. */
 export type Problems = string[];
@@ -206,5 +207,4 @@ function inReleasedForm(node: unknown): unknown {
   return first?.$ref === undefined ? { ...rest, anyOf } : first;
 }
 
-export const PORT_MAX = 65_535;
 export const portNumber = integer(1, PORT_MAX);

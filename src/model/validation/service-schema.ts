@@ -13,17 +13,7 @@ import {
 } from '../defaults.ts';
 import { dependencySchema } from './dependencies.ts';
 import { routeSchema } from './routes/schema.ts';
-import {
-  integer,
-  list,
-  nonEmptyText,
-  object,
-  PORT_MAX,
-  portNumber,
-  record,
-  text,
-  variants,
-} from './schema.ts';
+import { integer, list, nonEmptyText, object, portNumber, record, text, variants } from './schema.ts';
 import type { NetworkId } from '../ids.ts';
 import type {
   AffinityTerm,
@@ -51,6 +41,7 @@ import { endpointSettings, serviceSettings } from '../settings/service.ts';
 import { restartSettings, taskSettings } from '../settings/task.ts';
 import { updateSettings } from '../settings/update.ts';
 import { settingsSchema, valueSchema } from './settings-schema.ts';
+import { PORT_MAX } from '../network/port-syntax.ts';
 
 const texts = list(text);
 const labels = record(text);

@@ -15,7 +15,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import { printError } from '../../output/format.ts';
 import { listPushed } from './pushed.ts';
-import { prerequisitesOf } from '../../../model/stack/dependencies.ts';
+import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { endpointOf } from '../../connection/host.ts';
 
 export interface BuildOptions {
@@ -44,13 +44,10 @@ export async function requireClusterImages(api: ApiConnection): Promise<void> {
 
 /** The builds in the order of the file, except that a service's dependencies come before it. */
 export function dependenciesFirst({ builds, services }: StackPlan): ServiceBuild[] {
-  const unvisited = new Map(services.map((spec) => [spec.name, spec]));
-  const visit = (name: string): string[] => {
-    const spec = unvisited.get(name);
-    unvisited.delete(name);
-    return [...(spec === undefined ? [] : [...prerequisitesOf(spec)].flatMap(visit)), name];
-  };
-  const order = builds.flatMap(({ service }) => visit(service));
+  const order = withPrerequisites(
+    services,
+    builds.map(({ service }) => service),
+  );
   return builds.toSorted((a, b) => order.indexOf(a.service) - order.indexOf(b.service));
 }
 

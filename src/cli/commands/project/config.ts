@@ -7,7 +7,8 @@ import type { CliEnv } from '../../context.ts';
 import { printLine, printRaw } from '../../output/format.ts';
 import { reportWarnings } from '../stack/deployment.ts';
 import { keyOf, SERVICES_ARGUMENT } from './deployed.ts';
-import { loadSelection, partOf, withPrerequisites } from './selection.ts';
+import { loadSelection, partOf } from './selection.ts';
+import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
 const LISTS = ['services', 'volumes', 'networks', 'profiles', 'images'] as const;
 

@@ -15,7 +15,8 @@ import { REGISTRY_AUTH } from '../stack/deploy-options.ts';
 import { hasStarted, SERVICES_ARGUMENT } from './deployed.ts';
 import { withLocalValues } from './exec.ts';
 import { requireOneOffs, withOneOff } from './one-off.ts';
-import { loadSelection, partOf, withPrerequisites } from './selection.ts';
+import { loadSelection, partOf } from './selection.ts';
+import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
 interface BuildFlags {
   readonly buildArg: readonly string[];

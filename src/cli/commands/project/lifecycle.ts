@@ -1,14 +1,13 @@
 /** `compose stop`, `start` and `restart`. A stopped service has no replicas, and a label says how many it had. */
 import { sleep } from '../../../base/clock.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
 import { isPod } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { prerequisitesOf } from '../../../model/stack/dependencies.ts';
+import { prerequisitesOf, withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
+import { isOfProject, predatesProjects } from '../../../model/stack/project.ts';
 import { hasEnded, isLive, isStopped } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
@@ -21,7 +20,6 @@ import { plainDeployOptions } from '../stack/deploy-options.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { type DeployedProject, findDeployed, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { INTERRUPTED } from './one-off.ts';
-import { withPrerequisites } from './selection.ts';
 
 export function registerLifecycle(compose: SwarmdCommand, run: Run): void {
   const verb = (
@@ -91,9 +89,7 @@ async function announceLoss(
   { force, stops }: { readonly force: boolean; readonly stops: boolean },
 ): Promise<void> {
   const nodes = await api.call('node.list', {});
-  const old = new Set<string>(
-    nodes.filter(({ description }) => (description.featureLevel ?? 1) < LEVEL_0_3).map(({ id }) => id),
-  );
+  const old = new Set<string>(nodes.filter(predatesProjects).map(({ id }) => id));
   const affected = services.filter(({ id }) => tasks.some(({ serviceId }) => serviceId === id));
   const riskOf = ({ spec }: ServiceView, task: Task): string | null => {
     if (spec.task.runtime !== 'docker') return null;

@@ -13,6 +13,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { POLL_MS } from '../../wait.ts';
+import { predatesProjects } from '../../../model/stack/project.ts';
 
 /** The exit code of a shell's command after Ctrl-C. */
 export const INTERRUPTED = 130;
@@ -24,9 +25,7 @@ const NO_NODE_WAIT_MS = 10_000;
 
 /** Throws unless every node knows one-offs: an older one would start the command without its client. */
 export async function requireOneOffs(api: ApiConnection): Promise<void> {
-  const old = (await api.call('node.list', {})).find(
-    ({ description }) => (description.featureLevel ?? 1) < LEVEL_0_3,
-  );
+  const old = (await api.call('node.list', {})).find(predatesProjects);
   if (old !== undefined)
     throw failedPrecondition(
       `this command needs feature level ${LEVEL_0_3} on all nodes; upgrade ${escapeValue(old.description.hostname)}`,

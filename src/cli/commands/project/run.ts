@@ -25,9 +25,10 @@ import { applyStack, reportWarnings } from '../stack/deployment.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, requireOneOffs, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, withRunFlags } from './run-flags.ts';
-import { loadSelection, partOf, withPrerequisites } from './selection.ts';
+import { loadSelection, partOf } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
 import { fitOlderNodes } from './older-nodes.ts';
+import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
 export function registerProjectRun(compose: SwarmdCommand, run: Run): void {
   const command = compose

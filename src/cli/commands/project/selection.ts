@@ -1,6 +1,4 @@
 /** Loads a project for a command that names some of its services. */
-import { prerequisitesOf } from '../../../model/stack/dependencies.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
@@ -30,17 +28,6 @@ export async function loadSelection(
   const { profilesFor } = await import('../../../stacks/compose/render.ts');
   const wider = { ...input, profiles: profilesFor(input, keys) };
   return { input: wider, files, plan: await loadAnyFormat(cli, command, wider, files), names };
-}
-
-/** `names` and all that they need, each after its prerequisites. */
-export function withPrerequisites(specs: readonly ServiceSpec[], names: readonly string[]): string[] {
-  const unvisited = new Map(specs.map((spec) => [spec.name, spec]));
-  const visit = (name: string): string[] => {
-    const spec = unvisited.get(name);
-    unvisited.delete(name);
-    return spec === undefined ? [] : [...prerequisitesOf(spec).flatMap(visit), name];
-  };
-  return names.flatMap(visit);
 }
 
 /** The part of the plan that deploys `names`, and leaves the other services as they are. */

@@ -22,8 +22,9 @@ import { type ProjectFlags, withProjectFlags } from './find-project.ts';
 import { restartService } from './lifecycle.ts';
 import { fitOlderNodes } from './older-nodes.ts';
 import { INTERRUPTED } from './one-off.ts';
-import { loadSelection, partOf, withPrerequisites } from './selection.ts';
+import { loadSelection, partOf } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
+import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
 interface UpFlags extends ProjectFlags {
   readonly build: boolean;

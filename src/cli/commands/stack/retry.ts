@@ -1,5 +1,5 @@
-/** What `up` says about the lifecycle of a project's tasks, where it is new or depends on the nodes' versions. */
-import { BASE_FEATURE_LEVEL, LEVEL_0_3 } from '../../../base/feature-level.ts';
+/** What `up` says about the lifecycle of a project's tasks, where it is new or depends on the managers' version. */
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
@@ -23,15 +23,7 @@ export async function prepareRetry(
       cli,
       `note: done at exit code 0, but restarted after a failure or a reboot: ${added.join(', ')}`,
     );
-  const [level, nodes] = await Promise.all([clusterLevel(api), api.call('node.list', {})]);
-  const older = nodes.flatMap(({ description: { featureLevel = BASE_FEATURE_LEVEL, hostname } }) =>
-    featureLevel < LEVEL_0_3 ? hostname : [],
-  );
-  if (older.length > 0)
-    printError(
-      cli,
-      `warning: until they are upgraded, these nodes replace a task that is unhealthy while it starts: ${older.join(', ')}`,
-    );
+  const level = await clusterLevel(api);
   if (level < LEVEL_0_3 && existing.length > 0)
     printError(
       cli,

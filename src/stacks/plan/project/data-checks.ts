@@ -1,9 +1,13 @@
 /** Checks a project against what the nodes hold: missing volumes, other writers, and what cannot be known or kept. */
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { barePath, containersOf, isPod } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import { type InventoryQuery, parseAnonymous, type StackInventory } from '../../../model/stack/project.ts';
+import {
+  type InventoryQuery,
+  parseAnonymous,
+  type StackInventory,
+  predatesProjects,
+} from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { holdersOf, nodesWith, type ProjectFacts } from './members.ts';
 import { asksForNodes, engineVolumes } from './ties.ts';
@@ -98,9 +102,7 @@ function writerFindings(stack: string, services: readonly ServiceSpec[], facts: 
 }
 
 function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts): string[] {
-  const old = facts.nodes
-    .filter(({ description }) => (description.featureLevel ?? 1) < LEVEL_0_3)
-    .map(({ id }) => id);
+  const old = facts.nodes.filter(predatesProjects).map(({ id }) => id);
   const held = facts.inventory.nodes.flatMap(({ volumes }) => volumes);
   const owners = new Set(held.map(({ anonymousOf }) => anonymousOf));
   // Only the nodes know of an image's volumes.

@@ -18,7 +18,8 @@ import {
   type ProjectFacts,
   tiesOf,
 } from './members.ts';
-import { groupsOf, hostTies, replicasOf, sharedPaths } from './ties.ts';
+import { groupsOf, hostTies, pathSharers, replicasOf } from './ties.ts';
+import { providerNames } from '../../../model/placement/sharing.ts';
 
 export interface PlacedProject extends Findings {
   readonly services: readonly ServiceSpec[];
@@ -37,13 +38,13 @@ export function stayWithData(
   const { errors, warnings } = dataFindings(stack, services, facts);
   const homes = new Map<Member, string>();
   const placed = members.filter(({ isSpread }) => !isSpread);
-  for (const group of groupsOf(placed, (a, b) => sharesContainer(a, b) || sharedData(a, b).length > 0)) {
+  for (const group of groupsOf(placed, [...containerLinks(placed), ...sharedData(placed).values()])) {
     const isUnitable =
       nodesWithAll(
         facts,
         group.flatMap(({ needs, keeps }) => [...needs, ...keeps]),
       ).length > 0;
-    for (const part of isUnitable ? [group] : groupsOf(group, sharesContainer)) {
+    for (const part of isUnitable ? [group] : groupsOf(group, containerLinks(group))) {
       const home = chooseNode(facts, part);
       if (home === undefined) errors.push(conflictText(facts, part));
       else if (needsConstraint(facts, group)) for (const member of part) homes.set(member, home);
@@ -59,13 +60,21 @@ export function stayWithData(
   };
 }
 
-function sharesContainer(a: Member, b: Member): boolean {
-  return a.spec.task.shares?.some(({ service }) => service === b.spec.name) === true;
+/** Each member with those whose namespaces or volumes it uses. */
+function containerLinks(members: readonly Member[]): Member[][] {
+  const byName = new Map(members.map((member) => [member.spec.name, member]));
+  return members.map((member) => [
+    member,
+    ...providerNames(member.spec.task).flatMap((name) => byName.get(name) ?? []),
+  ]);
 }
 
-function sharedData(a: Member, b: Member): string[] {
-  const volumes = a.volumes.filter((name) => b.volumes.includes(name));
-  return [...volumes.map((name) => `volume ${name}`), ...sharedPaths(a.paths, b.paths)];
+/** The users of each volume and written directory. */
+function sharedData(members: readonly Member[]): Map<string, Member[]> {
+  const users = new Map(pathSharers(members));
+  for (const member of members)
+    for (const name of member.volumes) users.getOrInsert(`volume ${name}`, []).push(member);
+  return users;
 }
 
 function nodesWithAll({ nodes }: ProjectFacts, locations: readonly Location[]): ClusterNode[] {
@@ -163,16 +172,12 @@ function moveWarnings(
 
 /** A warning for each volume or directory that is one under Compose, and several here. */
 function splitWarnings(facts: ProjectFacts, members: readonly Member[], homes: Homes): string[] {
-  const users = new Map<string, Set<Member>>();
-  for (const a of members) {
-    for (const b of members) {
-      const isApart =
-        a === b ? a.isSpread && replicasOf(a.spec) > 1 : a.isSpread || homes.get(a) !== homes.get(b);
-      for (const what of isApart ? sharedData(a, b) : []) users.getOrInsert(what, new Set()).add(a).add(b);
-    }
-  }
-  return Array.from(users, ([what, all]) => {
-    const places = Array.from(all, (member) => {
+  const isSplit = (users: readonly Member[]): boolean =>
+    users.some(({ isSpread, spec }) => isSpread && (users.length > 1 || replicasOf(spec) > 1)) ||
+    new Set(users.map((member) => homes.get(member))).size > 1;
+  return [...sharedData(members)].flatMap(([what, users]) => {
+    if (!isSplit(users)) return [];
+    const places = users.map((member) => {
       const home = homes.get(member);
       return `${member.spec.name} (${hostsOf(facts, home === undefined ? member.current : [home]) || 'any node'})`;
     });

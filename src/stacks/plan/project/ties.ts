@@ -90,26 +90,41 @@ export function asksForNodes(spec: ServiceSpec): boolean {
   return spreads && replicasOf(spec) > 1;
 }
 
-function isWithin(path: string, directory: string): boolean {
-  return `${path}/`.startsWith(directory.replace(/\/*$/, '/'));
+/** `/a/b`, `/a` and `/` for `/a/b/`. */
+function ancestry(path: string): string[] {
+  const parts = path.split('/').filter((part) => part !== '');
+  return [...parts.map((_, index) => `/${parts.slice(0, parts.length - index).join('/')}`), '/'];
 }
 
-/** The paths of `own` through which it exchanges files with `other`. */
-export function sharedPaths(own: readonly HostPath[], other: readonly HostPath[]): string[] {
-  const meet = (a: HostPath, b: HostPath): boolean =>
-    (a.isWritten || b.isWritten) && (isWithin(a.path, b.path) || isWithin(b.path, a.path));
-  return own.filter((a) => other.some((b) => meet(a, b))).map(({ path }) => path);
+/** The items that exchange files through each path: those that mount it or a part of it, if one side writes. */
+export function pathSharers<T extends { readonly paths: readonly HostPath[] }>(
+  items: readonly T[],
+): [path: string, users: T[]][] {
+  const uses = items.flatMap((item) =>
+    item.paths.flatMap(({ path, isWritten }) =>
+      ancestry(path).map((directory, depth) => ({ item, directory, depth, isWritten })),
+    ),
+  );
+  return [...Map.groupBy(uses, ({ directory }) => directory)].flatMap(([path, all]) => {
+    const whole = all.filter(({ depth }) => depth === 0);
+    const writers = all.filter(({ isWritten }) => isWritten);
+    if (whole.length === 0 || writers.length === 0) return [];
+    const users = whole.some(({ isWritten }) => isWritten) ? all : [...whole, ...writers];
+    return [[path, [...new Set(users.map(({ item }) => item))]]];
+  });
 }
 
-/** The connected components of `items`. */
-export function groupsOf<T>(items: readonly T[], isLinked: (a: T, b: T) => boolean): T[][] {
-  const rest = new Set(items);
+/** The connected components of `items`. Each link joins all of its items. */
+export function groupsOf<T>(items: readonly T[], links: readonly (readonly T[])[]): T[][] {
+  const linksOf = new Map<T, (readonly T[])[]>();
+  for (const link of links) for (const item of link) linksOf.getOrInsert(item, []).push(link);
+  const [rest, unvisited] = [new Set(items), new Set(links)];
   return items.flatMap((first) => {
     if (!rest.delete(first)) return [];
     const group = [first];
     for (const member of group)
-      for (const other of rest)
-        if ((isLinked(member, other) || isLinked(other, member)) && rest.delete(other)) group.push(other);
+      for (const link of linksOf.get(member) ?? [])
+        if (unvisited.delete(link)) group.push(...link.filter((other) => rest.delete(other)));
     return [group];
   });
 }

@@ -415,3 +415,32 @@ test("up warns of two writers on an image's anonymous volume", async (t) => {
   holdAnonymous('shop_db');
   assert.match(await up(), /shop_db: during a start-first update, two tasks use the same anonymous volumes/);
 });
+
+test('the first up of an unchanged file replaces no task on an older node, which would delete its anonymous volumes', async (t) => {
+  const { cli, store, write, up, deploy, start } = await site(t);
+  write({ db: { expose: [5432], ...on('far') }, web: on('vm') });
+  await deploy();
+  start();
+  const node = store.get('node', 'far');
+  assert.ok(node !== undefined);
+  const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 - 1 } };
+  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  const taskOf = (name: string) => store.byName('service', name)?.spec.task;
+  const before = taskOf('shop_db');
+  assert.match(await up(), /until all nodes are upgraded: .*exit code 0 still restarts shop_db\n/);
+  assert.deepEqual(taskOf('shop_db'), before);
+  assert.equal(taskOf('shop_web')?.restart.condition, 'on-failure');
+});
+
+test('services are joined through a directory only if one of the two writes it', async (t) => {
+  const { cli, write, up, homes } = await site(t);
+  const bind = (path: string, mode: string) => ({ volumes: [`${cli.cwd}/${path}:/d:${mode}`] });
+  write({
+    writer: { ...bind('a/b', 'rw'), ...on('far') },
+    parent: bind('a', 'ro'),
+    sibling: bind('a/c', 'ro'),
+    namesake: bind('a/bb', 'ro'),
+  });
+  await up();
+  assert.deepEqual(homes(), { writer: 'far', parent: 'far', sibling: 'vm', namesake: 'vm' });
+});

@@ -2,8 +2,8 @@
 import { resolve } from 'node:path/posix';
 import { barePath, containersOf } from '../../../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../../model/spec.ts';
-import { hostPaths, sharedPaths } from '../../../../stacks/plan/project/ties.ts';
-import { bindError, type BindUse, isOutside } from './uses.ts';
+import { hostPaths } from '../../../../stacks/plan/project/ties.ts';
+import { bindError, type BindUse, isOutside, pathInside } from './uses.ts';
 
 /** The usual names of what services write. A match only ever leads to a refusal. */
 const DATA_SOURCE = /(?:^|[/_.-])(?:(?:pg|db)?data|storage|uploads|logs?|backups?|sqlite3?)$|\.db$/i;
@@ -23,10 +23,12 @@ export function writtenOnNode(
         const isSameMount = name === service.name && resolve('/', at) === target;
         // The service or the target may have been renamed.
         const isSamePath = !absolute.has(source) && `${source}/`.includes(`/${path}/`);
-        return isSameMount || isSamePath ? { path: source, isWritten: false } : [];
+        return isSameMount || isSamePath ? source : [];
       }),
   );
-  return sharedPaths(sources, written)[0];
+  return sources.find((source) =>
+    written.some((one) => (pathInside(one.path, source) ?? pathInside(source, one.path)) !== null),
+  );
 }
 
 export function requireInProject(use: BindUse): void {
