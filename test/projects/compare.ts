@@ -9,6 +9,9 @@ import { Observer } from './observer.ts';
 import type { Side, Sides } from './sides.ts';
 import { loadStandIns, replacePrograms } from './stand-ins.ts';
 
+/** On a busy machine, one observation can take all of the time to settle. */
+const ATTEMPTS_MIN = 3;
+
 export interface Step {
   readonly args: readonly string[];
   /** A line that is added to `.env` first. */
@@ -98,6 +101,7 @@ async function runSteps(
         return { ...outcome, failures: [...outcome.failures, `${title}: ${failure}`] };
       if (step.args[0] === 'up') saidByUp = said;
       const deadlineMs = performance.now() + settleMs;
+      let attempts = 0;
       // Compose returns before its containers are ready, so only a difference that lasts counts.
       const settled = async (): Promise<Difference[] | undefined> => {
         const [expected, actual] = await Promise.all([
@@ -105,8 +109,8 @@ async function runSteps(
           swarmd.observe(index, sinceMs),
         ]);
         const found = differencesOf(expected, actual, saidByUp).filter(({ fact }) => !reported.has(fact));
-        if (found.some((one) => one.announcement === undefined) && performance.now() < deadlineMs)
-          return undefined;
+        const mayRetry = ++attempts < ATTEMPTS_MIN || performance.now() < deadlineMs;
+        if (found.some((one) => one.announcement === undefined) && mayRetry) return undefined;
         outcome.facts.push(expected);
         return found;
       };

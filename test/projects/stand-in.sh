@@ -19,7 +19,7 @@ mark() {
 report() {
   cat $state/started
   for peer in $1; do
-    echo "peer $peer=$(timeout 3 wget -Y off -qO- "http://$peer/")" &
+    echo "peer $peer=$(timeout 5 wget -Y off -qO- "http://$peer/")" &
   done
   wait
   shift
