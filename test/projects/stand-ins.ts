@@ -45,6 +45,8 @@ export async function loadStandIns(
 ): Promise<void> {
   const docker = (engine: Engine, ...args: string[]): Promise<string> =>
     engine.host.run(['docker', '-H', `unix://${engine.socketPath}`, ...args], { timeoutMs: 120_000 });
+  // Compose does not build an image whose name an earlier project has left.
+  await docker(first, 'image', 'prune', '--all', '--force');
   const query = new URLSearchParams({
     fromSrc: '-',
     repo: BASE_IMAGE,
