@@ -1,5 +1,5 @@
 /** Plans from a host's facts what `node add` and `node upgrade` change there, or why they must not proceed. */
-import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, type SwarmdError } from '../../base/errors.ts';
 import { INSTALLED_BINARY, UNIT_NAME } from '../install/paths.ts';
 import { compareVersions } from '../install/version.ts';
 import { type Architecture, architectureOf, type Binary } from './binary.ts';

@@ -1,6 +1,6 @@
 /** Addresses of the form `ssh://[user@]host[:port][/path/to/socket]`. */
 import { isIPv6 } from 'node:net';
-import { invalidArgument, SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, type SwarmdError } from '../../base/errors.ts';
 import { printable } from './text.ts';
 
 /** A parsed address. Null parts are left to ssh's configuration and to the host's defaults. */

@@ -1,6 +1,6 @@
 /** A channel to a task on a WebSocket: frames are JSON with `bytes` in base64, and `{"kind":"end"}` half-closes. */
 import type { Channel } from '../../base/channel.ts';
-import { invalidArgument, SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, type SwarmdError } from '../../base/errors.ts';
 import { type ChannelFrame, isChannelFrame, type TaskChannel } from '../../model/task-io.ts';
 
 export function framesOf(socket: Channel<unknown, unknown>): TaskChannel {

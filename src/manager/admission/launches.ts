@@ -1,5 +1,5 @@
 /** The service of a framework's task can be removed, but not changed. This check holds for every caller. */
-import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
+import { failedPrecondition, type SwarmdError } from '../../base/errors.ts';
 import type { Proposal } from './proposal.ts';
 
 export function refuseChangedLaunches({ changes }: Proposal): SwarmdError | null {

@@ -1,5 +1,5 @@
 /** Refuses a spec that was copied from what a viewer sees, which would replace real values with the mask. */
-import { invalidArgument, SwarmdError } from '../../base/errors.ts';
+import { invalidArgument, type SwarmdError } from '../../base/errors.ts';
 import { MASK, maskedPath } from '../../model/access/masks.ts';
 import type { Proposal } from './proposal.ts';
 

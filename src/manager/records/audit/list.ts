@@ -1,6 +1,6 @@
 /** The API method `audit.list`. Any manager serves it from its own replica. */
 import { binarySearch } from '../../../base/order.ts';
-import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, type SwarmdError } from '../../../base/errors.ts';
 import { type Caller, includesRole, isInScope } from '../../../model/access/caller.ts';
 import {
   AUDIT_PAGE_MAX,

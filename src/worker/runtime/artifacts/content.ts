@@ -11,7 +11,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { createGunzip } from 'node:zlib';
-import { errorMessage, invalidArgument, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+import { errorMessage, invalidArgument, type SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import { maskUrl } from '../../../model/access/masks.ts';
 import type { Artifact, ContainerSpec } from '../../../model/spec.ts';
 import { artifactName, unpacksByName } from '../../../model/workload/volumes.ts';

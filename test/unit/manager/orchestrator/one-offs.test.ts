@@ -23,7 +23,13 @@ function isRemoved(state: TaskState, afterMs: number, label = ONE_OFF_LABEL): bo
   const store = makeStore({
     nodes: [makeNode('up')],
     services: [{ ...plain, spec: { ...plain.spec, mode, labels: { [label]: 'web' } } }],
-    tasks: [makeTask('task', { status: { state }, desiredState: 'complete', node: state === 'pending' ? '' : 'up' })],
+    tasks: [
+      makeTask('task', {
+        status: { state },
+        desiredState: 'complete',
+        node: state === 'pending' ? '' : 'up',
+      }),
+    ],
   });
   const nowMs = (store.get('task', 'task')?.meta.updatedAt ?? NaN) + afterMs;
   applyAll(store, planReaping(store, { ...planContext(), nowMs }).actions);
