@@ -53,6 +53,8 @@ export interface HeldVolume {
   readonly isLocal: boolean;
   /** The stack or Compose project that it was created for; '' if none. */
   readonly owner: string;
+  /** Whether Docker Compose created it. Unrelated projects on two machines can have one name. */
+  readonly isOfCompose: boolean;
   /** For an anonymous volume of the stack, the id of its service; otherwise ''. */
   readonly anonymousOf: string;
   /** The running containers outside the stack that can write to it. */
@@ -110,6 +112,7 @@ export function reportedInventory(
       name,
       isLocal: local.includes(name),
       owner: '',
+      isOfCompose: false,
       anonymousOf: parseAnonymous(name)?.serviceId ?? '',
       writers: [],
     }));

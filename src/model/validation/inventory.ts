@@ -10,6 +10,7 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
       name,
       isLocal: z.boolean(),
       owner: name,
+      isOfCompose: z.boolean(),
       anonymousOf: name,
       writers: z.array(z.object({ name, isTask: z.boolean() })),
     }),

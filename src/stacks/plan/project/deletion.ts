@@ -36,7 +36,7 @@ export function volumeFates(
 ): VolumeFate[] {
   const own = engineVolumes(declared ?? deployed);
   const external = engineVolumes([...(declared ?? []), ...deployed]).filter(({ isExternal }) => isExternal);
-  const reasonToKeep = (volume: HeldVolume, isCurrent: boolean): string | null => {
+  const reasonToKeep = (volume: HeldVolume, { nodeId, isCurrent }: NodeInventory): string | null => {
     const { name, anonymousOf, isLocal } = volume;
     if (external.some((one) => isNamedBy(one.name, name))) return 'it is external';
     if (directoryOf(stack, name) !== null) return 'it stands for a bind, which Compose never deletes';
@@ -44,17 +44,19 @@ export function volumeFates(
     // A report names no owners. The node checks again before it deletes.
     const foreign = isCurrent ? foreignReason(stack, volume) : null;
     if (foreign !== null) return foreign;
+    if (volume.isOfCompose && !inventory.records.some((one) => one.name === name && one.nodeId === nodeId))
+      return 'Docker Compose created it, and the stack has not used that copy';
     if (declared === null && !isLocal) return 'its data is outside the node, and no compose file declares it';
     return anonymousOf !== '' || own.some((one) => isNamedBy(one.name, name))
       ? null
       : 'no service of the project mounts it';
   };
-  const fatesOn = ({ nodeId, hostname, volumes, isCurrent }: NodeInventory): VolumeFate[] =>
-    volumes.map((volume) => ({
+  const fatesOn = (node: NodeInventory): VolumeFate[] =>
+    node.volumes.map((volume) => ({
       name: volume.name,
-      nodeId,
-      hostname,
-      keptBecause: reasonToKeep(volume, isCurrent),
+      nodeId: node.nodeId,
+      hostname: node.hostname,
+      keptBecause: reasonToKeep(volume, node),
     }));
   // An adopted volume is the stack's only while the one that points to it exists.
   const rank = ({ name }: VolumeFate): number => (parseAnonymous(name) === null ? 0 : 1);

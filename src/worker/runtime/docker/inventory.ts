@@ -69,6 +69,7 @@ export async function engineInventory(
         name: one.Name,
         isLocal: isLocalStorage({ driver: one.Driver, driverOptions: one.Options ?? {} }),
         owner: ownerOf(one),
+        isOfCompose: one.Labels?.[COMPOSE_PROJECT] !== undefined,
         anonymousOf: anonymous.get(one.Name) ?? '',
         writers: others
           .filter(({ Mounts }) => Mounts.some(({ Name, RW }) => Name === one.Name && RW))

@@ -332,6 +332,16 @@ test('down -v fails for a volume that a container uses, keeps it protected, and 
   assert.deepEqual([far.volumes.size, store.count('volume')], [0, 0]);
 });
 
+test("down -v keeps the volume of another machine's Compose project of the same name", async (t) => {
+  const { vm, far, write, up, start, down } = await site(t);
+  for (const { volumes } of [vm, far]) volumes.set('shop_data', { 'com.docker.compose.project': 'shop' });
+  write({ db: { ...DATA, ...on('far') } });
+  await up();
+  start();
+  assert.match(await down(0, '-v'), /Keeping volume shop_data on vm: Docker Compose created it/);
+  assert.deepEqual([vm.volumes.size, far.volumes.size], [1, 0]);
+});
+
 test('with older managers, up keeps services together and says what it cannot check', async (t) => {
   const { cli, write, up, run, homes } = await site(t);
   const age = () => cli.interceptors.set('cluster.inspect', async () => ({ featureLevel: LEVEL_0_3 - 1 }));
