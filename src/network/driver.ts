@@ -186,6 +186,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       overlay: this.#settings.overlay,
       gatewayDns: this.#options.gatewayDns ?? this.#settings.overlay,
       mtuOf: (network) => networkMtu(network, this.#settings),
+      services: this.#routing.services,
     });
     const policy = this.#routing.services.get(task.serviceId)?.networkPolicy;
     if (policy !== undefined) await this.#awaitPolicy(task, policy, signal);

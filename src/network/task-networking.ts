@@ -4,9 +4,10 @@
  * Attachments keep the task's order, with the ingress network first because engines take the default route from the
  * first. A process task gets its own network namespace instead.
  */
+import { serviceNames } from '../model/network/name-claims.ts';
 import { namesOnlyNetworks } from '../model/network/names-only.ts';
 import type { Task } from '../model/objects.ts';
-import type { AssignedNetwork } from '../model/session/messages.ts';
+import type { AssignedNetwork, ServiceRecord } from '../model/session/messages.ts';
 import type { TaskNamespace, TaskNetworking } from '../worker/types.ts';
 import { engineNetworkName } from './plan/networks.ts';
 import { bareAddress, bridgeName, taskMac } from './plan/family.ts';
@@ -18,6 +19,8 @@ export interface AttachmentFacts {
   /** Whether a DNS server answers on this node's gateway address of every network. */
   readonly gatewayDns: boolean;
   readonly mtuOf: (network: AssignedNetwork) => number;
+  /** The services that this node knows. */
+  readonly services?: ReadonlyMap<string, ServiceRecord>;
 }
 
 /** `networks` must contain all of the task's networks. */
@@ -59,6 +62,7 @@ export function taskNetworking(
         builtin(network) || (facts.gatewayDns && network.driver === undefined) || network.ingress
           ? []
           : engineAliases(task, attachment.aliases),
+      ...(network.ingress ? hiddenNames(task, facts) : {}),
       ...driverOptions(task, attachment.networkId),
     })),
     dnsServers: facts.gatewayDns
@@ -100,6 +104,22 @@ function dnsServersOn(networks: readonly AssignedNetwork[]): string[] {
   const overlays = networks.filter(({ driver }) => driver === undefined);
   const network = overlays.find(({ ingress }) => !ingress) ?? overlays[0];
   return network === undefined ? [] : [bareAddress(network.gateway)];
+}
+
+/**
+ * The names on the task's own networks. The engine looks for a host name on the ingress network first, where it would
+ * find an address that the task cannot reach, or a container of another stack.
+ */
+function hiddenNames(task: Task, { services }: AttachmentFacts): Pick<Attachment, 'hiddenNames'> {
+  const own = new Set<string>(task.spec.networks.map(({ target }) => target));
+  const all = [...(services?.values() ?? [])].flatMap((service) =>
+    (service.networkNames ?? [])
+      .filter(({ networkId }) => own.has(networkId))
+      .flatMap(({ names }) => serviceNames(service).concat(names)),
+  );
+  // An alias may have characters that the engine would refuse.
+  const valid = [...new Set(all)].filter((name) => /^[\w.-]+$/u.test(name));
+  return valid.length === 0 ? {} : { hiddenNames: valid };
 }
 
 function driverOptions(task: Task, networkId: string): Pick<Attachment, 'driverOptions'> {

@@ -174,6 +174,8 @@ export interface TaskNetworking {
     readonly address6?: string;
     readonly mac?: string;
     readonly aliases: readonly string[];
+    /** Names that the engine must not look up on this network for the task. */
+    readonly hiddenNames?: readonly string[];
     readonly driverOptions?: Readonly<Record<string, string>>;
   }[];
   readonly dnsServers: readonly string[];

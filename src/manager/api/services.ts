@@ -22,6 +22,7 @@ import { credentialActions } from '../calls/credentials.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
 import { serviceStopWarnings } from '../planning/forecast/stop-warnings.ts';
+import { hostnameWarnings } from '../planning/forecast/hostname-warnings.ts';
 import { findNode, findService, findTask, requireFreeName } from '../calls/lookup.ts';
 import { withVolumeWarnings } from '../calls/views/volumes.ts';
 import { startPromotion } from '../planning/update/canary-changes.ts';
@@ -267,7 +268,10 @@ async function commitService(
   actions: readonly Action[],
   signal: AbortSignal,
 ): Promise<ServiceView & Warned> {
-  const warnings = serviceStopWarnings(context.view, [service]);
+  const warnings = [
+    ...serviceStopWarnings(context.view, [service]),
+    ...hostnameWarnings(context.view, [service]),
+  ];
   await commit(context, actions, signal);
   const stored = viewOf(context, context.view.get('service', service.id) ?? service);
   return warnings.length === 0 ? stored : { ...stored, warnings };

@@ -29,6 +29,8 @@ services:
   plain: { ${common}, networks: [app], command: [sh, -c, "nslookup -type=a web. >/first; exec sleep 600"] }
   own: { ${common}, networks: [app], dns: [${COMPANY}], dns_opt: ["ndots:3"] }
   inner: { ${common}, networks: [closed] }
+  front: { ${common}, networks: [app], ports: ["8081:81"] }
+  back: { ${common}, networks: [app], ports: ["8082:81"], hostname: store }
 networks: { app: { name: app, attachable: true }, closed: { internal: true } }
 `;
 
@@ -108,7 +110,8 @@ before(async () => {
     'node.hostname==h1',
   ];
   await manager.run('service', 'create', '-d', ...process, 'sleep', '600');
-  for (const [service, count] of Object.entries({ s_web: 2, s_plain: 1, s_own: 1, s_inner: 1, job: 1 }))
+  const counts = { s_web: 2, s_plain: 1, s_own: 1, s_inner: 1, s_front: 1, s_back: 1, job: 1 };
+  for (const [service, count] of Object.entries(counts))
     await manager.waitForRunning(service, count, SLOW.timeoutMs);
 });
 after(() => bed.remove());
@@ -166,6 +169,11 @@ test('a task of another node is found by its host name, container name and id, a
   for (const other of [name, `${name}.app`, Id.slice(0, 12)])
     assert.equal(await lookUp('s_plain', other), address);
   assert.equal(await dig('s_plain', '-x', address), `${name}.app.`);
+});
+
+test('tasks of one node that both publish ports find each other by host name on their own network', async () => {
+  const address = await waitFor('the task', async () => (await lookUp('s_front', 'tasks.back')) || false);
+  assert.equal(await lookUp('s_front', 'store'), address);
 });
 
 test("other names go to the host's servers, or to the service's own", async () => {

@@ -28,6 +28,7 @@ import { cancelRemovals } from '../../planning/dependencies/networks.ts';
 import type { DraftStore } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
 import { serviceStopWarnings } from '../../planning/forecast/stop-warnings.ts';
+import { hostnameWarnings } from '../../planning/forecast/hostname-warnings.ts';
 import type { StateView } from '../../state/view.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { describeChanges, planDigest } from './changes.ts';
@@ -130,6 +131,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...plan.warnings,
       ...followWarnings(view, request),
       ...serviceStopWarnings(view, [...written.values()]),
+      ...hostnameWarnings(view, [...written.values()]),
     ],
   };
   const changes = (): Action[] => objectActions(view, request, plan, { networks, written, pruned });

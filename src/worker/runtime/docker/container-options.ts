@@ -318,6 +318,9 @@ export function networkJoins({ attachments }: TaskNetworking): NetworkJoin[] {
   }));
 }
 
+/** No container has this name: it is longer than the 64 bytes of a host name, and cannot begin a container name. */
+const NO_CONTAINER = '-'.repeat(65);
+
 /** The network with the highest `priority` provides the default route. Engines before 28 go by name instead. */
 function endpointSettings(attachment: Attachment, priority: number): Dockerode.EndpointSettings {
   const settings: Dockerode.EndpointSettings & { GwPriority?: number } = {
@@ -325,6 +328,10 @@ function endpointSettings(attachment: Attachment, priority: number): Dockerode.E
     ...(attachment.mac === undefined ? {} : { MacAddress: attachment.mac }),
     ...(attachment.driverOptions === undefined ? {} : { DriverOpts: { ...attachment.driverOptions } }),
     ...(attachment.aliases.length === 0 ? {} : { Aliases: [...attachment.aliases] }),
+    // The engine looks up a link's target instead of its name, and goes on to the next network if there is none.
+    ...(attachment.hiddenNames === undefined
+      ? {}
+      : { Links: attachment.hiddenNames.map((name) => `${NO_CONTAINER}:${name}`) }),
     ...(priority === 0 ? {} : { GwPriority: priority }),
   };
   return settings;

@@ -1,0 +1,37 @@
+/**
+ * What a command says about a host name that the engine may answer with an address on the ingress network. A container
+ * is protected from that only for the names that its networks had when it was created (`hiddenNames`).
+ */
+import type { Service } from '../../../model/objects.ts';
+import { isTemplate } from '../../../model/task-template.ts';
+import type { StateView } from '../../state/view.ts';
+import { publishesIngress, usesIngressNetwork } from '../allocator/connected-services.ts';
+
+function isOnIngress(service: Service): boolean {
+  const { task, endpoint } = service.spec;
+  // New ports are not allocated yet.
+  return task.runtime === 'docker' && (publishesIngress(endpoint.ports) || usesIngressNetwork(service));
+}
+
+/** '' for none. */
+function ingressHostname(service: Service | undefined): string {
+  return service !== undefined && isOnIngress(service) ? (service.spec.task.container.hostname ?? '') : '';
+}
+
+/** For services that are about to be stored. */
+export function hostnameWarnings(view: StateView, services: readonly Service[]): string[] {
+  return services.flatMap((next) => {
+    const hostname = ingressHostname(next);
+    if (hostname === '' || hostname === ingressHostname(view.get('service', next.id))) return [];
+    const networks = new Set(next.spec.task.networks.map(({ target }) => target));
+    const isPeer = (other: Service): boolean =>
+      other.id !== next.id &&
+      isOnIngress(other) &&
+      other.spec.task.networks.some(({ target }) => networks.has(target));
+    if (![...view.all('service'), ...(isTemplate(hostname) ? services : [])].some(isPeer)) return [];
+    const problem = `tasks with published ports or routes may not reach ${next.spec.name} by its host name on their own node`;
+    return isTemplate(hostname)
+      ? `${problem}; use its service name`
+      : `running ${problem}; replace those that use it: swarmd service update --force SERVICE`;
+  });
+}

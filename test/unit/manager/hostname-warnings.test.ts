@@ -1,0 +1,20 @@
+/** A host name that some task may resolve on the ingress network is reported. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
+import { StackCluster, target } from '../../support/fixtures/stack-cluster.ts';
+
+test('a published host name warns once if it is a template, or newer than a published peer', async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const deploy = async (hostname: string): Promise<string> => {
+    const back = `{image: a, ports: ["81:80"], hostname: "${hostname}"}`;
+    const file = `services: {front: {image: a, ports: ["80:80"]}, back: ${back}}`;
+    const { warnings } = await cluster.apply(target(file));
+    await cluster.run(2);
+    return warnings.join();
+  };
+  assert.equal(await deploy('one'), '');
+  assert.match(await deploy('two'), /^running tasks .* shop_back .* --force SERVICE$/);
+  assert.equal(await deploy('two'), '');
+  assert.match(await deploy('b{{.Task.Slot}}'), /shop_back .* use its service name$/);
+});
