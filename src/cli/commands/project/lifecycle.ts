@@ -139,9 +139,15 @@ async function stop(
       `cannot stop ${namesOf(fixed).join(', ')}: only a service with a fixed number of replicas can be stopped; nothing was changed. Name the others, or use "swarmd down"`,
     );
   await announceLoss(cli, api, { ...project, services: rest }, { force, stops: true });
-  // Dependants stop first. The managers admit no cycle.
+  const specs = project.all.map(({ spec }) => spec);
+  // Dependants stop first, also indirect ones. The managers admit no cycle.
   while (rest.length > 0) {
-    const needed = new Set(rest.flatMap(({ spec }) => prerequisitesOf(spec)));
+    const needed = new Set(
+      withPrerequisites(
+        specs,
+        rest.flatMap(({ spec }) => prerequisitesOf(spec)),
+      ),
+    );
     const wave = rest.filter(({ spec }) => !needed.has(spec.name));
     for (const { id } of wave) await change(api, id, stopped);
     for (const service of wave) await awaitStop(cli, api, service);
