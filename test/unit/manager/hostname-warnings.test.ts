@@ -18,3 +18,19 @@ test('a published host name warns once if it is a template, or newer than a publ
   assert.equal(await deploy('two'), '');
   assert.match(await deploy('b{{.Task.Slot}}'), /shop_back .* use its service name$/);
 });
+
+test('so do the host names of published replicas with an identity, and one that joins the network of a peer', async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const deploy = async (network: string): Promise<string> => {
+    const db = '{image: a, ports: ["80:80"], deploy: {replicas: 2, x-identity: parallel}}';
+    const back = `{image: a, ports: ["81:80"], hostname: one, networks: [${network}]}`;
+    const { warnings } = await cluster.apply(
+      target(`{services: {db: ${db}, back: ${back}}, networks: {other: {}}}`),
+    );
+    await cluster.run(2);
+    return warnings.join();
+  };
+  assert.match(await deploy('other'), /^tasks .* shop_db .* use its service name$/);
+  assert.equal(await deploy('other'), '');
+  assert.match(await deploy('default'), /^running tasks .* shop_back .* --force SERVICE$/);
+});

@@ -4,6 +4,7 @@
  */
 import type { Service } from '../../../model/objects.ts';
 import { isTemplate } from '../../../model/task-template.ts';
+import { taskSpecOf } from '../../../model/workload/identity.ts';
 import type { StateView } from '../../state/view.ts';
 import { publishesIngress, usesIngressNetwork } from '../allocator/connected-services.ts';
 
@@ -15,17 +16,27 @@ function isOnIngress(service: Service): boolean {
 
 /** '' for none. */
 function ingressHostname(service: Service | undefined): string {
-  return service !== undefined && isOnIngress(service) ? (service.spec.task.container.hostname ?? '') : '';
+  return service !== undefined && isOnIngress(service)
+    ? (taskSpecOf(service.spec).container.hostname ?? '')
+    : '';
+}
+
+function networksOf(service: Service | undefined): Set<string> {
+  return new Set(service?.spec.task.networks.map(({ target }) => target));
 }
 
 /** For services that are about to be stored. */
 export function hostnameWarnings(view: StateView, services: readonly Service[]): string[] {
   return services.flatMap((next) => {
     const hostname = ingressHostname(next);
-    if (hostname === '' || hostname === ingressHostname(view.get('service', next.id))) return [];
-    const networks = new Set(next.spec.task.networks.map(({ target }) => target));
+    if (hostname === '') return [];
+    const before = view.get('service', next.id);
+    const known = hostname === ingressHostname(before) ? networksOf(before) : new Set<string>();
+    const networks = networksOf(next).difference(known);
+    const { mode } = next.spec;
+    const hasSiblings = isTemplate(hostname) && mode.kind === 'replicated' && mode.replicas > 1;
     const isPeer = (other: Service): boolean =>
-      other.id !== next.id &&
+      (other.id !== next.id || hasSiblings) &&
       isOnIngress(other) &&
       other.spec.task.networks.some(({ target }) => networks.has(target));
     if (![...view.all('service'), ...(isTemplate(hostname) ? services : [])].some(isPeer)) return [];
