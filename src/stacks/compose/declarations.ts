@@ -23,6 +23,7 @@ import {
 } from './yaml/reader.ts';
 import { ipamConfigKeys, ipamKeys, networkKeys, payloadKeys, volumeKeys } from './service/keys.ts';
 import type { MappingNode, Mark, YamlNode } from './yaml/tree.ts';
+import { PROJECT_LABEL } from '../../model/stack/project.ts';
 import { compact } from '../../base/compact.ts';
 import { projectNetwork } from './project/networks.ts';
 
@@ -177,10 +178,10 @@ function readAddressing(node: YamlNode, path: string, context: LoadContext): Add
 }
 
 /** The network of services that list none. */
-export function defaultNetwork(stack: string): NetworkSpec {
+export function defaultNetwork(stack: string, isProject = false): NetworkSpec {
   return {
     name: `${stack}_default`,
-    labels: { [STACK_LABEL]: stack },
+    labels: { [STACK_LABEL]: stack, ...(isProject && { [PROJECT_LABEL]: 'true' }) },
     driver: 'overlay',
     internal: false,
     attachable: false,

@@ -157,7 +157,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   const secrets = readPayloads(root, 'secrets', context);
   const configs = readPayloads(root, 'configs', context);
   const declared: Declared = { networks, volumes: readVolumes(root, context), secrets, configs };
-  const fallback = networks.get('default')?.spec ?? defaultNetwork(stack);
+  const fallback = networks.get('default')?.spec ?? defaultNetwork(stack, context.isProject);
   const fallbackName = networks.get('default')?.name ?? fallback.name;
   const { services, binds, places } = readServices(root, context, declared, fallbackName);
   const used = new Set(

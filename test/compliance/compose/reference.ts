@@ -13,6 +13,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { ok, refuse } from '../../../src/base/result.ts';
 import { loadStack, type StackPlan } from '../../../src/stacks/compose/load-stack.ts';
 import { withVariableFiles } from '../../../src/stacks/compose/variables.ts';
+import { EXPOSE_LABEL } from '../../../src/model/network/expose.ts';
 import { STACK_LABEL } from '../../../src/model/objects.ts';
 
 const HOME = '/nonexistent';
@@ -77,6 +78,7 @@ export function loadProject({ files, envFiles = [], env }: Project, text?: strin
 interface ReferenceService {
   readonly environment?: Record<string, string | null>;
   readonly labels?: Record<string, string>;
+  readonly expose?: string[];
   readonly command?: string[] | null;
 }
 
@@ -94,10 +96,15 @@ export function assertSameStack(project: Project, plan: StackPlan, output: strin
       environment = {},
       labels = {},
       command,
+      expose,
     } = services[name.slice('stack_'.length)] ?? assert.fail(name);
     const env = Object.entries(environment).map(([key, value]) => (value === null ? key : `${key}=${value}`));
     assert.deepEqual(task.container.env, env.filter((line) => !/^(constraint|affinity):/.test(line)).sort());
-    assert.deepEqual(task.container.labels, { ...labels, [STACK_LABEL]: 'stack' });
+    assert.deepEqual(task.container.labels, {
+      ...labels,
+      [STACK_LABEL]: 'stack',
+      ...(expose && { [EXPOSE_LABEL]: expose.toSorted().join() }),
+    });
     assert.deepEqual(task.container.args ?? [], command ?? []);
   }
 }
