@@ -15,6 +15,7 @@ import { metricDefinitions } from '../../../src/model/metrics.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import * as composeKeys from '../../../src/stacks/compose/service/keys.ts';
 import { TestCli } from '../../support/cli.ts';
+import { load as loadText } from '../../support/fixtures/stack-files.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
 import { importFrom, type Release } from '../../support/release.ts';
 import { allEntries } from '../../../src/model/settings/entries.ts';
@@ -29,13 +30,40 @@ const optionKeys = allEntries.flatMap(({ path, value }) =>
     ? [[`${path.at(-1)}Keys`, { known: Object.values(value.members).map(({ key }) => key) }] as const]
     : [],
 );
+/** Key tables of those releases that are now implicit in a reader, each with a service that has the mapping at `%`. */
+const MAPPINGS = {
+  affinityKeys: 'deploy: { placement: { x-affinities: [%] } }',
+  artifactKeys: 'x-artifacts: [%]',
+  credentialSpecKeys: 'credential_spec: %',
+  deviceKeys: 'devices: [%]',
+  grpcProbeKeys: 'x-probes: { startup: { grpc: % } }',
+  hookKeys: 'x-hooks: { pre_stop: % }',
+  hooksKeys: 'x-hooks: %',
+  httpProbeKeys: 'x-probes: { startup: { http: % } }',
+  probeKeys: 'x-probes: { startup: % }',
+  probesKeys: 'x-probes: %',
+};
+const readerKeys = Object.entries(MAPPINGS).map(
+  ([name, text]) => [name, { known: knownKeys(text) }] as const,
+);
+
+/** The keys that the loader lists when it refuses an unknown one. */
+function knownKeys(service: string): string[] {
+  try {
+    loadText(`services: { a: { image: a, ${service.replace('%', '{ no-such-key: 1 }')} } }`);
+    return [];
+  } catch (error) {
+    return /no-such-key"\. Known keys: (.+)\./.exec((error as Error).message)?.[1]?.split(', ') ?? [];
+  }
+}
+
 const current = {
   program,
   TestCli,
   client,
   dockerSchema,
   metricDefinitions,
-  composeKeys: { ...composeKeys, ...Object.fromEntries(optionKeys) },
+  composeKeys: { ...composeKeys, ...Object.fromEntries([...optionKeys, ...readerKeys]) },
 };
 type Modules = typeof current;
 
