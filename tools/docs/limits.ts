@@ -134,6 +134,7 @@ import {
 import { POD_CONTAINERS_MAX } from '../../src/model/pod.ts';
 import { BACKLOG_NODES_MIN, reconnectBoundMs } from '../../src/model/session/reconnect.ts';
 import { REVISIONS_MAX, STACK_OBJECTS_MAX, STACK_REQUEST_BYTES_MAX } from '../../src/model/stack/limits.ts';
+import { STACK_NAME_LENGTH_MAX } from '../../src/model/stack/definition.ts';
 import { FILE_OBJECT_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../src/model/validation/names.ts';
 import {
   JOIN_TOKEN_LABELS_BYTES_MAX,
@@ -266,6 +267,7 @@ const blocks: readonly string[] = [
 
   '## Objects',
   table(LIMIT_COLUMNS, [
+    ['name of a stack or project', `${STACK_NAME_LENGTH_MAX} characters`, 'rejected'],
     ['name of a service or network, after `STACK_`', `${NAME_LENGTH_MAX} characters`, 'rejected'],
     ['name of a secret or config, after `STACK_`', `${FILE_OBJECT_NAME_LENGTH_MAX} characters`, 'rejected'],
     ['rules, peers and ports of a network policy', `${count(POLICY_ENTRIES_MAX)} together`, 'rejected'],

@@ -1,7 +1,10 @@
 /** What a client sends to deploy a stack. It is plain JSON, and refers to other objects by name. */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../spec.ts';
 
-export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+/** Leaves room for the rest of a volume's or image's name, which may have 255 characters. */
+export const STACK_NAME_LENGTH_MAX = 160;
+export const STACK_NAME = new RegExp(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,${STACK_NAME_LENGTH_MAX - 1}}$`);
+export const STACK_NAME_RULE = `use up to ${STACK_NAME_LENGTH_MAX} letters, digits, "-", "_" and ".", starting with a letter or digit`;
 
 export type StackObjectKind = 'service' | 'network' | 'secret' | 'config';
 

@@ -2,6 +2,7 @@
 import type { Problems } from './schema.ts';
 import type { Annotations, Labels } from '../spec.ts';
 import { STACK_LABEL } from '../objects.ts';
+import { STACK_NAME } from '../stack/definition.ts';
 
 /** Longest name of a service or network: that of one DNS label. */
 export const NAME_LENGTH_MAX = 63;
@@ -26,7 +27,7 @@ export function checkDnsName(name: string, path: string, problems: Problems): vo
 /** The part of a name that the limits apply to: Compose has none, so a long name may have its stack's prefix on top. */
 export function limitedName({ name, labels }: Annotations): string {
   const stack = labels[STACK_LABEL] ?? '';
-  const isPrefixed = stack.length <= NAME_LENGTH_MAX && DNS_LABEL.test(stack) && name.startsWith(`${stack}_`);
+  const isPrefixed = STACK_NAME.test(stack) && name.startsWith(`${stack}_`);
   return isPrefixed && name.length > NAME_LENGTH_MAX ? name.slice(stack.length + 1) : name;
 }
 

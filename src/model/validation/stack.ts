@@ -7,6 +7,7 @@ import { STACK_LABEL } from '../objects.ts';
 import type { Annotations } from '../spec.ts';
 import {
   STACK_NAME,
+  STACK_NAME_RULE,
   type FormerPayload,
   type FormerValue,
   type StackDefinition,
@@ -29,9 +30,7 @@ import { parseServiceSpec } from './service.ts';
 const names = list(text).default([]);
 
 export const stackDefinitionSchema = object<StackDefinition>({
-  name: z
-    .string()
-    .regex(STACK_NAME, 'use up to 63 letters, digits, "-", "_" and ".", starting with a letter or digit'),
+  name: z.string().regex(STACK_NAME, STACK_NAME_RULE),
   services: list(serviceSpecSchema).default([]),
   disabledServices: list(text).optional(),
   networks: list(networkSpecSchema).default([]),

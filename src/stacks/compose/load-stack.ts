@@ -4,6 +4,7 @@
  *
  * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
+import { STACK_NAME, STACK_NAME_RULE } from '../../model/stack/definition.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type {
   FormerPayload,
@@ -296,15 +297,12 @@ function checkVersion(root: MappingNode, warnings: Warnings): void {
 
 /** Throws INVALID_ARGUMENT unless a stack can have this name. */
 export function checkStackName(stack: string): void {
-  if (/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(stack) && stack.length <= 63) return;
+  if (STACK_NAME.test(stack)) return;
   if (stack === '') {
     const advice = 'pass it after the files (-c compose.yml NAME), or set `name:` in one of them';
     throw new SwarmdError('INVALID_ARGUMENT', `the stack has no name; ${advice}`);
   }
-  throw new SwarmdError(
-    'INVALID_ARGUMENT',
-    `invalid stack name "${stack}": use up to 63 letters, digits, "-", "_" and ".", starting with a letter or digit`,
-  );
+  throw new SwarmdError('INVALID_ARGUMENT', `invalid stack name "${stack}": ${STACK_NAME_RULE}`);
 }
 
 function readServices(

@@ -219,7 +219,7 @@ test('expose, tmpfs options and SELinux labels reach the engine, and outlast an 
 });
 
 test("the project's name does not count towards the length of its objects' names", async () => {
-  const stack = 'p'.repeat(63);
+  const stack = 'p'.repeat(160);
   const long = project('services: {web: {image: a, configs: [site]}}\nconfigs: {site: {content: a}}', stack);
   const cluster = await deployed(long);
   assert.equal(running(cluster, `${stack}_web`).length, 1);

@@ -19,7 +19,7 @@ import { predatesProjects } from '../../../model/stack/project.ts';
 export const INTERRUPTED = 130;
 /** Concurrent one-offs of one service. */
 const ONE_OFFS_MAX = 99;
-/** Leaves room for `-run-99` in a DNS label. */
+/** Leaves room for `-run-99` in the part of a name after its stack's. */
 const STEM_LENGTH_MAX = 56;
 const NO_NODE_WAIT_MS = 10_000;
 
@@ -61,11 +61,12 @@ async function create(
   withRegistryAuth: boolean,
 ): Promise<ServiceView> {
   const auth = withRegistryAuth ? registryAuthFor(cli, spec.task.container.image) : {};
+  const stem = spec.name.slice(0, `${spec.labels[STACK_LABEL] ?? ''}_`.length + STEM_LENGTH_MAX);
   for (let number = 1; ; number++) {
     cli.interrupt.throwIfAborted();
     // Ctrl-C must not lose the id of what was created.
     const signal = AbortSignal.timeout(ONE_OFF_CLIENT_WAIT_MS);
-    const name = `${spec.name.slice(0, STEM_LENGTH_MAX)}-run-${number}`;
+    const name = `${stem}-run-${number}`;
     try {
       return await api.call('service.create', { spec: { ...spec, name }, ...auth }, { signal });
     } catch (error) {
