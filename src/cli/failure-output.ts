@@ -8,7 +8,10 @@ import { errorMessage } from '../base/errors.ts';
 import { isCommonWord } from '../model/access/masks.ts';
 import { indexValues, withoutValues } from '../model/access/value-search.ts';
 import type { ServiceView } from '../model/api.ts';
+import { secretIdsOf } from '../model/file-references.ts';
 import type { Task } from '../model/objects.ts';
+import { containersOf } from '../model/pod.ts';
+import type { ContainerSpec } from '../model/spec.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { hasEnded } from '../model/task-state.ts';
 import { shortId } from '../presentation/format.ts';
@@ -23,17 +26,14 @@ const READ_MS = 5_000;
 export class FailureOutput {
   readonly #cli: CliEnv;
   readonly #api: ApiConnection;
-  readonly #secrets: readonly string[];
   /** The service at the first poll, whose spec a rollback replaces, and the tasks that were history by then. */
   #first: { readonly service: ServiceView; readonly past: ReadonlySet<string> } | null = null;
   #task: Task | null = null;
   #kept: Promise<string[]> | null = null;
 
-  /** @param secrets values to hide, besides the task's variables and arguments that look like credentials. */
-  constructor(cli: CliEnv, api: ApiConnection, secrets: readonly string[] = []) {
+  constructor(cli: CliEnv, api: ApiConnection) {
     this.#cli = cli;
     this.#api = api;
-    this.#secrets = secrets;
   }
 
   observe(current: ServiceView, tasks: readonly Task[]): void {
@@ -72,14 +72,16 @@ export class FailureOutput {
   async #read(task: Task): Promise<string[]> {
     const { clock, interrupt } = this.#cli;
     using limit = timeLimit(clock, READ_MS, () => new Error('its node did not answer in time'), interrupt);
-    const params = { ref: task.id, follow: false, tail: LINES_MAX, sinceMs: null };
+    // Nobody asked for these lines, and the output of a deployment often ends up in a public log.
+    // An older manager refuses `hideSecrets`, so that nothing is shown.
+    const hiding = secretIdsOf(task.spec).length > 0 && { hideSecrets: true };
+    const params = { ref: task.id, follow: false, tail: LINES_MAX, sinceMs: null, ...hiding };
     let text = '';
     for await (const batch of this.#api.serviceLogs(params, { signal: limit.signal })) {
       if (batch.kind === 'notice') throw new Error(batch.message);
       for (const { line, partial } of batch.records) text += partial === true ? line : `${line}\n`;
     }
-    // Nobody asked for these lines, and the output of a deployment often ends up in a public log.
-    const hidden = indexValues([...this.#secrets, ...credentialsOf(task)]);
+    const hidden = indexValues(containersOf(task.spec).flatMap(credentialsOf));
     const shown = withoutValues(stripVTControlCharacters(text), [hidden], {
       isKnown: isCommonWord,
     }).trimEnd();
@@ -114,7 +116,7 @@ function titleOf({ id, serviceAnnotations }: Task): string {
 }
 
 /** The values that a diff hides too, and the passwords in URLs. */
-function credentialsOf({ spec: { container } }: Task): string[] {
+function credentialsOf(container: ContainerSpec): string[] {
   const words = [...(container.command ?? []), ...(container.args ?? [])];
   const flagged = words.filter(
     (_, i) => /^--[\w-]+$/.test(words[i - 1] ?? '') && holdsCredential(words[i - 1]),

@@ -30,6 +30,8 @@ export interface ServiceLogsParams extends LogSelection, LogFilter {
   readonly ref: string;
   /** More services or tasks for the same stream. Of several, one that does not exist gives a notice and no error. */
   readonly moreRefs?: readonly string[];
+  /** Masks the values of each task's secrets. It needs the role deployer. */
+  readonly hideSecrets?: boolean;
   /** Positions from earlier batches, by task id. Reading resumes after them. */
   readonly after?: Readonly<Record<string, string>>;
 }

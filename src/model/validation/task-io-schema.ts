@@ -50,6 +50,7 @@ const serviceLogsParams = object<ServiceLogsParams>({
     .max(LOG_SEARCH_LENGTH_MAX, `a search has at most ${LOG_SEARCH_LENGTH_MAX} characters`)
     .optional(),
   untilMs: number(0).optional(),
+  hideSecrets: z.boolean().optional(),
 });
 const logSubscriptions = list(
   object<LogWish>({ taskId, after: text.optional(), isNew: z.boolean().optional() }),

@@ -3,27 +3,36 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { waitForStack } from '../../../src/cli/commands/stack/wait.ts';
 import { warningLines } from '../../../src/cli/commands/stack/warning-lines.ts';
+import { withoutSecrets } from '../../../src/manager/api/streams/log-secrets.ts';
+import type { Role } from '../../../src/model/access/caller.ts';
+import type { ServiceLogsParams } from '../../../src/model/api.ts';
 import { MASK } from '../../../src/model/access/masks.ts';
 import { TestCli } from '../../support/cli.ts';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { StackCluster, target } from '../../support/fixtures/stack-cluster.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
-async function failedDeploy(atomic: boolean, log: () => readonly string[]): Promise<string> {
+async function failedDeploy(
+  atomic: boolean,
+  log: () => readonly string[],
+  role: Role = 'deployer',
+): Promise<string> {
   const cluster = new StackCluster();
   await cluster.elect();
+  await cluster.call('secret.create', { spec: { name: 'key', labels: {}, data: btoa('opensesame\n') } });
   const text =
-    'services: {w: {image: crash, restart: "no", environment: {DB_PASSWORD: hunter22, URL: "pg://u:swordfish@h", HOST: postgres}}}';
+    'secrets: {key: {external: true}}\nservices: {w: {image: crash, secrets: [key], restart: "no", environment: {DB_PASSWORD: hunter22, URL: "pg://u:swordfish@h", HOST: postgres}}}';
   await cluster.apply(target(text), atomic ? { atomicTimeoutMs: 60_000 } : {});
   const clock = new ManualClock(cluster.log.nowMs);
   let printed = '';
   const cli = new TestCli().cliEnv((_, chunk) => {
     printed += chunk;
   });
-  const serviceLogs = ({ ref }: { ref: string }) =>
-    cluster.store.get('task', ref) === undefined
-      ? []
-      : [{ kind: 'lines', records: log().map((line) => ({ line })) }];
+  const serviceLogs = ({ ref, hideSecrets }: ServiceLogsParams) => {
+    if (cluster.store.get('task', ref) === undefined) return [];
+    const batches = [{ kind: 'lines', taskId: ref, records: log().map((line) => ({ line })) }];
+    return hideSecrets === true ? withoutSecrets(batches as never, cluster, { role }) : batches;
+  };
   const waiting = waitForStack(
     { ...cli, clock },
     { call: cluster.call.bind(cluster), serviceLogs } as never,
@@ -33,7 +42,6 @@ async function failedDeploy(atomic: boolean, log: () => readonly string[]): Prom
       changed: new Set(['shop_w']),
       before: new Map(),
       revision: 1,
-      secrets: ['opensesame\n'],
     },
     { atomic, detach: false, timeoutMs: 60_000 } as never,
   );
@@ -47,7 +55,11 @@ async function failedDeploy(atomic: boolean, log: () => readonly string[]): Prom
 
 for (const atomic of [false, true])
   test(`the last lines are shown without secrets and escapes${atomic ? ', although a rollback removed the task' : ''}`, async () => {
-    const log = ['\u001B[31mpostgres\u001B[0m refused hunter22', 'swordfish, opensesame\b', 'x'.repeat(500)];
+    const log = [
+      '\u001B[31mpostgres\u001B[0m refused hunter22',
+      'swordfish, open\u001B[1msesame\b',
+      'x'.repeat(500),
+    ];
     const printed = await failedDeploy(atomic, () => log);
     assert.match(printed, /Error: .*\nLast output of shop_w \(task \w+\):\n/);
     assert.deepEqual(printed.match(/(?<=^ {2}\| ).*/gm), [
@@ -62,6 +74,13 @@ test('logs that cannot be read do not hide the failure', async () => {
     throw new Error('not permitted');
   });
   assert.match(printed, /does not come up.*\nNo output of shop_w \(task \w+\): not permitted\n/);
+});
+
+test('no mask tells a viewer which word is a secret', async () => {
+  assert.match(
+    await failedDeploy(false, () => ['opensesame'], 'viewer'),
+    /No output .* needs the role deployer/,
+  );
 });
 
 test('warnings of one kind take one line, which names every subject', () => {

@@ -128,7 +128,6 @@ export async function applyTarget(
     changed: new Set(changed.map(({ name }) => name)),
     before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
     revision: revision === plan.revision ? null : revision,
-    secrets: target.definition?.secrets.map(({ data }) => Buffer.from(data, 'base64').toString()) ?? [],
     hasRoutes: services.some(({ routes }) => routes !== undefined),
   };
 }

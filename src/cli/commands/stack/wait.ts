@@ -33,8 +33,6 @@ export interface Deployed {
   readonly revision: number | null;
   /** Whether a service of the stack has a route. */
   readonly hasRoutes?: boolean;
-  /** The contents of the stack's secrets, which are hidden in the output of a failed task. */
-  readonly secrets?: readonly string[];
 }
 
 /** Waits unless the options say not to, or nothing was deployed. Resolves to the exit code. */
@@ -89,7 +87,7 @@ async function watchedRevision(api: ApiConnection, deployed: Deployed): Promise<
 function watch(
   cli: CliEnv,
   api: ApiConnection,
-  { stack, services, changed, before, secrets }: Deployed,
+  { stack, services, changed, before }: Deployed,
   { quiet, strict, timeoutMs, retry }: DeployOptions,
   isAccepted?: () => boolean,
   outputs?: ReadonlyMap<string, FailureOutput>,
@@ -98,7 +96,7 @@ function watch(
   return waitForServices(cli, api, services, (name) => {
     const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
     const provenAfterMs = retry === true && !changed.has(name) ? STEADY_MS : undefined;
-    const output = outputs?.get(name) ?? new FailureOutput(cli, api, secrets);
+    const output = outputs?.get(name) ?? new FailureOutput(cli, api);
     return {
       quiet,
       strict,
@@ -166,9 +164,7 @@ async function waitForAtomic(
   const interrupt = AbortSignal.any([cli.interrupt, decided.signal]);
   let verdict: AtomicDeployment | null = null;
   const isAccepted = (): boolean => verdict?.state === 'succeeded';
-  const outputs = new Map(
-    deployed.services.map((name) => [name, new FailureOutput(cli, api, deployed.secrets)]),
-  );
+  const outputs = new Map(deployed.services.map((name) => [name, new FailureOutput(cli, api)]));
   const progress = watch(
     { ...cli, interrupt },
     withSignal(api, interrupt),

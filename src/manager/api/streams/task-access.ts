@@ -18,6 +18,7 @@ import { serviceLogs } from './logs.ts';
 import { originOf, requireContainer } from '../../calls/task-lookup.ts';
 import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
 import { queryLogs } from './log-query.ts';
+import { withoutSecrets } from './log-secrets.ts';
 import type { StoreStateMachine } from '../../state/state-machine.ts';
 import { ReverseConnections } from './reverse-connections.ts';
 import type { Task } from '../../../model/objects.ts';
@@ -75,11 +76,12 @@ export class TaskAccess {
 
   /** The logs of services or tasks, from all nodes involved. */
   serviceLogs(
-    params: ServiceLogsParams,
+    { hideSecrets, ...params }: ServiceLogsParams,
     signal: AbortSignal,
     caller: Caller,
   ): AsyncGenerator<ServiceLogBatch> {
-    return queryLogs(params, (one, either) => this.#resumedLogs(one, either, caller), signal);
+    const batches = queryLogs(params, (one, either) => this.#resumedLogs(one, either, caller), signal);
+    return hideSecrets === true ? withoutSecrets(batches, this.#dependencies.stateMachine, caller) : batches;
   }
 
   async *#resumedLogs(
