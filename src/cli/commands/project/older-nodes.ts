@@ -3,6 +3,7 @@ import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { EXPOSE_LABEL } from '../../../model/network/expose.ts';
 import { containersOf, mapContainers } from '../../../model/pod.ts';
 import { hasShortOptions, withoutShortOptions } from '../../../model/workload/mount-options.ts';
+import { hasDefaultRestart } from '../../../model/workload/one-shot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -37,6 +38,7 @@ export async function fitOlderNodes(cli: CliEnv, api: ApiConnection, plan: Stack
       'z, Z and tmpfs options such as exec are ignored',
     containers.some(({ labels }) => EXPOSE_LABEL in labels) && 'expose may be ignored',
     'a task that is unhealthy while it starts may be replaced, and unreachable by name',
+    level < LEVEL_0_3 && services.some(hasDefaultRestart) && 'a one-shot that fails may be repeated',
     restarting.length > 0 && `exit code 0 still restarts ${restarting.map(({ name }) => name).join(', ')}`,
   ].filter((text) => text !== false);
   printError(cli, `warning: until all nodes are upgraded: ${differences.join('; ')}`);

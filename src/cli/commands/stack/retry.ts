@@ -2,7 +2,7 @@
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { isJob } from '../../../model/workload/service-mode.ts';
+import { hasDefaultRestart } from '../../../model/workload/one-shot.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { clusterLevel } from './managers.ts';
@@ -14,14 +14,14 @@ export async function prepareRetry(
   services: readonly ServiceSpec[],
   existing: readonly Service[],
 ): Promise<boolean> {
-  const endsAtSuccess = (spec: ServiceSpec): boolean =>
-    !isJob(spec) && spec.task.restart.condition === 'on-failure';
-  const known = new Set(existing.flatMap(({ spec }) => (endsAtSuccess(spec) ? spec.name : [])));
-  const added = services.flatMap((spec) => (endsAtSuccess(spec) && !known.has(spec.name) ? spec.name : []));
+  const known = new Set(existing.flatMap(({ spec }) => (hasDefaultRestart(spec) ? spec.name : [])));
+  const added = services.flatMap((spec) =>
+    hasDefaultRestart(spec) && !known.has(spec.name) ? spec.name : [],
+  );
   if (added.length > 0)
     printError(
       cli,
-      `note: done at exit code 0, but restarted after a failure or a reboot: ${added.join(', ')}`,
+      `note: done at exit code 0, but restarted after a failure or a reboot, unless it fails as a one-shot: ${added.join(', ')}`,
     );
   const level = await clusterLevel(api);
   if (level < LEVEL_0_3 && existing.length > 0)

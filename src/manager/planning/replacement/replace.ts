@@ -9,6 +9,7 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
 import { compareTaskStates, hasEnded, isDesired } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
+import { isFailedOneShot } from '../../../model/workload/one-shot.ts';
 import { startsFirst } from '../../../model/workload/rollout-limits.ts';
 import { asPartitioned } from '../orchestrator/identity.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
@@ -94,7 +95,9 @@ export function replaceTasks(
 ): Task | 'held' | 'finished' {
   const { cause, marks } = request;
   const last = tasks.at(-1) as Task;
-  if (!mayRestart(last, cause, isJob(service.spec) || runsOnce(view, service)))
+  const isAwaited = runsOnce(view, service);
+  const isFinal = cause === 'ended' && isFailedOneShot(service.spec, last, isAwaited);
+  if (isFinal || !mayRestart(last, cause, isJob(service.spec) || isAwaited))
     return stopTask(builder, view, last, cause, { ...marks, finished: true }) ? 'finished' : 'held';
   const isBeside =
     request.order === 'start-first' && tasks.every((task) => mayOverlap(view, service, task, cause));

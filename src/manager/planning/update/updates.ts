@@ -38,6 +38,7 @@ import { readProgress, type UpdateProgress } from './progress.ts';
 import { prepullSlot, replaceSlot } from './slot-step.ts';
 import { failureAction } from './failure-action.ts';
 import { isRejectionText, withUpdateWait } from '../../../model/status/texts.ts';
+import { mayBeOneShot } from '../../../model/workload/one-shot.ts';
 import { hasLimits } from '../../../model/workload/rollout-limits.ts';
 import { stepWithinLimits } from './limited.ts';
 import { clearSlots, withLeftovers } from './waiting-successors.ts';
@@ -190,7 +191,7 @@ function runUpdate(
 }
 
 /**
- * Whether exit code 0 is no failure: of a migration, a data container, or a service that did not serve before the update.
+ * Whether exit code 0 is no failure: of a one-shot, a data container, or a service that did not serve before the update.
  * A server that suddenly exits with 0 must still stop its update.
  */
 function mayComplete(view: StateView, service: Service, status: UpdateStatus, work: Work): boolean {
@@ -199,6 +200,7 @@ function mayComplete(view: StateView, service: Service, status: UpdateStatus, wo
   if (task.restart.condition === 'any') return false;
   const sharers = view.derived(sharerIndex).sharersOf(name);
   if (sharers.length > 0) return !sharers.some(({ spec }) => needsRunning(spec.task, name));
+  if (mayBeOneShot(service.spec)) return true;
   const isEarlier = (one: Task): boolean =>
     !isCreatedByUpdate(service, status, one) && (one.meta.createdAt < status.startedAt || work.isDirty(one));
   const earlier = work.slots.map(({ tasks }) => tasks.filter(isEarlier)).filter(({ length }) => length > 0);

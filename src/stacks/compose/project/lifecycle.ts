@@ -1,5 +1,6 @@
 /** When the tasks of a Compose project end and restart (ADR 98). */
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { DEFAULT_RESTART_LABEL } from '../../../model/workload/one-shot.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { SLOW_START_LABEL } from '../../../model/workload/slow-start.ts';
 import { get } from '../yaml/reader.ts';
@@ -16,8 +17,12 @@ export function withProjectLifecycle(
   const hasPolicy = (get(service, 'restart') ?? get(deploy, 'restart_policy')) !== undefined;
   return {
     ...spec,
-    // An unhealthy canary must fail its trial.
-    labels: spec.canary === undefined ? { [SLOW_START_LABEL]: 'true', ...labels } : labels,
+    labels: {
+      // An unhealthy canary must fail its trial.
+      ...(spec.canary === undefined && { [SLOW_START_LABEL]: 'true' }),
+      ...(!hasPolicy && { [DEFAULT_RESTART_LABEL]: 'true' }),
+      ...labels,
+    },
     task: hasPolicy ? task : { ...task, restart: { ...task.restart, condition: 'on-failure' } },
   };
 }

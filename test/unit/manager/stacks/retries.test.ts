@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { ONE_SHOT_MS_MAX } from '../../../../src/model/workload/one-shot.ts';
 import { toDefinition } from '../../../../src/stacks/compose/definition.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
 import { load } from '../../../support/fixtures/stack-files.ts';
@@ -80,11 +81,11 @@ for (const mode of ['replicated', 'replicated-job'])
 
 test('a service that recovered from a paused update keeps its task, and is no longer paused', async () => {
   const project = new Project();
-  await project.up('web: {image: a}');
+  await project.up('web: {image: a, ports: [80]}');
   project.crashes = ({ origin, spec }) => spec.container.image === 'b' && origin?.kind !== 'ended';
-  await project.up('web: {image: b}');
+  await project.up('web: {image: b, ports: [80]}');
   assert.equal(project.service('shop_web').updateStatus?.state, 'paused');
-  assert.deepEqual(await project.up('web: {image: b}'), []);
+  assert.deepEqual(await project.up('web: {image: b, ports: [80]}'), []);
   assert.equal(project.service('shop_web').updateStatus, undefined);
   assert.deepEqual(project.states('web'), ['shutdown', 'failed', 'running']);
 });
@@ -146,3 +147,52 @@ test('repeating a broken update costs no further replica, and it resumes once th
   await project.up('web: {image: b, scale: 2}');
   assert.deepEqual(running(), ['b', 'b']);
 });
+
+const AWAITS = 'web: {image: web, depends_on: {job: {condition: service_completed_successfully}}}';
+
+for (const text of ['job: {image: crash}', `job: {image: crash, ports: [80]}, ${AWAITS}`])
+  test(`a one-shot fails once for each up: ${text}`, async () => {
+    const project = new Project();
+    await project.up(text);
+    assert.deepEqual(project.states('job'), ['failed']);
+    await project.up(text);
+    assert.deepEqual(project.states('job'), ['failed', 'failed']);
+  });
+
+for (const [text, seconds, error] of [
+  ['job: {image: a, ports: [80]}', 0, '(1)'],
+  ['job: {image: a, healthcheck: {test: x}}', 0, '(1)'],
+  [`job: {image: a, restart: on-failure}, ${AWAITS}`, 0, '(1)'],
+  ['job: {image: a}', ONE_SHOT_MS_MAX / 1_000, '(1)'],
+  ['job: {image: a}', 0, '(255)'],
+  ['job: {image: a}', 0, '(1): the engine stopped'],
+] as const)
+  test(`exit ${error} after ${seconds} s is restarted, and so is the next failure: ${text}`, async () => {
+    const project = new Project();
+    await project.up(text);
+    await project.run(seconds);
+    for (const exit of [error, '(1)']) {
+      const { id, nodeId } =
+        project.store.all('task').find(({ status }) => status.state === 'running') ?? assert.fail();
+      const status = {
+        state: 'failed',
+        at: project.log.nowMs,
+        message: '',
+        error: `task: non-zero exit ${exit}`,
+      } as const;
+      project.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+      await project.run(20);
+    }
+    assert.deepEqual(project.states('job'), ['failed', 'failed', 'running']);
+  });
+
+for (const [more, state] of [
+  ['', 'completed'],
+  ['ports: [80]', 'paused'],
+  ['scale: 2', 'paused'],
+])
+  test(`an update from a running task to exit code 0 with {${more}} is ${state}`, async () => {
+    const project = new Project();
+    for (const image of ['a', 'once']) await project.up(`job: {image: ${image}, ${more}}`);
+    assert.equal(project.service('shop_job').updateStatus?.state, state);
+  });

@@ -1,0 +1,49 @@
+/** Tells a project's one-shots from its servers, where the file names no restart policy (ADR 98). */
+import type { Task } from '../objects.ts';
+import type { ServiceSpec } from '../spec.ts';
+import { exitIn } from '../status/texts.ts';
+
+/** Marks a service whose policy `on-failure` is only the project's default. */
+export const DEFAULT_RESTART_LABEL = 'swarmd.default-restart';
+
+/** A task that has lasted for longer counts as a server. */
+export const ONE_SHOT_MS_MAX = 10 * 60_000;
+
+/** Higher exit codes are also those of signals and reboots. */
+const OWN_EXIT_CODE_MAX = 128;
+
+export function hasDefaultRestart({ labels, task }: ServiceSpec): boolean {
+  return labels[DEFAULT_RESTART_LABEL] === 'true' && task.restart.condition === 'on-failure';
+}
+
+/** Whether nothing in the spec says that the service is meant to keep running. */
+export function mayBeOneShot(spec: ServiceSpec): boolean {
+  const { mode, endpoint, routes = [], update, canary } = spec;
+  const { healthCheck, probes } = spec.task.container;
+  const isChecked = probes !== undefined || (healthCheck !== undefined && healthCheck.test[0] !== 'NONE');
+  const isReached = endpoint.ports.length > 0 || routes.length > 0;
+  const isGuarded =
+    update.order === 'start-first' ||
+    update.failureAction === 'rollback' ||
+    (update.maxSurge ?? canary) !== undefined;
+  const isSingle = mode.kind === 'replicated' && mode.replicas === 1;
+  return hasDefaultRestart(spec) && isSingle && !isChecked && !isReached && !isGuarded;
+}
+
+/**
+ * Whether the task is a one-shot that failed, and must not be repeated.
+ * @param isAwaited whether another service waits for it to complete.
+ */
+export function isFailedOneShot(
+  spec: ServiceSpec,
+  { status, origin, meta }: Task,
+  isAwaited: boolean,
+): boolean {
+  const exit = status.state === 'failed' ? exitIn(status.error) : null;
+  if (exit === null) return false;
+  if (isAwaited) return hasDefaultRestart(spec);
+  // After a reboot or a drain, a server may fail only because its peers are not back yet.
+  const isFirstRun = origin === undefined || (origin.kind === 'ended' && origin.state === 'rejected');
+  const isOwnExit = exit.reason === '' && exit.code <= OWN_EXIT_CODE_MAX;
+  return mayBeOneShot(spec) && isFirstRun && isOwnExit && meta.updatedAt - meta.createdAt < ONE_SHOT_MS_MAX;
+}
