@@ -269,7 +269,7 @@ export class Session {
 
   /** Sends a keepalive ping, which costs the leader a tenth of an RPC heartbeat. False if a full one is needed. */
   async #sendPing(): Promise<boolean> {
-    if (this.#pingsLeft === 0) return false;
+    if (this.#pingsLeft === 0 || this.#withdrawal !== this.#confirmed) return false;
     const sentMs = this.#dependencies.clock.monotonicMs();
     const isAnswered = await this.#keepalive.ping(keepaliveTimeoutMs(this.#heartbeatMs));
     if (this.#closed) return true;

@@ -115,6 +115,10 @@ describe('the keepalive connection of a session', () => {
     manager.assign('incremental', [], [], { withdrawal: 7 });
     await settle();
     assert.equal(manager.confirmed, 7, 'that routes follow is told at once');
+    manager.assign('incremental', [], [], { withdrawal: 8 });
+    await settle();
+    await pass(100);
+    assert.deepEqual([asked.length, manager.confirmed], [10, 8], 'also between two pings');
     assert.deepEqual(cutOffs, []);
   });
 
