@@ -171,8 +171,9 @@ async function pollUntilOutcome(
         return { kind: 'converged', promotionHint: promotionHint(service) };
       }
       const empty = view.desired === 0 && mode.kind === 'global' && now - startedAt < GLOBAL_SETTLE_MS;
-      const stableMs = stability.stableForMs(view.state === 'converged' && !empty, tasks, now);
-      if (stableMs === null) screen.show(view, '');
+      // The managers monitor an update's tasks meanwhile; that time counts.
+      const stableMs = stability.stableForMs(view.done >= view.desired && !empty, tasks, now);
+      if (stableMs === null || view.state !== 'converged') screen.show(view, '');
       else {
         const left = view.desired === 0 ? 0 : Math.min(monitorMs(service), options.watchMaxMs) - stableMs;
         if (left <= 0 || isProven(tasks, options, cli.clock.nowMs())) {
@@ -215,16 +216,16 @@ function blockerAmong({ spec, dependencyStatus }: ServiceView, names?: ReadonlyS
   return spec.dependsOn?.some(({ service, required }) => required && service === awaited) ? awaited : null;
 }
 
-/** Measures how long a service has been converged with the same running tasks. */
+/** Measures how long a service has had all its slots filled by the same running tasks. */
 class StabilityWindow {
   #since = 0;
   #running: string | null = null;
 
-  /** The duration so far; null while the service is not converged. */
-  stableForMs(isConverged: boolean, tasks: readonly Task[], nowMs: number): number | null {
+  /** The duration so far; null while a slot is not filled. */
+  stableForMs(isFilled: boolean, tasks: readonly Task[], nowMs: number): number | null {
     // Compare ids: a task may have ended and been replaced between two polls.
     const ids = tasks.flatMap(({ id, status }) => (status.state === 'running' ? id : []));
-    const running = isConverged ? ids.toSorted().join() : null;
+    const running = isFilled ? ids.toSorted().join() : null;
     if (running !== this.#running) this.#since = nowMs;
     this.#running = running;
     return running === null ? null : nowMs - this.#since;
