@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Clock } from '../base/clock.ts';
 import { invalidArgument } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { SYNC_METHOD } from '../model/images/messages.ts';
+import { OFFER_METHOD, SYNC_METHOD } from '../model/images/messages.ts';
 import { parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
 import type { RpcConnection, RpcHandlers, ServerCredentials } from '../rpc/types.ts';
@@ -54,8 +54,11 @@ export function memberImages(options: NodeOptions, member: MemberImagesDependenc
   });
 }
 
-/** Adds the leader's call to the handlers of a connection to a manager. */
+/** Adds the leader's calls to the handlers of a connection to a manager. */
 export function withImageCalls(handlers: RpcHandlers, images: NodeImages): RpcHandlers {
-  const calls: RpcHandlers['calls'] = { [SYNC_METHOD]: (params, { signal }) => images.sync(params, signal) };
+  const calls: RpcHandlers['calls'] = {
+    [SYNC_METHOD]: (params, { signal }) => images.sync(params, signal),
+    [OFFER_METHOD]: (params, { signal }) => images.offer((params as { image: string }).image, signal),
+  };
   return { ...handlers, calls: { ...handlers.calls, ...calls } };
 }

@@ -2,6 +2,7 @@
 import { shownImage } from '../access/shown.ts';
 import { lookUpForCaller } from '../controllers/follow/image-lookup.ts';
 import { inspectImage, listImages } from '../controllers/images/records.ts';
+import { shareImage } from '../controllers/images/share.ts';
 import { untagImage } from '../controllers/images/untag.ts';
 import type { Handlers } from './handler.ts';
 
@@ -21,5 +22,6 @@ export const imageHandlers = {
     },
   },
   'image.lookup': { run: lookUpForCaller, visibility: 'public' },
+  'image.share': { run: shareImage, visibility: 'closed' },
   'image.untag': { run: untagImage, visibility: 'closed' },
 } satisfies Handlers;

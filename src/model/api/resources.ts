@@ -118,6 +118,12 @@ export const resourceContracts = {
   ...about('image', {
     /** Makes an image of this manager's engine a cluster image, and gives it its name there. */
     'image.push': onDaemon<{ image: string }, ImageView>('admin', 'change', { audit: 'before' }),
+    /** Makes an image of any node's engine a cluster image without a name. */
+    'image.share': onLeader<{ image: string; node: string }, ImageView>('admin', 'change', {
+      locks: 'none',
+      audit: 'before',
+      level: [LEVEL_0_3, "sharing a node's image"],
+    }),
     'image.list': onManager<Record<never, never>, ImageView[]>('viewer', 'read'),
     /** `ref` is a name, a reference, or a digest or its prefix. */
     'image.inspect': onManager<{ ref: string }, ImageView>('viewer', 'read'),

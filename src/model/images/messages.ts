@@ -9,6 +9,8 @@ export const REPORT_METHOD = 'images.report';
 export const LOCATE_METHOD = 'images.locate';
 /** The leader to a node, with `{ digest }`: fetch that image, unless it is null, and report. */
 export const SYNC_METHOD = 'images.sync';
+/** The leader to a node, with `{ image }`: store that image of the engine. Returns an {@link ImageRegistration}. */
+export const OFFER_METHOD = 'images.offer';
 /** A stream from a holder, opened with a {@link BlobRequest}. Its messages are the bytes. */
 export const READ_METHOD = 'images.read';
 

@@ -367,6 +367,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: "Makes an image of this manager's engine available to all nodes, without a registry.",
     parameters: { image: string('Its name on the engine, which becomes its name in the cluster.') },
   },
+  'image.share': {
+    summary: "Makes an image of any node's engine available to all nodes, by its exact reference only.",
+    parameters: { image: string('Its name on the engine.'), node: string('Host name or id of the node.') },
+  },
   'image.list': { summary: 'Lists cluster images.', parameters: {} },
   'image.inspect': { summary: 'Returns a cluster image.', parameters: { ref } },
   'image.lookup': {

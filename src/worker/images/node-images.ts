@@ -7,7 +7,7 @@
  * - Only tags under `swarmd.internal/` are removed from the engine.
  */
 import { timeLimit } from '../../base/abort.ts';
-import type { Timer } from '../../base/clock.ts';
+import { sleep, type Timer } from '../../base/clock.ts';
 import {
   errorMessage,
   failedPrecondition,
@@ -103,6 +103,31 @@ export class NodeImages {
 
   /** Copies an image of the engine into the store, and registers it under its name. */
   async push(image: string, signal: AbortSignal): Promise<ImageView> {
+    this.#pushes.begun += 1;
+    try {
+      return (await this.#call(REGISTER_METHOD, await this.#copyIn(image, signal), signal)) as ImageView;
+    } finally {
+      this.#endPush();
+    }
+  }
+
+  /** Serves the leader's `images.offer`. The push lasts until the leader has had time to register the image. */
+  async offer(image: string, signal: AbortSignal): Promise<ImageRegistration> {
+    this.#pushes.begun += 1;
+    try {
+      return await this.#copyIn(image, signal);
+    } finally {
+      const end = (): void => this.#endPush();
+      sleep(this.#dependencies.clock, CALL_TIMEOUT_MS, this.#abort.signal).then(end, end);
+    }
+  }
+
+  #endPush(): void {
+    this.#pushes.ended += 1;
+    this.#reportSoon();
+  }
+
+  async #copyIn(image: string, signal: AbortSignal): Promise<ImageRegistration> {
     const problem =
       imageReferenceProblem(image) ??
       (image.includes('@') || image.startsWith(CLUSTER_IMAGE_PREFIX) ? 'name it by a tag of your own' : null);
@@ -114,18 +139,11 @@ export class NodeImages {
         'NOT_FOUND',
         `the engine of this node has no image ${image}; build or load it first`,
       );
-    this.#pushes.begun += 1;
-    try {
-      const digest = await this.#store.write(() => this.#import(found, signal));
-      const platform = this.#store.config(digest)?.platform ?? { os: '', architecture: '' };
-      const sizeBytes = await this.#store.storedBytes(digest);
-      const registration: ImageRegistration = { digest, name: imageName(image), platform, sizeBytes };
-      await engine.tag(found.id, engineImage(clusterReference(image, digest)), signal);
-      return (await this.#call(REGISTER_METHOD, registration, signal)) as ImageView;
-    } finally {
-      this.#pushes.ended += 1;
-      this.#reportSoon();
-    }
+    const digest = await this.#store.write(() => this.#import(found, signal));
+    const platform = this.#store.config(digest)?.platform ?? { os: '', architecture: '' };
+    const sizeBytes = await this.#store.storedBytes(digest);
+    await engine.tag(found.id, engineImage(clusterReference(image, digest)), signal);
+    return { digest, name: imageName(image), platform, sizeBytes };
   }
 
   async #import({ id, layers, sizeBytes }: EngineImage, signal: AbortSignal): Promise<string> {

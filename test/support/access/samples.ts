@@ -174,6 +174,7 @@ function methodParams({
     'image.inspect': { ref },
     'image.lookup': { image: 'nginx:1.27' },
     'image.push': { image: '' },
+    'image.share': { image: 'app', node: ref },
     'image.untag': { ref },
   };
 }

@@ -59,8 +59,10 @@ export function registration(
   holder: NodeId,
   { digest, name, platform, sizeBytes }: ImageRegistration,
   nowMs: number,
+  takesName = true,
 ): Action[] {
-  const before = imageNamed(view.all('image'), name);
+  const names = takesName ? [name] : [];
+  const before = takesName ? imageNamed(view.all('image'), name) : undefined;
   const renamed =
     before === undefined || before.id === digest
       ? []
@@ -75,7 +77,7 @@ export function registration(
     const object = {
       id: digest,
       meta,
-      names: [name],
+      names,
       pushedAs: name,
       platform,
       sizeBytes,
@@ -84,7 +86,7 @@ export function registration(
     return [{ kind: 'create', table: 'image', object }, ...renamed];
   }
   const change = {
-    names: [...new Set([...known.names, name])],
+    names: [...new Set([...known.names, ...names])],
     pushedAs: name,
     holders: rankedHolders(view, [...known.holders, holder]),
     ...(known.unusedSince === undefined ? {} : { unusedSince: nowMs }),
