@@ -177,6 +177,22 @@ export function rejoinedHolder(view: StateView, record: VolumeLocation): Cluster
     .toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0];
 }
 
+/** The node that has the engine of node `id`, whose machine has rejoined. A removed one is known only by its volumes. */
+export function engineSuccessor(view: StateView, id: string): ClusterNode | undefined {
+  const former = view.get('node', id);
+  if (former !== undefined && isNodeUp(former)) return undefined;
+  const record = former
+    ? undefined
+    : [...view.all('volume')].find(({ nodeId, machine }) => nodeId === id && machine !== undefined);
+  const engineId = (former?.description.volumes ?? record?.machine)?.engineId ?? '';
+  if (engineId === '') return undefined;
+  return [...view.all('node')]
+    .filter((node) => isNodeUp(node) && node.description.volumes?.engineId === engineId)
+    .find((node) =>
+      former ? isSameMachine(former, node) : record !== undefined && isRejoined(record, node),
+    );
+}
+
 /** Whether the node is the machine of the record's removed node. */
 export function isRejoined(record: VolumeLocation, node: ClusterNode): boolean {
   const { engineId = '', lostAt = record.meta.createdAt } = record.machine ?? {};

@@ -1,6 +1,6 @@
 /** Stacks that have Compose's meaning, and what the nodes hold of their data (ADR 97). */
 import type { ClusterNode, Task } from '../objects.ts';
-import type { Annotations } from '../spec.ts';
+import type { Annotations, ServiceSpec } from '../spec.ts';
 import { BASE_FEATURE_LEVEL, LEVEL_0_3 } from '../../base/feature-level.ts';
 
 /** Marks a service that `up` deployed. It is a label of the service, so adding it replaces no task. */
@@ -8,6 +8,13 @@ export const PROJECT_LABEL = 'swarmd.project';
 
 export function isOfProject({ labels }: Pick<Annotations, 'labels'>): boolean {
   return labels[PROJECT_LABEL] === 'true';
+}
+
+/** The target of a rollback from `current`. Without the label, its tasks would start on empty anonymous volumes. */
+export function keepInProject(target: ServiceSpec, current: ServiceSpec): ServiceSpec {
+  return isOfProject(current) && !isOfProject(target)
+    ? { ...target, labels: { ...target.labels, [PROJECT_LABEL]: 'true' } }
+    : target;
 }
 
 /** Whether the node's version is too old to give a task Compose's meaning. */
@@ -67,11 +74,26 @@ export function foreignReason(stack: string, { name, owner, anonymousOf }: HeldV
   return anonymousOf !== '' || name.startsWith(`${stack}_`) ? null : `it was not created for ${stack}`;
 }
 
+/** What an image's name means on one node. */
+export interface HeldImage {
+  readonly name: string;
+  /** Whether it was built, loaded or tagged there, and not pulled. */
+  readonly isLocal: boolean;
+  readonly architecture: string;
+  /** A digest of its layers, command and variables. Ids differ between image stores. */
+  readonly content: string;
+  /** When it was built or last tagged, by that node's clock. */
+  readonly changedAt: number;
+  /** Its tags as a cluster image. */
+  readonly clusterTags: readonly string[];
+}
+
 /** What a node's engine has. */
 export interface EngineInventory {
   readonly volumes: readonly HeldVolume[];
-  /** `isLocal`: it was built, loaded or tagged there, and not pulled. */
-  readonly images: readonly { readonly name: string; readonly isLocal: boolean }[];
+  readonly images: readonly HeldImage[];
+  /** The IPv4 addresses of the stack's running containers, with their prefix lengths. */
+  readonly addresses: readonly string[];
   /** Whether Docker Compose runs a project of the stack's name. */
   readonly runsCompose: boolean;
 }
@@ -122,6 +144,7 @@ export function reportedInventory(
     isCurrent: false,
     volumes,
     images: [],
+    addresses: [],
     runsCompose: false,
   };
 }

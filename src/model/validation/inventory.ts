@@ -15,6 +15,16 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
       writers: z.array(z.object({ name, isTask: z.boolean() })),
     }),
   ),
-  images: z.array(z.object({ name, isLocal: z.boolean() })),
+  images: z.array(
+    z.object({
+      name,
+      isLocal: z.boolean(),
+      architecture: name,
+      content: name,
+      changedAt: z.number(),
+      clusterTags: z.array(name),
+    }),
+  ),
+  addresses: z.array(name),
   runsCompose: z.boolean(),
 });

@@ -8,7 +8,6 @@ import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
-import { clusterLevel } from '../stack/managers.ts';
 
 const REPORT_WAIT_MS = 30_000;
 
@@ -18,8 +17,12 @@ export interface VolumeCopy {
 }
 
 /** Until all managers are upgraded, it has only the nodes' last reports. */
-export async function takeInventory(api: ApiConnection, query: InventoryQuery): Promise<StackInventory> {
-  if ((await clusterLevel(api)) >= LEVEL_0_3) return await api.call('volume.inventory', query);
+export async function takeInventory(
+  api: ApiConnection,
+  query: InventoryQuery,
+  level: number,
+): Promise<StackInventory> {
+  if (level >= LEVEL_0_3) return await api.call('volume.inventory', query);
   const nodes = await api.call('node.list', {});
   const isComplete =
     (await mayCall(api, 'engine.read')) &&

@@ -27,7 +27,6 @@ import { INTERRUPTED, requireOneOffs, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, withRunFlags } from './run-flags.ts';
 import { loadSelection, partOf } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
-import { fitOlderNodes } from './older-nodes.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
 export function registerProjectRun(compose: SwarmdCommand, run: Run): void {
@@ -115,10 +114,7 @@ async function prepare(
   const endpoint = endpointOf(command, cli);
   const options = deployOptionsOf(cli, command);
   const needed = flags.deps ? withPrerequisites(whole.services, [name]) : [name];
-  const part = partOf(
-    await fitOlderNodes(cli, api, await keepWithData(cli, api, endpoint, whole, options)),
-    needed,
-  );
+  const part = partOf(await keepWithData(cli, api, endpoint, whole, options), needed);
   const builds = flags.build === true ? part.builds : await missingBuilds(api, part);
   const plan = builds.length > 0 ? await buildImages(cli, command, api, part, options) : part;
   await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: false });

@@ -1,25 +1,28 @@
 /** Fits a Compose project, which is written for one machine, to what the nodes hold. */
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { withExactImages } from '../../../model/images/resolve.ts';
 import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { composeRunsText, inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { volumesAbove } from '../../../stacks/plan/project/directory-volumes.ts';
+import { fitEarlierVersions } from '../../../stacks/plan/project/earlier-versions.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
 import { isRemote } from '../../connection/host.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { listPushed } from '../image/pushed.ts';
+import { clusterLevel } from '../stack/managers.ts';
 import { bindReader } from './binds/reader.ts';
 import { replaceBinds } from './binds/replace.ts';
 import { bindUses } from './binds/uses.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
-import { imagesToShare, shareImages, withoutClusterImages } from './local-images.ts';
+import { shareImages, withoutImages } from './local-images.ts';
 
 /**
- * Keeps the plan's services with their data, and shares the images that only this node has. Throws, before it changes
- * anything, if the data is missing, out of reach or in use. A dry run only warns of that. For a remote daemon, relative
+ * Keeps the plan's services with their data, and shares the images that only one node has. Throws, before it changes
+ * the stack, if the data is missing, out of reach or in use. A dry run only warns of that. For a remote daemon, relative
  * binds become copies and volumes.
  */
 export async function keepWithData(
@@ -33,13 +36,15 @@ export async function keepWithData(
   const query = inventoryQuery(stack, loaded.services);
   // A node that does not answer is only searched for the volumes that the query names.
   const ofBinds = bindUses(loaded).flatMap(({ path }) => volumesAbove(stack, path));
-  const [{ nodeId: here }, nodes, deployed, tasks, pushed, found] = await Promise.all([
+  const level = await clusterLevel(api);
+  const [{ nodeId: here }, nodes, deployed, tasks, networks, pushed, found] = await Promise.all([
     api.call('info', {}),
     api.call('node.list', {}),
     api.call('service.list', { stack }),
     api.call('task.list', { service: null, node: null, stack }),
+    api.call('network.list', { stack }),
     listPushed(api),
-    takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }),
+    takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }, level),
   ]);
   const { plan, lines } = replaceBinds(loaded, {
     deployed: deployed.map(({ spec }) => spec),
@@ -50,8 +55,14 @@ export async function keepWithData(
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
   if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
   const built = plan.builds.map(({ image }) => image);
-  const toShare = imagesToShare(found, here, pushed, built);
-  const inventory = withoutClusterImages(withoutStaleRecords(found), pushed, [...built, ...toShare]);
+  const held = withoutImages(withoutStaleRecords(found), built);
+  const shared = await shareImages(
+    cli,
+    api,
+    { inventory: held, here, nodes, deployed, tasks, pushed },
+    dryRun,
+  );
+  const inventory = withoutImages(held, [...shared.keys(), ...pushed.flatMap(({ names }) => names)]);
   const bound = new Set(relativeBinds.map(({ service }) => service));
   const facts = { nodes, inventory, deployed, tasks, here, bound };
   const { services, errors, warnings, notes } = stayWithData(stack, plan.services, facts);
@@ -67,7 +78,10 @@ export async function keepWithData(
   }
   for (const note of notes) printError(cli, `note: ${note}`);
   await forgetDeleted(cli, api, found, dryRun);
-  return { ...plan, services: await shareImages(cli, api, services, toShare, dryRun) };
+  const exact = [...shared.values()].filter((image) => image !== null);
+  const fitted = fitEarlierVersions({ ...plan, services }, { ...facts, networks, level });
+  printWarnings(cli, fitted.warnings);
+  return { ...fitted.plan, services: fitted.plan.services.map((spec) => withExactImages(spec, exact)) };
 }
 
 /** An error for each service whose relative binds are on `node`, while one of its constraints excludes that node. */

@@ -20,7 +20,6 @@ import { waitForStack } from '../stack/wait.ts';
 import { nameOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { type ProjectFlags, withProjectFlags } from './find-project.ts';
 import { restartService } from './lifecycle.ts';
-import { fitOlderNodes } from './older-nodes.ts';
 import { INTERRUPTED } from './one-off.ts';
 import { loadSelection, partOf } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
@@ -93,7 +92,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   const endpoint = endpointOf(command, cli);
   return await withApi(command, cli, async (api) => {
     if (!prune) await warnOfOrphans(cli, api, loaded);
-    const whole = await fitOlderNodes(cli, api, await keepWithData(cli, api, endpoint, loaded, options));
+    const whole = await keepWithData(cli, api, endpoint, loaded, options);
     const placed = flags.deps
       ? partOf(whole, withPrerequisites(whole.services, names))
       : await withoutAbsentDependencies(api, partOf(whole, names));

@@ -4,11 +4,13 @@ import type { Caller } from '../../../model/access/caller.ts';
 import { imageNamed } from '../../../model/images/resolve.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
 import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
+import { fitEarlierVersions } from '../../../stacks/plan/project/earlier-versions.ts';
 import { pinsOf } from '../../../stacks/plan/project/members.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import type { LoadedFiles } from '../../calls/repositories.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { stackInventory } from '../stacks/inventory.ts';
 
@@ -33,7 +35,7 @@ export async function placeProject(
     { ...query, images },
     signal,
   );
-  const deployed = objectsOf(view, definition.name).services;
+  const { services: deployed, networks } = objectsOf(view, definition.name);
   const nodes = [...view.all('node')].toSorted((a, b) => a.meta.createdAt - b.meta.createdAt);
   const here =
     deployed.flatMap(({ spec }) => pinsOf(spec))[0] ??
@@ -43,5 +45,9 @@ export async function placeProject(
   const facts = { nodes, inventory, deployed, tasks, here, bound: new Set<string>() };
   const { services, errors, warnings } = stayWithData(definition.name, definition.services, facts);
   if (errors.length > 0) throw failedPrecondition(errors.join('\n'));
-  return { definition: { ...definition, services }, warnings: [...files.warnings, ...warnings] };
+  const fitted = fitEarlierVersions(
+    { ...definition, services },
+    { ...facts, networks, level: clusterLevel(view) },
+  );
+  return { definition: fitted.plan, warnings: [...files.warnings, ...warnings, ...fitted.warnings] };
 }

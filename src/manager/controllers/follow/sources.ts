@@ -295,7 +295,7 @@ async function prepare(
   });
   const request: DeploymentRequest = {
     stack,
-    definition: { ...loaded.definition, services },
+    definition: { ...placed.definition, services },
     revision: null,
     prune: spec.prune,
     note: revisionNote(loaded.commit),

@@ -17,6 +17,7 @@ import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
+import { keepInProject } from '../../../model/stack/project.ts';
 import { undeployable } from '../../../stacks/plan/diff.ts';
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
@@ -187,7 +188,11 @@ export function findRevision(view: StateView, stack: string, number: number | nu
 }
 
 function restored(view: StateView, stack: string, number: number | null): StackDefinition {
-  return definitionOf(view, findRevision(view, stack, number));
+  const definition = definitionOf(view, findRevision(view, stack, number));
+  const services = definition.services.map((spec) =>
+    keepInProject(spec, view.byName('service', spec.name)?.spec ?? spec),
+  );
+  return { ...definition, services };
 }
 
 /** The services that the plan creates or updates, by name. */

@@ -1,6 +1,7 @@
 /**
- * The leader's upkeep of stacks: it concludes atomic deployments, and collects abandoned chunks and the revisions of
- * stacks that other commands removed. It holds no state, so a new leader continues where the last one stopped.
+ * The leader's upkeep of stacks: it concludes atomic deployments, follows machines that rejoin, and collects abandoned
+ * chunks and the revisions of stacks that other commands removed. It holds no state, so a new leader continues where the
+ * last one stopped.
  */
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { type ErrorCode, errorMessage, SwarmdError } from '../../../base/errors.ts';
@@ -14,6 +15,7 @@ import type { Change } from '../../state/actions.ts';
 import { atomicVerdict } from './atomic.ts';
 import { stackAction } from './deployment.ts';
 import { deploy } from './methods.ts';
+import { followRejoined } from './rejoined.ts';
 import { forgetStack } from './removal.ts';
 import { objectsByStack } from '../../records/stacks/snapshot.ts';
 import { collectChunks, commitWhole } from './staging.ts';
@@ -56,7 +58,7 @@ export class StackSupervisor {
   changed(changes: readonly Change[]): void {
     let isRelevant = this.#isWatching;
     for (const { table, after } of changes) {
-      if (table === 'stack' || table === 'chunk') isRelevant = true;
+      if (table === 'stack' || table === 'chunk' || (table === 'node' && after !== null)) isRelevant = true;
       else if (
         table !== 'task' &&
         table !== 'audit' &&
@@ -129,6 +131,10 @@ export class StackSupervisor {
         else steps.push((signal) => this.#conclude(stack, { ...atomic, state: 'succeeded' }, signal));
       }
     }
+    for (const action of followRejoined(view))
+      steps.push(async (signal) => {
+        await commit(withOwnAudit(context, 'swarmd', 'service.update'), [action], signal);
+      });
     return steps;
   }
 

@@ -113,7 +113,7 @@ function withoutRoom(view: StateView, evicted: readonly Task[], nowMs: number): 
   return left;
 }
 
-/** `stack deploy`, or a rollback to before the first `up`, takes away the label that makes anonymous volumes last. */
+/** `stack deploy` takes away the label that makes anonymous volumes last. */
 function anonymousVolumeWarnings(view: StateView, services: readonly Service[]): string[] {
   const leaving = services.filter(
     ({ id, spec }) => !isOfProject(spec) && isOfProject(view.get('service', id)?.spec ?? spec),

@@ -14,6 +14,7 @@ import { startsFirst } from '../../../model/workload/rollout-limits.ts';
 import { asPartitioned } from '../orchestrator/identity.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, slotKey } from '../orchestrator/slots.ts';
+import { passesOnAnonymous } from '../../state/anonymous-volumes.ts';
 import type { TaskPatch } from '../../state/actions.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
@@ -62,7 +63,7 @@ export function isHeld(builder: PlanBuilder, view: StateView, task: Task, cause:
 export function mayOverlap(view: StateView, { spec }: Service, task: Task, cause: StopCause): boolean {
   const { overlap } = rules[cause];
   if (overlap === 'never' || overlapObstacle(spec) !== null || isExclusive(view, task)) return false;
-  if (!mayRestart(task, cause)) return false;
+  if (!mayRestart(task, cause) || passesOnAnonymous(view, spec, task)) return false;
   if (overlap === 'if-asked' || startsFirst(spec)) return true;
   if (localVolumeSources(task.spec).length > 0) return false;
   const hasPeers = spec.mode.kind === 'replicated' && spec.mode.replicas > 1;

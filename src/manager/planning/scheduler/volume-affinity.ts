@@ -24,7 +24,7 @@ import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { anonymousPrefix, isOfProject } from '../../../model/stack/project.ts';
-import { anonymousHolders, lastUser } from './anonymous-volumes.ts';
+import { anonymousHolders, lastUser } from '../../state/anonymous-volumes.ts';
 import { constraintsOf, requiredOf } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
 import { type NodeInfo, tasksOf } from './node-info.ts';
@@ -223,10 +223,12 @@ function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | n
       reason: `${describeWait(binding)}; to start without its anonymous volumes, set the volume affinity to preferred`,
     };
   }
-  // A report takes seconds, and omits the volumes of a task from before the project's label.
+  // A report takes seconds, and omits the volumes of a task from before the project's label or the node's upgrade.
   if (last === undefined) return null;
   const mayHaveData =
-    ['failed', 'complete'].includes(last.status.state) || !isOfProject(last.serviceAnnotations);
+    ['failed', 'complete'].includes(last.status.state) ||
+    !isOfProject(last.serviceAnnotations) ||
+    last.specVersion !== task.specVersion;
   return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(last.nodeId), false) : null;
 }
 

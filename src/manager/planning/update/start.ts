@@ -12,6 +12,7 @@ import type { Service } from '../../../model/objects.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { isJob, isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { keepInProject } from '../../../model/stack/project.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
 import { laterThan } from '../orchestrator/deadline.ts';
@@ -121,7 +122,7 @@ export function startRollback(service: Service, nowMs: number): Result<Service> 
   if (service.previousSpec === undefined) {
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
   }
-  const spec = keepScaledReplicas(service.previousSpec, service.spec);
+  const spec = keepScaledReplicas(keepInProject(service.previousSpec, service.spec), service.spec);
   const swapped = abandoned(service, holdChange(service, withSpec(service, spec, nowMs), 'rollback'));
   return ok(withRejectedDigest(service, { ...swapped, updateStatus: manualRollback(service, nowMs) }));
 }
@@ -149,7 +150,7 @@ function rolledBack(service: Service, message: string, nowMs: number, analysis?:
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
   return withRejectedDigest(service, {
     ...abandoned(service, rest, analysis),
-    spec: keepScaledReplicas(service.previousSpec, service.spec),
+    spec: keepScaledReplicas(keepInProject(service.previousSpec, service.spec), service.spec),
     specVersion: service.specVersion + 1,
     updateStatus: {
       state: 'rollback_started',

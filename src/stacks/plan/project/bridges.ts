@@ -5,9 +5,9 @@
 import type { NetworkId } from '../../../model/ids.ts';
 import { parseIpPrefix, prefixesOverlap } from '../../../model/network/ip-address.ts';
 import { type Network, STACK_LABEL } from '../../../model/objects.ts';
-import type { NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
+import type { NetworkSpec, ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
+import { isOfProject, type StackInventory } from '../../../model/stack/project.ts';
 import type { ExistingObjects } from '../diff.ts';
 
 const ONE_NODE = 'is a bridge, which connects only the containers of one node and has no fixed addresses';
@@ -56,7 +56,44 @@ export function replaceBridges<T extends Project>(
   return { definition: { ...requested, networks, services }, warnings };
 }
 
-function overlaps(network: Network, { subnet = '' }: NetworkSpec): boolean {
+/**
+ * The project's networks, with the deployed bridges that cannot be replaced yet. An engine chooses a bridge's subnet,
+ * and cannot create an overlay that overlaps it while containers use it.
+ * @param held the tasks that must not be replaced; null if the managers cannot replace any bridge.
+ */
+export function keepBridges(
+  wanted: readonly NetworkSpec[],
+  existing: Pick<ExistingObjects, 'networks' | 'services'>,
+  inventory: StackInventory,
+  held: readonly TaskSpec[] | null,
+): { readonly networks: readonly NetworkSpec[]; readonly warnings: readonly string[] } {
+  const named = (name: string): Network | undefined =>
+    existing.networks.find(({ spec }) => spec.name === name);
+  const isUsed = (network: Network | undefined, tasks: readonly TaskSpec[]): boolean =>
+    tasks.some(({ networks }) => networks.some(({ target }) => target === network?.id));
+  const deployed = existing.services.map(({ spec }) => spec.task);
+  const warnings: string[] = [];
+  const networks = wanted.map((spec) => {
+    const found = named(spec.name);
+    if (
+      spec.driver !== 'overlay' ||
+      found?.spec.driver !== 'bridge' ||
+      isUsed(named(`${spec.name}.v2`), deployed)
+    )
+      return spec;
+    if (held === null || isUsed(found, held))
+      warnings.push(`network ${spec.name} ${ONE_NODE}; deploy again once all nodes are upgraded`);
+    else if (inventory.nodes.some(({ addresses }) => addresses.some((subnet) => overlaps({ subnet }, spec))))
+      warnings.push(
+        `network ${spec.name} ${ONE_NODE}; the project's containers occupy its subnet, so run "swarmd compose stop", then "swarmd up"`,
+      );
+    else return spec;
+    return found.spec;
+  });
+  return { networks, warnings };
+}
+
+function overlaps(network: Pick<Network, 'subnet'>, { subnet = '' }: NetworkSpec): boolean {
   const [a, b] = [parseIpPrefix(network.subnet), parseIpPrefix(subnet)];
   return a !== null && b !== null && prefixesOverlap(a, b);
 }

@@ -107,14 +107,22 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
   const owners = new Set(held.map(({ anonymousOf }) => anonymousOf));
   // Only the nodes know of an image's volumes.
   const holding = new Set(facts.deployed.flatMap(({ id, spec }) => (owners.has(id) ? spec.name : [])));
-  const users = services.filter(
-    ({ name, task }) => holding.has(name) || task.container.mounts.some((one) => barePath(one) !== null),
-  );
+  const declaresSome = ({ task }: ServiceSpec): boolean =>
+    task.container.mounts.some((one) => barePath(one) !== null);
   const unadopted = facts.deployed.flatMap(({ id, spec }) => {
     const own = held.filter(({ anonymousOf }) => anonymousOf === id && !isOneOff(spec));
     const isOwner = !isPod(spec.task) && spec.task.shares?.some(({ kind }) => kind === 'volumes') !== true;
     return isOwner && own.length > 0 && own.every(({ name }) => parseAnonymous(name) === null) ? spec : [];
   });
+  const { unknown = [], known = [] } = Object.groupBy(
+    services.filter(
+      (spec) =>
+        (holding.has(spec.name) || declaresSome(spec)) &&
+        !isPod(spec.task) &&
+        spec.update.order === 'start-first',
+    ),
+    (spec) => (unadopted.some((one) => one.name === spec.name && !declaresSome(one)) ? 'unknown' : 'known'),
+  );
   const line = (some: readonly ServiceSpec[], text: string): string[] =>
     some.length === 0 ? [] : [`${some.map(({ name }) => name).join(', ')}: ${text}`];
   return [
@@ -128,12 +136,10 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
       'stopping the service deletes its anonymous volumes, until an update or "swarmd service update --force" has replaced its task once',
     ),
     ...line(
-      users.filter(({ task }) => isPod(task)),
-      'the anonymous volumes of a pod are emptied whenever its task is replaced; name them to keep their files',
+      services.filter(({ task }) => task.runtime === 'docker' && isPod(task)),
+      'the anonymous volumes of a pod, if its images or the file declare any, are emptied whenever its task is replaced; name them to keep their files',
     ),
-    ...line(
-      users.filter(({ task, update }) => !isPod(task) && update.order === 'start-first'),
-      'during a start-first update, two tasks use the same anonymous volumes',
-    ),
+    ...line(known, 'updates are stop-first, so that two tasks never write the same anonymous volumes'),
+    ...line(unknown, 'during the next start-first update, two tasks use the same anonymous volumes'),
   ];
 }

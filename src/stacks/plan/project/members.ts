@@ -1,5 +1,6 @@
 /** Works out on which nodes each service of a project can run, and where its data is. */
-import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { clusterDigest, clusterReference } from '../../../model/images/reference.ts';
+import { type ClusterNode, isNodeUp, type Service, type Task } from '../../../model/objects.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -88,7 +89,7 @@ function usedCopies(
 }
 
 function keptData(
-  { inventory }: ProjectFacts,
+  { inventory, nodes }: ProjectFacts,
   spec: ServiceSpec,
   before: Service,
   current: readonly string[],
@@ -105,12 +106,18 @@ function keptData(
   const written = hostPaths(before.spec).filter(
     ({ path, isWritten }) => isWritten && hostPaths(spec).some((one) => one.path === path),
   );
+  // During an upgrade, nodes cannot be asked.
+  const unasked = nodesWith(
+    inventory,
+    ({ nodeId, isCurrent }) => !isCurrent && current.includes(nodeId),
+  ).filter((id) => spec.task.runtime === 'docker' && nodes.some((node) => node.id === id && isNodeUp(node)));
   return [
     ...written.map(({ path }) => ({ what: `the files in ${path}`, nodeIds: last })),
     {
       what: 'its anonymous volumes',
       nodeIds: left.length > 0 ? left : holders(false).filter((id) => last.length === 0 || last.includes(id)),
     },
+    { what: 'any anonymous volumes', nodeIds: unasked },
   ].filter(({ nodeIds }) => nodeIds.length > 0);
 }
 
@@ -143,6 +150,8 @@ export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
   const isScattered =
     replicasOf(spec) > 1 &&
     (copies.some(({ used }) => used.length > 1) || keeps.some(({ nodeIds }) => nodeIds.length > 1));
+  // A deployment that shares no image keeps the cluster image that runs.
+  const running = before?.spec.task.container.image ?? '';
   const isBound = facts.bound.has(spec.name);
   const isSpread = asksForNodes(spec) || isScattered || allowed.length === 0;
   return {
@@ -158,6 +167,7 @@ export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
     ].filter(({ nodeIds }) => nodeIds.length > 0),
     keeps,
     images: containersOf(spec.task)
+      .filter(({ image }) => running !== clusterReference(image, clusterDigest(running) ?? ''))
       .map(({ image }) => ({ what: `image ${image}`, nodeIds: onlyHoldersOf(inventory, image) }))
       .filter(({ nodeIds }) => nodeIds.length > 0),
     pins: before === undefined ? [] : pinsOf(before.spec),

@@ -1,11 +1,14 @@
 /** Tells the leader what the engine holds of a stack now, and deletes a volume at its request. */
+import { hash } from 'node:crypto';
 import type Dockerode from 'dockerode';
 import { failedPrecondition, hasCode } from '../../../base/errors.ts';
 import { type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
+import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { isLocalStorage } from '../../../model/placement/local-volumes.ts';
 import {
   type EngineInventory,
+  type HeldImage,
   type HeldVolume,
   type InventoryQuery,
   parseAnonymous,
@@ -76,16 +79,35 @@ export async function engineInventory(
           .map((container) => ({ name: nameOf(container), isTask: isTask(container, nodeId) })),
       }),
     );
-  const images: EngineInventory['images'][number][] = [];
+  const images: HeldImage[] = [];
   for (const name of query.images) {
-    const info = await find<ImageInfo>(request, `/images/${name}/json`);
-    if (info !== null) images.push({ name, isLocal: isLocalImage(name, info) });
+    const info = await find<InspectedImage>(request, `/images/${name}/json`);
+    if (info !== null) images.push(heldImage(name, info));
   }
   // Tasks inherit the project's label from images that Compose built; only its containers have the hash.
   const runsCompose = others.some(
     ({ Labels }) => Labels[COMPOSE_PROJECT] === stack && 'com.docker.compose.config-hash' in Labels,
   );
-  return { volumes, images, runsCompose };
+  const addresses = own.flatMap(({ NetworkSettings }) =>
+    Object.values(NetworkSettings?.Networks ?? {}).map((one) => `${one.IPAddress}/${one.IPPrefixLen}`),
+  );
+  return { volumes, images, addresses, runsCompose };
+}
+
+type InspectedImage = ImageInfo &
+  Partial<Dockerode.ImageInspectInfo> & { readonly Metadata?: { readonly LastTagTime?: string } };
+
+function heldImage(name: string, info: InspectedImage): HeldImage {
+  const { RootFS, Config, Created, Metadata, RepoTags, Architecture = '' } = info;
+  const parts = [RootFS?.Layers, Config?.Entrypoint, Config?.Cmd, Config?.Env].map((list) => list ?? []);
+  return {
+    name,
+    isLocal: isLocalImage(name, info),
+    architecture: Architecture,
+    content: hash('sha256', JSON.stringify(parts)),
+    changedAt: Math.max(...[Created, Metadata?.LastTagTime].map((time) => Date.parse(time ?? '') || 0)),
+    clusterTags: (RepoTags ?? []).filter((tag) => tag.startsWith(CLUSTER_IMAGE_PREFIX)),
+  };
 }
 
 /** The containerd store hides an image's origin, unless the engine records identities. */

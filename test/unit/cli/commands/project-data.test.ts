@@ -6,8 +6,12 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { followRejoined } from '../../../../src/manager/controllers/stacks/rejoined.ts';
+import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';
+import { mayOverlap } from '../../../../src/manager/planning/replacement/replace.ts';
+import { OFFER_METHOD, SYNC_METHOD } from '../../../../src/model/images/messages.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
-import { INVENTORY_METHOD } from '../../../../src/model/stack/project.ts';
+import { INVENTORY_METHOD, isOfProject } from '../../../../src/model/stack/project.ts';
 import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
 import {
   engineInventory,
@@ -36,7 +40,19 @@ function anEngine() {
   };
   const run = (name: string, volume: string, Labels = {}) =>
     containers.push({ Names: [`/${name}`], Labels, Mounts: [{ Name: volume, RW: true }] });
-  return { volumes, containers, images, request, run };
+  /** The node's answers to the leader's calls about images. */
+  const answers = new Map<string, object | null>([[SYNC_METHOD, null]]);
+  const build = (name: string, digit: string, atMs: number): void => {
+    const digest = `sha256:${digit.repeat(64)}`;
+    images.set(name, { RootFS: { Layers: [digest] }, Created: new Date(atMs).toISOString() });
+    answers.set(OFFER_METHOD, {
+      digest,
+      name,
+      platform: { os: 'linux', architecture: 'amd64' },
+      sizeBytes: 1,
+    });
+  };
+  return { volumes, containers, images, answers, build, request, run };
 }
 
 async function site(t: TestContext) {
@@ -50,9 +66,16 @@ async function site(t: TestContext) {
   for (const node of Array.from(store.all('node'))) {
     const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 } };
     log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
-    const { request } = node.id === nodeId ? vm : far;
-    const call = (method: string, params: unknown) =>
-      (method === INVENTORY_METHOD ? engineInventory : removeEngineVolume)(request, node.id, params as never);
+    const { request, answers } = node.id === nodeId ? vm : far;
+    const call = async (method: string, params: unknown) => {
+      if (answers.has(method)) return answers.get(method);
+      if (method.startsWith('image')) throw new Error('unreachable');
+      return await (method === INVENTORY_METHOD ? engineInventory : removeEngineVolume)(
+        request,
+        node.id,
+        params as never,
+      );
+    };
     connections.set(node.id, { ...aConnection(null), call });
   }
   const run = async (exitCode: number, ...args: string[]): Promise<string> => {
@@ -60,11 +83,15 @@ async function site(t: TestContext) {
     assert.equal(result.exitCode, exitCode, result.stdout + result.stderr);
     return result.stdout + result.stderr;
   };
-  const write = (services: Record<string, object>, volumes: object = { data: {} }): void => {
+  const write = (
+    services: Record<string, object>,
+    volumes: object = { data: {} },
+    networks: object = {},
+  ): void => {
     const entries = Object.entries(services).map(([name, keys]) => [name, { image: 'x', ...keys }]);
     writeFileSync(
       join(cli.cwd, 'compose.yaml'),
-      JSON.stringify({ name: 'shop', services: Object.fromEntries(entries), volumes }),
+      JSON.stringify({ name: 'shop', services: Object.fromEntries(entries), volumes, networks }),
     );
   };
   /** Starts the tasks that are placed. */
@@ -255,15 +282,57 @@ test('a volume that moved while the project was down is found; one that vanished
   );
 });
 
-test('an image that no registry gave is pushed from this node, and used in place on another', async (t) => {
-  const { vm, far, run, write, up, homes } = await site(t);
-  far.images.set('mine', {});
+test("an image that only a worker has is shared without its name, and only by an admin's up", async (t) => {
+  const { cli, store, far, run, write, up, homes } = await site(t);
+  far.build('mine', 'a', 0);
   far.images.set('pulled', { Id: 'a', RepoDigests: ['pulled@b'] });
-  write({ a: { image: 'mine' }, b: { image: 'pulled' }, c: {} });
+  write({ a: { image: 'mine' }, b: { image: 'pulled' } });
+  assert.match(await run(0, 'up', '--dry-run'), /would share the image mine of node far/);
+  assert.equal(
+    (await cli.runAs(aCaller('operator'), 'up', '--no-wait', '--resolve-image', 'never')).exitCode,
+    0,
+  );
+  assert.equal(store.count('image'), 0);
   await up();
-  assert.deepEqual(homes(), { a: 'far', b: '', c: '' });
-  vm.images.set('x', {});
-  assert.match(await run(0, 'up', '--dry-run'), /would push this node's x to/);
+  assert.deepEqual(homes(), { a: '', b: '' });
+  assert.match(
+    store.byName('service', 'shop_a')?.spec.task.container.image ?? '',
+    /^swarmd.internal\/mine:latest@sha256:a+$/,
+  );
+  assert.deepEqual(
+    Array.from(store.all('image'), ({ names }) => names),
+    [[]],
+  );
+});
+
+test("a worker's image stays there if a registry has its name, or if no manager can fetch it", async (t) => {
+  const { cli, store, vm, far, write, up, homes } = await site(t);
+  far.build('x', 'a', 0);
+  write({ a: {} });
+  cli.interceptors.set('image.lookup', async () => ({ image: `x@sha256:${'f'.repeat(64)}` }));
+  await up();
+  assert.deepEqual([homes(), store.count('image')], [{ a: 'far' }, 0]);
+  vm.answers.clear();
+  assert.match(await up(), /warning: cannot share x, .*unreachable \(node vm\)/);
+  assert.deepEqual(homes(), { a: 'far' });
+});
+
+test("this node's image replaces another of its name, unless the cluster's is newer", async (t) => {
+  const { cli, store, vm, far, write, up } = await site(t);
+  const running = () => store.byName('service', 'shop_a')?.spec.task.container.image.at(-1);
+  for (const engine of [vm, far]) engine.build('x', 'a', 0);
+  write({ a: {} });
+  await up();
+  assert.equal(running(), 'x');
+  vm.build('x', 'b', 0);
+  await up();
+  assert.equal(running(), 'b');
+  vm.build('x', 'c', 0);
+  assert.match(await up(), /x on vm is older than the cluster's/);
+  assert.equal(running(), 'b');
+  vm.build('x', 'd', cli.node.log.nowMs + 1);
+  await up();
+  assert.equal(running(), 'd');
 });
 
 test("down -v names and deletes only the project's own volumes, and forgets their records", async (t) => {
@@ -398,8 +467,8 @@ test('anonymous volumes are closed to deployers, and those of a locked service t
   assert.equal((await mount('operator', 'shop_plain')).exitCode, 0);
 });
 
-test('a change that takes a service from its anonymous volumes says so, and up returns to them', async (t) => {
-  const { run, write, up, deploy, start, homes, holdAnonymous } = await site(t);
+test('rollbacks keep a service with its anonymous volumes; stack deploy says that it does not', async (t) => {
+  const { store, run, write, up, deploy, start, homes, holdAnonymous } = await site(t);
   const db = { volumes: ['/proc:/p:ro'] };
   write({ db: { ...db, ...on('vm') }, web: {} });
   await deploy();
@@ -407,28 +476,90 @@ test('a change that takes a service from its anonymous volumes says so, and up r
   write({ db, web: {} });
   await up();
   holdAnonymous('shop_db');
-  for (const change of [
-    () => run(0, 'stack', 'rollback', '--detach', 'shop'),
-    () => run(0, 'service', 'rollback', '--detach', 'shop_db'),
-    deploy,
-  ]) {
-    assert.deepEqual((await change()).match(/\w+(?= is no longer part of a Compose project)/g), ['shop_db']);
+  const service = () => store.byName('service', 'shop_db') ?? assert.fail();
+  assert.ok(isOfProject(automaticRollback(service(), 't', 0)?.spec ?? assert.fail()));
+  for (const [kind, name] of [
+    ['stack', 'shop'],
+    ['service', 'shop_db'],
+  ] as const) {
+    await run(0, kind, 'rollback', '--detach', name);
+    assert.deepEqual([isOfProject(service().spec), homes()], [true, { db: '', web: '' }]);
+    assert.deepEqual((await deploy()).match(/\w+(?= is no longer part of a Compose project)/g), ['shop_db']);
     await up();
     assert.deepEqual(homes(), { db: 'far', web: '' });
   }
 });
 
-test("up warns of two writers on an image's anonymous volume", async (t) => {
-  const { write, up, holdAnonymous } = await site(t);
-  write({ db: { deploy: { update_config: { order: 'start-first' } } } });
+test('a start-first update never runs two writers on anonymous volumes, and up says so', async (t) => {
+  const { store, write, up, start, holdAnonymous } = await site(t);
+  const web = { deploy: { update_config: { order: 'start-first' } } };
+  write({ db: web, cache: { ...web, volumes: ['/data'] }, web });
   await up();
+  start();
   holdAnonymous('shop_db');
-  assert.match(await up(), /shop_db: during a start-first update, two tasks use the same anonymous volumes/);
+  assert.match(await up(), /warning: shop_(db|cache), shop_(db|cache): updates are stop-first/);
+  const overlapping = [...store.all('service')].filter((one) =>
+    [...store.tasksOfService(one.id)].some((task) => mayOverlap(store, one, task, 'update')),
+  );
+  assert.deepEqual(
+    overlapping.map(({ spec }) => spec.name),
+    ['shop_web'],
+  );
+});
+
+test('a group follows its machine to a new node id, but not a namesake with another engine', async (t) => {
+  const { cli, store, write, up, homes, holdAnonymous } = await site(t);
+  const { log } = cli.node;
+  write({ a: { ...DATA, ...on('far') }, b: DATA });
+  await up();
+  holdAnonymous('shop_a');
+  const node = store.get('node', 'far') ?? assert.fail();
+  const object = { ...node, status: { ...node.status, state: 'down' } } as const;
+  log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  for (const [id, engineId, home] of [
+    ['blank', 'other', 'far'],
+    ['again', 'e', 'again'],
+  ] as const) {
+    log.nowMs += 1_000;
+    const description = { ...node.description, volumes: { engineId, local: [], other: [] } };
+    log.apply([{ kind: 'create', table: 'node', object: { ...aNode(id), description } }]);
+    log.apply(followRejoined(store));
+    assert.deepEqual(homes(), { a: home, b: home });
+  }
+  assert.deepEqual(followRejoined(store), []);
+});
+
+test("a bridge stays while the project's containers occupy the subnet of its overlay", async (t) => {
+  const { store, far, write, up, deploy } = await site(t);
+  write({ a: {} }, {}, { default: { driver: 'bridge', ipam: { config: [{ subnet: '172.18.5.0/24' }] } } });
+  await deploy();
+  far.containers.push({
+    Labels: { ...OWN, 'swarmd.task': 't', 'com.docker.swarm.node.id': 'far' },
+    Mounts: [],
+    NetworkSettings: { Networks: { old: { IPAddress: '172.18.0.2', IPPrefixLen: 16 } } },
+  });
+  assert.match(await up(), /occupy its subnet, so run "swarmd compose stop"/);
+  assert.equal(store.byName('network', 'shop_default.v2'), undefined);
+  far.containers.pop();
+  await up();
+  assert.equal(store.byName('network', 'shop_default.v2')?.spec.subnet, '172.18.5.0/24');
+});
+
+test('a service stays on a node that cannot be asked for its anonymous volumes', async (t) => {
+  const { cli, write, up, deploy, start, homes } = await site(t);
+  const db = { volumes: ['/proc:/p:ro'] };
+  write({ db: { ...db, ...on('far') } });
+  await deploy();
+  start();
+  cli.node.connections.clear();
+  write({ db });
+  await up();
+  assert.deepEqual(homes(), { db: 'far' });
 });
 
 test('the first up of an unchanged file replaces no task on an older node, which would delete its anonymous volumes', async (t) => {
   const { cli, store, write, up, deploy, start } = await site(t);
-  write({ db: { expose: [5432], ...on('far') }, web: on('vm') });
+  write({ db: { expose: [5432], ...on('far') }, web: on('vm') }, {}, { default: { driver: 'bridge' } });
   await deploy();
   start();
   const node = store.get('node', 'far');

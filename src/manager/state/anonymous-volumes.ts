@@ -1,8 +1,10 @@
 /** Finds the anonymous volumes of a project's task. Images declare some, so only the nodes' reports tell of them. */
-import type { ClusterNode, Task } from '../../../model/objects.ts';
-import { anonymousPrefix, isOfProject } from '../../../model/stack/project.ts';
-import type { StateView } from '../../state/view.ts';
-import { currentHolder, volumeIndex } from '../../state/volume-index.ts';
+import type { ClusterNode, Task } from '../../model/objects.ts';
+import { barePath, isPod } from '../../model/pod.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { anonymousPrefix, isOfProject } from '../../model/stack/project.ts';
+import type { StateView } from './view.ts';
+import { currentHolder, volumeIndex } from './volume-index.ts';
 
 /** The nodes that report anonymous volumes of the task's slot. */
 export function anonymousHolders(view: StateView, task: Task): readonly ClusterNode[] {
@@ -12,6 +14,15 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
     .derived(volumeIndex)
     .reporters.get(prefix)
     .map((node) => currentHolder(view, node, prefix));
+}
+
+/** Whether a successor with this spec takes over anonymous volumes of the task, as far as the managers know. */
+export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task): boolean {
+  if (!isOfProject(spec) || isPod(spec.task)) return false;
+  return (
+    task.spec.container.mounts.some((one) => barePath(one) !== null) ||
+    anonymousHolders(view, task).length > 0
+  );
 }
 
 /** The newest other task of the slot that has had a container. */

@@ -1,30 +1,46 @@
-/** Lets `up` work during an upgrade from 0.2.0, and says what differs meanwhile. */
+/** Fits a project to the nodes and deployments of earlier versions, and says what differs meanwhile. */
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { EXPOSE_LABEL } from '../../../model/network/expose.ts';
 import { containersOf, mapContainers } from '../../../model/pod.ts';
 import { hasShortOptions, withoutShortOptions } from '../../../model/workload/mount-options.ts';
 import { hasDefaultRestart } from '../../../model/workload/one-shot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
-import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError } from '../../output/format.ts';
-import { clusterLevel } from '../stack/managers.ts';
+import type { Network } from '../../../model/objects.ts';
+import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
 import { isLive } from '../../../model/task-state.ts';
+import { keepBridges } from './bridges.ts';
+import type { ProjectFacts } from './members.ts';
 
-/** The plan without the corrections that would take a service from its data on an older node. */
-export async function fitOlderNodes(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
-  const [level, nodes] = await Promise.all([clusterLevel(api), api.call('node.list', {})]);
+interface VersionFacts extends ProjectFacts {
+  readonly level: number;
+  /** Those of the stack. */
+  readonly networks: readonly Network[];
+}
+
+/** The plan without the corrections that would take a service from its data, or leave it without a network. */
+export function fitEarlierVersions<T extends Pick<StackDefinition, 'services' | 'networks'>>(
+  plan: T,
+  facts: VersionFacts,
+): { readonly plan: T; readonly warnings: readonly string[] } {
+  const { level, nodes, tasks, deployed, inventory } = facts;
+  const hasOlderManagers = level < LEVEL_0_3;
   const older = new Set<string>(
     nodes.filter((node) => node.status.state === 'ready' && predatesProjects(node)).map(({ id }) => id),
   );
-  if (level >= LEVEL_0_3 && older.size === 0) return plan;
-  const tasks = await api.call('task.list', { service: null, node: null, stack: plan.name });
+  // An older manager places a successor without regard to anonymous volumes.
   const running = new Map(
     tasks
-      .filter((task) => isLive(task) && older.has(task.nodeId))
+      .filter((task) => isLive(task) && (hasOlderManagers || older.has(task.nodeId)))
       .map((task) => [task.serviceAnnotations.name, task.spec]),
   );
+  const { networks, warnings } = keepBridges(
+    plan.networks,
+    { networks: facts.networks, services: deployed },
+    inventory,
+    hasOlderManagers ? null : [...running.values()],
+  );
+  if (!hasOlderManagers && older.size === 0) return { plan: { ...plan, networks }, warnings };
   const services = plan.services.map((spec) => ({
     ...spec,
     task: fitted(spec.task, running.get(spec.name)),
@@ -38,11 +54,16 @@ export async function fitOlderNodes(cli: CliEnv, api: ApiConnection, plan: Stack
       'z, Z and tmpfs options such as exec are ignored',
     containers.some(({ labels }) => EXPOSE_LABEL in labels) && 'expose may be ignored',
     'a task that is unhealthy while it starts may be replaced, and unreachable by name',
-    level < LEVEL_0_3 && services.some(hasDefaultRestart) && 'a one-shot that fails may be repeated',
+    hasOlderManagers &&
+      nodes.length > 1 &&
+      'a replaced task may start on another node, without its anonymous volumes',
+    hasOlderManagers && services.some(hasDefaultRestart) && 'a one-shot that fails may be repeated',
     restarting.length > 0 && `exit code 0 still restarts ${restarting.map(({ name }) => name).join(', ')}`,
   ].filter((text) => text !== false);
-  printError(cli, `warning: until all nodes are upgraded: ${differences.join('; ')}`);
-  return { ...plan, services };
+  return {
+    plan: { ...plan, services, networks },
+    warnings: [...warnings, `until all nodes are upgraded: ${differences.join('; ')}`],
+  };
 }
 
 /** An older node takes no task with the new mount options, and deletes anonymous volumes when it replaces `running`. */
