@@ -13,6 +13,7 @@ import { commandOf, type Release, releases, releaseTree } from '../support/relea
 import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
+import { assertProjectIsCorrected, deployProject, upProject } from './lib/earlier-project.ts';
 import { Engine } from './lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from './lib/images.ts';
@@ -124,6 +125,8 @@ async function write(acknowledged: string[], signal: AbortSignal): Promise<void>
 
 async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void> {
   await startCluster(release);
+  const hasUp = release !== '0.1.0';
+  if (hasUp) await deployProject(managers[0]);
   const ports = release === '0.1.0' ? [8080] : [8080, 80];
   const urls = [hosts[0], hosts[3]].flatMap(({ address }) =>
     ports.map((port) => `http://${address}:${port}/`),
@@ -154,6 +157,11 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
     await waitForNodes((versions) => versions.filter((one) => one === version).length === done + 1);
     const wanted = acknowledged.length + WRITES_BETWEEN_STEPS;
     await waitFor('writes in the mixed cluster', () => acknowledged.length >= wanted);
+    if (hasUp && daemon === worker) {
+      // The new client, with older managers.
+      managers[0].command = swarmdCommand;
+      assert.match(await upProject(managers[0]), /swarmd\.project: \(not set\) -> true/);
+    }
   }
   await waitFor(
     'the feature level to rise',
@@ -180,6 +188,7 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
   // The comparison notices a restart, and the upgraded cluster still replaces tasks.
   await managers[0].run('service', 'update', '-d', '--force', 'sleeper');
   await waitFor('a replaced task', async () => !isDeepStrictEqual(await placement(), placed));
+  if (hasUp) await assertProjectIsCorrected(managers[0]);
 }
 
 for (const release of releases)
