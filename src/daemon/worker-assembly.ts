@@ -268,6 +268,7 @@ export class WorkerAssembly {
         networks: this.#predecessors.before({
           reconcile: () => this.#networks.reconcile(),
           prepare: (task, networks, signal) => this.#resolvers.prepare(task, networks, signal),
+          started: (task, pid, signal) => this.#networks.started(task, pid, signal),
         }),
         sockets: new TaskSockets(readListeners, clock),
         drain: new RequestDrain(readConnections, clock),

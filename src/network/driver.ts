@@ -15,6 +15,7 @@ import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import { isRequired, type NetworkPolicy } from '../model/network/network-policy.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
+import { AddressPairs } from './address-pairs.ts';
 import { AttachedContainers } from './attached-containers.ts';
 import type { EngineNetwork } from './engine-networks.ts';
 import { HostFirewall } from './host-firewall.ts';
@@ -33,6 +34,7 @@ import {
 import { type FirewallNeeds, firewallNeeds } from './plan/iptables.ts';
 import { LastResult, sameItems } from './plan/memo.ts';
 import { nodeTaskPorts } from './plan/node-tasks.ts';
+import { addressPairOf } from './plan/own-address.ts';
 import type { KernelEntry } from './plan/operations.ts';
 import type { NetworkStep, OverlaySettings } from './plan/types.ts';
 import { ServiceRules } from './service-rules.ts';
@@ -66,6 +68,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
   #hasRouting = false;
   readonly #services: ServiceRules | null;
   readonly containers: AttachedContainers | null;
+  /** Null on a node that cannot load rules into a container. */
+  readonly #pairs: AddressPairs | null;
   #monitor: KernelMonitor | null = null;
   readonly #drift: DriftRepair;
   /** Null on a node without overlay networks. */
@@ -121,6 +125,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       },
     });
     const { nodeId, address, redirectsDns = false } = options;
+    this.#pairs = redirectsDns ? new AddressPairs(deps) : null;
     this.containers =
       deps.engine === null ? null : new AttachedContainers(deps.engine, deps.logger, redirectsDns);
     const features = options.capabilities.features;
@@ -200,7 +205,14 @@ export class OverlayNetworks implements TaskNetworkProvider {
       const failed = this.#outcomes.get(network.id) ?? this.#failure;
       if (failed !== null) throw failed;
     }
-    return networking;
+    const pair = addressPairOf(task, networks);
+    const isPaired = pair !== null && (await this.#pairs?.isSupported(pair, signal)) === true;
+    return isPaired ? { ...networking, isPaired } : networking;
+  }
+
+  async started(task: Task, pid: number, signal: AbortSignal): Promise<void> {
+    const pair = addressPairOf(task, this.#routing.networks);
+    if (pair !== null) await this.#pairs?.load(task, pair, pid, signal);
   }
 
   /** A task must not get its interfaces before the rules of its network policy are loaded. */

@@ -108,14 +108,14 @@ function dnsServersOn(networks: readonly AssignedNetwork[]): string[] {
 
 /**
  * The names on the task's own networks. The engine looks for a host name on the ingress network first, where it would
- * find an address that the task cannot reach, or a container of another stack.
+ * find an address that the task cannot reach, or a container of another stack. It hides only the exact spelling.
  */
 function hiddenNames(task: Task, { services }: AttachmentFacts): Pick<Attachment, 'hiddenNames'> {
   const own = new Set<string>(task.spec.networks.map(({ target }) => target));
   const all = [...(services?.values() ?? [])].flatMap((service) =>
     (service.networkNames ?? [])
       .filter(({ networkId }) => own.has(networkId))
-      .flatMap(({ names }) => serviceNames(service).concat(names)),
+      .flatMap(({ names, spelling = [] }) => serviceNames(service).concat(names, spelling)),
   );
   // An alias may have characters that the engine would refuse.
   const valid = [...new Set(all)].filter((name) => /^[\w.-]+$/u.test(name));

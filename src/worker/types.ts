@@ -179,6 +179,8 @@ export interface TaskNetworking {
     readonly driverOptions?: Readonly<Record<string, string>>;
   }[];
   readonly dnsServers: readonly string[];
+  /** Published ports also reach a program that listens only on the task's first network. */
+  readonly isPaired?: true;
   /** Resolver options for the engine, instead of the service's and the host's. */
   readonly dnsOptions?: readonly string[];
   /** Content of a file to mount over /etc/resolv.conf: the engine's, or for a process the node's. */
@@ -213,6 +215,8 @@ export interface TaskNetworkProvider {
     networks: ReadonlyMap<string, AssignedNetwork>,
     signal: AbortSignal,
   ): Promise<TaskNetworking>;
+  /** Completes the networking of a task whose process has started. Idempotent, and never rejects. */
+  started?(task: Task, pid: number, signal: AbortSignal): Promise<void>;
   /** Recreates whatever other programs have removed. Never rejects. */
   reconcile?(): Promise<void>;
 }

@@ -72,6 +72,7 @@ export class Predecessors {
     this.#provider = provider;
     return {
       reconcile: async () => await provider.reconcile?.(),
+      started: async (...args) => await provider.started?.(...args),
       prepare: async (task, networks, signal) => {
         await this.#cleanUp(task.spec.runtime);
         return await provider.prepare(task, networks, signal);

@@ -1,7 +1,20 @@
 /** The DNS names of a task that cannot be derived from its service, slot and ID. */
 import type { ClusterNode, Task } from '../objects.ts';
+import { isOfProject } from '../stack/project.ts';
 import { expandTemplate, taskTemplateData } from '../task-template.ts';
 import type { EndpointRecord } from '../session/messages.ts';
+
+/**
+ * A default host name that is known before the container exists, for a project's task that may be on the ingress network
+ * too. A program that mounts a socket keeps the container's id, by which it may ask the engine about itself.
+ */
+export function earlyHostname({ id, spec, networks, serviceAnnotations }: Task): string | undefined {
+  if (!isOfProject(serviceAnnotations) || networks.length < 2) return undefined;
+  const { hostname, mounts } = spec.container;
+  return hostname !== undefined || mounts.some(({ source = '' }) => source.endsWith('.sock'))
+    ? undefined
+    : id.slice(0, 12);
+}
 
 /** The task's host name, if the service sets one, and the short id of its container, which is the default host name. */
 export function endpointNames(task: Task, node: ClusterNode): Pick<EndpointRecord, 'names'> {
@@ -11,7 +24,9 @@ export function endpointNames(task: Task, node: ClusterNode): Pick<EndpointRecor
     hostname === undefined ? null : expandTemplate(hostname, taskTemplateData(task, node.description));
   const shortId =
     task.spec.runtime === 'docker' ? (task.status.container?.containerId.slice(0, 12) ?? '') : '';
-  const names = [expanded?.ok === true ? expanded.value : '', shortId].filter((name) => name !== '');
+  const names = [expanded?.ok === true ? expanded.value : '', shortId, earlyHostname(task) ?? ''].filter(
+    (name) => name !== '',
+  );
   return names.length === 0 ? {} : { names };
 }
 

@@ -19,6 +19,8 @@ export interface NetworkNames {
   readonly networkId: NetworkId;
   /** Its aliases, and its host name unless that is a template. */
   readonly names: readonly string[];
+  /** The host name as it is written, if `names` has another form. */
+  readonly spelling?: string;
   /** When it joined the network, in wall-clock milliseconds. */
   readonly joinedAt: number;
 }
@@ -69,6 +71,7 @@ export function networkNamesOf(service: Service): NetworkNames[] {
     return networks.map(({ target, aliases }) => ({
       networkId: target,
       names: [...aliases, ...hostnames].map((name) => canonicalName(name)),
+      ...(hostnames.some((name) => name !== canonicalName(name)) && { spelling: hostname }),
       joinedAt: service.joinedAt?.[target] ?? service.meta.createdAt,
     }));
   });

@@ -60,6 +60,8 @@ export interface AssignedNetwork {
   readonly vni: number;
   readonly internal: boolean;
   readonly ingress: boolean;
+  /** It belongs to a Compose project. */
+  readonly project?: true;
   /** Traffic between nodes goes through WireGuard. */
   readonly encrypted?: true;
   /** This node's own address on the network, with prefix length: gateway, DNS and source address. */

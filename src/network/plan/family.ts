@@ -12,6 +12,7 @@ export interface FamilyNetwork {
   readonly vni: number;
   readonly internal: boolean;
   readonly ingress: boolean;
+  readonly project: boolean;
   readonly subnet: string;
   /** This node's address on the network. */
   readonly gateway: string;
@@ -96,6 +97,7 @@ function inFamily(network: AssignedNetwork, family: 'ip' | 'ip6'): FamilyNetwork
       vni,
       internal,
       ingress,
+      project: network.project === true,
       subnet,
       gateway: gatewayOf(network),
       mac: gatewayMac(bareAddress(network.gateway)),

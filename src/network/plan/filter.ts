@@ -3,7 +3,7 @@
  *
  * - A packet of an established connection is accepted by the first rule.
  * - Networks cannot reach one another, and internal networks cannot reach the outside.
- * - On the ingress network a task is reachable only from nodes, or at the ports that its service publishes.
+ * - On the ingress network a task is reachable only from nodes, from its project's networks, or at the ports that its service publishes.
  */
 import { isBound } from '../../model/network/port-addresses.ts';
 import type { EndpointRecord, ServiceRecord } from '../../model/session/messages.ts';
@@ -26,7 +26,7 @@ export const LINK_CONTROL = 'icmpv6 type 130-143 accept';
 export function forwardFilter(networks: readonly FamilyNetwork[], rejectRules: readonly string[]): TablePart {
   const names = (some: readonly FamilyNetwork[]): string[] => some.map((one) => `"${bridgeName(one)}"`);
   const ingress = networks.find((network) => network.ingress);
-  const toIngress = ingress === undefined ? null : ingressFilter(ingress);
+  const toIngress = ingress === undefined ? null : ingressFilter(ingress, networks);
   const rules = [
     'ct state established,related accept',
     ...rejectRules,
@@ -63,11 +63,15 @@ export function forwardFilter(networks: readonly FamilyNetwork[], rejectRules: r
  * Traffic from a node is accepted on any port. That node has checked the connection itself, and may know of a task
  * earlier or longer than this node does: a dropped packet would fail a request during an update.
  */
-function ingressFilter(ingress: FamilyNetwork): {
+function ingressFilter(
+  ingress: FamilyNetwork,
+  networks: readonly FamilyNetwork[],
+): {
   readonly sets: TablePart['sets'];
   readonly rules: readonly string[];
 } {
   const { family } = ingress;
+  const members = networks.filter(({ project }) => project).map((network) => memberSet(network, []));
   return {
     sets: [
       [
@@ -78,12 +82,14 @@ function ingressFilter(ingress: FamilyNetwork): {
         ),
       ],
       exposedSet(family, []),
+      ...members,
     ],
     rules: [
       'ct status dnat accept',
       'iifname != @ingress drop',
       'ether saddr @gateways accept',
       `${family} daddr . meta l4proto . th dport @exposed accept`,
+      ...members.map(([name]) => `${family} saddr @${name} ${family} daddr @${name} accept`),
       // Name resolution.
       ...['daddr', 'saddr'].map(
         (end) =>
@@ -93,6 +99,33 @@ function ingressFilter(ingress: FamilyNetwork): {
       'drop',
     ],
   };
+}
+
+function memberSet({ family, vni }: FamilyNetwork, addresses: readonly string[]): readonly [string, NftSet] {
+  return [`members_${vni}`, plainSet(family === 'ip' ? 'ipv4_addr' : 'ipv6_addr', addresses)];
+}
+
+/**
+ * The ingress addresses of the tasks on each project network. The engine gives them out for host names, and programs
+ * advertise them as their own, so they must work between tasks that reach each other anyway.
+ */
+export function projectMembers(
+  tasks: readonly EndpointRecord[],
+  ingress: FamilyNetwork,
+  networks: ReadonlyMap<string, FamilyNetwork>,
+): TablePart {
+  const members = new Map<FamilyNetwork, string[]>();
+  for (const task of tasks) {
+    const onIngress = task.networks.find(({ networkId }) => networkId === ingress.id);
+    const address = onIngress === undefined ? '' : ingress.addressOf(onIngress);
+    if (address === '') continue;
+    for (const attachment of task.networks) {
+      const network = networks.get(attachment.networkId);
+      if (network?.project === true && attachment.address !== '')
+        members.getOrInsert(network, []).push(address);
+    }
+  }
+  return { sets: Array.from(members, ([network, addresses]) => memberSet(network, addresses)), chains: [] };
 }
 
 function exposedSet(family: 'ip' | 'ip6', elements: readonly string[]): readonly [string, NftSet] {

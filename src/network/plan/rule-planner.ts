@@ -11,7 +11,7 @@ import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../model
 import type { RoutingState } from '../../worker/types.ts';
 import { endpointsByNode, endpointsByService } from './endpoints.ts';
 import { familyNetworks } from './family.ts';
-import type { TablePart } from './filter.ts';
+import { projectMembers, type TablePart } from './filter.ts';
 import type { Backend } from './frontends.ts';
 import { sameItems } from './memo.ts';
 import { peerGateways, servicesByPort, taskRoutes } from './mesh.ts';
@@ -70,10 +70,11 @@ export class RulePlanner {
     this.#inputs = inputs;
     const { shape, views, services, publishers, byService, byNode } = inputs;
     for (const id of changedNodes(before, inputs)) {
-      const routes = views.flatMap(({ ingress }) =>
-        ingress === undefined ? [] : taskRoutes(byNode.get(id) ?? [], ingress, settings),
+      const tasks = byNode.get(id) ?? [];
+      this.#set(
+        `node ${id}`,
+        views.flatMap((view) => nodePart(tasks, view, settings)),
       );
-      this.#set(`node ${id}`, [{ tables: [], routes }]);
     }
     this.#keep(
       'networks',
@@ -123,6 +124,18 @@ export class RulePlanner {
   }
 }
 
+function nodePart(
+  tasks: readonly EndpointRecord[],
+  { family, ingress, networks }: FamilyView,
+  settings: RuleSettings,
+): RulePart | [] {
+  if (ingress === undefined) return [];
+  return {
+    tables: [[family, projectMembers(tasks, ingress, networks)]],
+    routes: taskRoutes(tasks, ingress, settings),
+  };
+}
+
 function inputsOf(
   { services, endpoints }: RoutingState,
   assigned: readonly AssignedNetwork[],
@@ -136,7 +149,7 @@ function inputsOf(
   });
   const networks = views.map((view) => [
     view.family,
-    ...view.networks.values().map(({ id, vni, ingress }) => [id, vni, ingress]),
+    ...view.networks.values().map(({ id, vni, ingress, project }) => [id, vni, ingress, project]),
   ]);
   return {
     shape: JSON.stringify([nodeId, address, features, redirectsDns, [...foreignPorts], networks]),

@@ -34,3 +34,16 @@ test('so do the host names of published replicas with an identity, and one that 
   assert.equal(await deploy('other'), '');
   assert.match(await deploy('default'), /^running tasks .* shop_back .* --force SERVICE$/);
 });
+
+test('in a project it warns only if another service has the same host name', async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const deploy = async (stack: string): Promise<string> => {
+    const back =
+      '{image: a, ports: [80], hostname: "b{{.Task.Slot}}", deploy: {labels: {swarmd.project: "true"}}}';
+    const networks = '{default: {labels: {swarmd.project: "true"}}}';
+    const file = `{services: {front: {image: a, ports: [80]}, back: ${back}}, networks: ${networks}}`;
+    return (await cluster.apply(target(file, {}, stack))).warnings.join();
+  };
+  assert.equal(await deploy('shop'), '');
+  assert.match(await deploy('copy'), /copy_back .* use its service name$/);
+});

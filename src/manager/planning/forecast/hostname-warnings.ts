@@ -2,7 +2,9 @@
  * What a command says about a host name that the engine may answer with an address on the ingress network. A container
  * is protected from that only for the names that its networks had when it was created (`hiddenNames`).
  */
+import { canonicalName } from '../../../model/network/name-claims.ts';
 import type { Service } from '../../../model/objects.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
 import type { StateView } from '../../state/view.ts';
@@ -25,11 +27,24 @@ function networksOf(service: Service | undefined): Set<string> {
   return new Set(service?.spec.task.networks.map(({ target }) => target));
 }
 
+/** On a project's networks the address on the ingress network works, unless it is that of a service with the same host name. */
+function isReachedOnIngress(view: StateView, service: Service): boolean {
+  const { id, spec } = service;
+  const name = canonicalName(ingressHostname(service));
+  return (
+    // A network that is not stored yet comes with the service.
+    spec.task.networks.every(({ target }) => isOfProject(view.get('network', target)?.spec ?? spec)) &&
+    ![...view.all('service')].some(
+      (other) => other.id !== id && canonicalName(ingressHostname(other)) === name,
+    )
+  );
+}
+
 /** For services that are about to be stored. */
 export function hostnameWarnings(view: StateView, services: readonly Service[]): string[] {
   return services.flatMap((next) => {
     const hostname = ingressHostname(next);
-    if (hostname === '') return [];
+    if (hostname === '' || isReachedOnIngress(view, next)) return [];
     const before = view.get('service', next.id);
     const known = hostname === ingressHostname(before) ? networksOf(before) : new Set<string>();
     const networks = networksOf(next).difference(known);

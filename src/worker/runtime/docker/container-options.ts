@@ -30,6 +30,7 @@ import { CONCEALED_LABEL } from '../../../model/variables/concealed.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import { isOnHostNetwork } from '../../core/variables/start-facts.ts';
 import type { TaskNetworking, TaskSetup } from '../../types.ts';
+import { earlyHostname } from '../../../model/network/endpoint-names.ts';
 import { exposedPorts } from '../../../model/network/expose.ts';
 
 /** Labels that identify swarmd's containers. */
@@ -90,6 +91,7 @@ export function containerCreateOptions(
   const origin =
     identity.dataDir === undefined ? {} : { [DATA_DIR_LABEL]: `${setup.hostname}:${identity.dataDir}` };
   const hasClient = task.id === whole.id && isOneOff(task.serviceAnnotations);
+  const hostname = hostnameOf(task, setup.networking);
   const body: Dockerode.ContainerCreateOptions = {
     Image: engineImage(container.image),
     Env: [...container.env, ...genericResourceEnv(task)],
@@ -104,7 +106,7 @@ export function containerCreateOptions(
     ExposedPorts: Object.fromEntries([...exposed, ...Object.keys(ports)].map((port) => [port, {}])),
     ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),
     ...(container.args === undefined ? {} : { Cmd: [...container.args] }),
-    ...(container.hostname === undefined ? {} : { Hostname: container.hostname }),
+    ...(hostname === undefined ? {} : { Hostname: hostname }),
     ...(container.domainname === undefined || ownHosts(task, setup).length > 0
       ? {}
       : { Domainname: container.domainname }),
@@ -246,17 +248,24 @@ function memoryAndSwap(memoryBytes = 0, swapBytes: number): number {
   return swapBytes === -1 ? -1 : memoryBytes + swapBytes;
 }
 
+function hostnameOf(task: Task, { isPaired }: TaskNetworking): string | undefined {
+  return task.spec.container.hostname ?? (isPaired && earlyHostname(task));
+}
+
 /**
- * The hosts entry that qualifies the host name. The engine's own `Domainname` would pair it with the address on the
- * ingress network, at which no peer reaches the task. The engine writes the two names of an entry as they are.
+ * The hosts entry of the host name. The engine's own entries follow it, and may begin with the address on the ingress
+ * network, which most peers cannot reach. The engine writes the two names of an entry as they are.
  */
 function ownHosts(task: Task, { networking }: TaskSetup): string[] {
-  const { hostname = '', domainname } = task.spec.container;
+  const { domainname, hosts = [] } = task.spec.container;
+  const hostname = hostnameOf(task, networking) ?? '';
   // The ingress network is the task's last.
   const address = task.networks[0]?.address.split('/')[0] ?? '';
-  if (domainname === undefined || hostname === '' || address === '') return [];
+  if (hostname === '' || address === '') return [];
   if (!networking.attachments.some((one) => one.address === address)) return [];
-  return [`${hostname}.${domainname} ${hostname}:${address}`];
+  if (domainname !== undefined) return [`${hostname}.${domainname} ${hostname}:${address}`];
+  const isOverridden = hosts.flatMap(extraHosts).some((entry) => entry.startsWith(`${hostname}:`));
+  return networking.isPaired && !isOverridden ? [`${hostname}:${address}`] : [];
 }
 
 /** `IP host [alias...]` as `host:IP` entries. */

@@ -21,6 +21,7 @@ import {
 } from '../../../../model/task-state.ts';
 import { isEncrypted } from '../../../../model/defaults.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../model/ids.ts';
+import { isOfProject } from '../../../../model/stack/project.ts';
 import { networkNamesOf } from '../../../../model/network/name-claims.ts';
 import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../../../model/objects.ts';
 import { configIdsOf, secretIdsOf } from '../../../../model/file-references.ts';
@@ -214,6 +215,7 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
     vni: network.vni,
     internal: network.spec.internal,
     ingress: network.spec.ingress,
+    ...(isOfProject(network.spec) && { project: true as const }),
     ...(encrypted ? { encrypted: true as const } : {}),
     // Networks other than overlays route through an external gateway.
     gateway: driver === 'overlay' ? own.address : (network.spec.gateway ?? ''),

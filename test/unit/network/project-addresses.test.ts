@@ -1,0 +1,101 @@
+/** The address on the ingress network does not get in the way of a project's containers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { endpointNames } from '../../../src/model/network/endpoint-names.ts';
+import { networkNamesOf } from '../../../src/model/network/name-claims.ts';
+import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
+import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
+import { addressPairOf } from '../../../src/network/plan/own-address.ts';
+import { RulePlanner } from '../../../src/network/plan/rule-planner.ts';
+import { taskNetworking } from '../../../src/network/task-networking.ts';
+import { containerCreateOptions } from '../../../src/worker/runtime/docker/container-options.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
+import { makeTask, plainSetup } from '../../support/fixtures/worker.ts';
+
+const ingress = network('ingress', 4096, { ingress: true });
+const shop = network('shop', 4097, { project: true });
+const blog = network('blog', 4098, { project: true });
+const stack = network('stack', 4099);
+const networks = [ingress, shop, blog, stack];
+const facts = { overlay: true, gatewayDns: true, mtuOf: () => 1_450 };
+
+function published(container: object = {}): Task {
+  return makeTask({
+    container,
+    spec: { runtime: 'docker', networks: [{ target: shop.id, aliases: [] }] },
+    serviceAnnotations: { name: 'shop_web', labels: { [PROJECT_LABEL]: 'true' } },
+    networks: [
+      { networkId: shop.id, address: '10.16.1.5/24', aliases: [] },
+      { networkId: ingress.id, address: '10.16.0.5/24', aliases: [] },
+    ],
+  });
+}
+
+function namesOf(task: Task, isPaired = true): unknown[] {
+  const networking = { ...taskNetworking(task, networks, facts), ...(isPaired && { isPaired }) };
+  const { body } = containerCreateOptions(
+    task,
+    { ...plainSetup, networking },
+    { nodeId: 'n', clusterId: 'c' },
+  );
+  return [body.Hostname, ...(body.HostConfig?.ExtraHosts ?? [])];
+}
+
+test('only the published containers of a project have a pair of addresses', () => {
+  const pairOf = (changes: Partial<Task>) =>
+    addressPairOf({ ...published(), ...changes }, routing({ networks }).networks);
+  assert.deepEqual(pairOf({}), { own: '10.16.1.5', ingress: '10.16.0.5' });
+  assert.equal(pairOf({ serviceAnnotations: { name: 'web', labels: {} } }), null);
+  for (const only of published().networks) assert.equal(pairOf({ networks: [only] }), null);
+});
+
+test("the host name has the address on the project's network, and peers know it", () => {
+  const task = published();
+  const name = task.id.slice(0, 12);
+  assert.deepEqual(namesOf(task), [name, `${name}:10.16.1.5`]);
+  assert.deepEqual(endpointNames(task, {} as ClusterNode).names, [name]);
+  assert.deepEqual(namesOf(published({ hostname: 'web' })), ['web', 'web:10.16.1.5']);
+});
+
+test('it stays as it is without the rules, with a socket, and with an entry in extra_hosts', () => {
+  assert.deepEqual(namesOf(published(), false), [undefined]);
+  const mounts = [{ type: 'bind', source: '/run/engine.sock', target: '/socket' }];
+  assert.deepEqual(namesOf(published({ mounts })), [undefined]);
+  assert.deepEqual(namesOf(published({ hostname: 'web', hosts: ['127.0.0.1 web'] })), [
+    'web',
+    'web:127.0.0.1',
+  ]);
+});
+
+test('a host name with capitals is hidden on the ingress network in both spellings', () => {
+  const db = { spec: { task: published({ hostname: 'Store' }).spec }, meta: { createdAt: 0 } } as Service;
+  const { services } = routing({ services: [service('db', { networkNames: networkNamesOf(db) })] });
+  const [first] = taskNetworking(published(), networks, { ...facts, services }).attachments;
+  assert.deepEqual(first?.hiddenNames, ['db', 'store', 'Store']);
+});
+
+test("the ingress network passes all ports only between current tasks of one project's network", () => {
+  const planner = new RulePlanner();
+  const features = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
+  const all = [shop, shop, blog, stack].map((own, index) =>
+    endpoint(own.name, index, {
+      on: [
+        [own, own.subnet.replace('0/24', `1${index}`)],
+        [ingress, `10.16.0.1${index}`],
+      ],
+    }),
+  );
+  const groupsOf = (endpoints: typeof all): string[][] | undefined => {
+    const [table] = planner.plan(routing({ networks, endpoints }), {
+      nodeId: 'node-a',
+      address: '192.0.2.1',
+      features,
+    }).tables;
+    return table?.chains
+      .get('to_ingress')
+      ?.rules.flatMap((rule) => /^ip saddr @(\w+) ip daddr @\1 accept$/.exec(rule)?.[1] ?? [])
+      .map((name) => [...(table.sets.get(name)?.elements.keys() ?? [])]);
+  };
+  assert.deepEqual(groupsOf(all), [['10.16.0.10', '10.16.0.11'], ['10.16.0.12']]);
+  assert.deepEqual(groupsOf(all.slice(1)), [['10.16.0.11'], ['10.16.0.12']]);
+});
