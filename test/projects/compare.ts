@@ -2,27 +2,27 @@
 import { appendFileSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { waitFor } from '../support/wait.ts';
-import { type Difference, describeDifference, differencesOf, type Facts } from './differences.ts';
+import {
+  type Difference,
+  describeDifference,
+  differencesOf,
+  type Facts,
+  unmatchedLines,
+} from './differences.ts';
 import { escapingLinks, extensionsOf, hazardsOf } from './hazards.ts';
 import { oneShotsOf, type ProjectModel } from './model.ts';
 import { Observer } from './observer.ts';
 import type { Side, Sides } from './sides.ts';
 import { loadStandIns, replacePrograms } from './stand-ins.ts';
+import { DOWN_WITH_VOLUMES, type Step } from './steps.ts';
 
 /** On a busy machine, one observation can take all of the time to settle. */
 const ATTEMPTS_MIN = 3;
 
-export interface Step {
-  readonly args: readonly string[];
-  /** A line that is added to `.env` first. */
-  readonly edit?: string;
-  /** Compose's exit code, if not 0. The command's output is then compared too. */
-  readonly code?: number;
-}
-
 export interface Project {
   /** The name of its directory. */
   readonly name: string;
+  /** `down -v` follows them. */
   readonly steps: readonly Step[];
   write(directory: string): void;
 }
@@ -30,7 +30,7 @@ export interface Project {
 export interface Outcome {
   readonly failures: string[];
   readonly announced: string[];
-  /** Compose's facts after each step. */
+  /** Compose's facts after each step that is not passive. */
   readonly facts: Facts[];
   /** How many of swarmd's nodes ran a part of the project. */
   nodes: number;
@@ -61,8 +61,14 @@ async function prepare(side: Side, compose: Side, project: Project): Promise<Pro
   return model;
 }
 
-/** Runs a step on both sides. Returns swarmd's standard error, and how the commands' results differ. */
-async function runStep(sides: Sides, name: string, step: Step): Promise<{ said: string; failure?: string }> {
+interface StepOutcome {
+  /** swarmd's standard error. */
+  readonly said: string;
+  readonly failure?: string;
+  readonly isFatal?: true;
+}
+
+async function runStep(sides: Sides, name: string, step: Step): Promise<StepOutcome> {
   const run = (side: Side) => {
     if (step.edit !== undefined) appendFileSync(join(side.directoryOf(name), '.env'), `${step.edit}\n`);
     return side.exec(name, step.args);
@@ -72,13 +78,16 @@ async function runStep(sides: Sides, name: string, step: Step): Promise<{ said: 
     throw new NotComparable(`Compose fails at ${step.args.join(' ')}: ${expected.stderr.slice(-400)}`);
   const said = actual.stderr;
   if (actual.code !== expected.code)
-    return { said, failure: `exit code ${actual.code}\n${actual.stdout}${said}` };
-  if (step.code !== undefined && actual.stdout !== expected.stdout)
-    return {
-      said,
-      failure: `printed ${JSON.stringify(actual.stdout)}, not ${JSON.stringify(expected.stdout)}`,
-    };
-  return { said };
+    return { said, failure: `exit code ${actual.code}\n${actual.stdout}${said}`, isFatal: true };
+  if (step.read === undefined) return { said };
+  const common = { project: name, compose: sides.compose };
+  const [wanted, found] = await Promise.all([
+    step.read({ ...common, side: sides.compose, stdout: expected.stdout }),
+    step.read({ ...common, side: sides.swarmd, stdout: actual.stdout }),
+  ]);
+  if (wanted.length === 0) throw new NotComparable(`Compose has no result for ${step.args.join(' ')}`);
+  const lines = unmatchedLines(wanted, found);
+  return lines.length === 0 ? { said } : { said, failure: lines.join('; ') };
 }
 
 async function runSteps(
@@ -92,13 +101,14 @@ async function runSteps(
   const outcome: Outcome = { failures: [], announced: [], facts: [], nodes: 0 };
   const reported = new Set<string>();
   let saidByUp = '';
+  let sinceMs = Date.now();
   try {
-    for (const [index, step] of project.steps.entries()) {
+    for (const [index, step] of [...project.steps, DOWN_WITH_VOLUMES].entries()) {
       const title = `step ${index} (${step.args.join(' ')})`;
-      const sinceMs = Date.now();
-      const { said, failure } = await runStep(sides, project.name, step);
-      if (failure !== undefined)
-        return { ...outcome, failures: [...outcome.failures, `${title}: ${failure}`] };
+      const { said, failure, isFatal } = await runStep(sides, project.name, step);
+      if (failure !== undefined) outcome.failures.push(`${title}: ${failure}`);
+      if (isFatal) break;
+      if (step.isPassive) continue;
       if (step.args[0] === 'up') saidByUp = said;
       const deadlineMs = performance.now() + settleMs;
       let attempts = 0;
@@ -121,6 +131,7 @@ async function runSteps(
         );
       }
       outcome.nodes = swarmd.hosts.size;
+      sinceMs = Date.now();
     }
     return outcome;
   } finally {
@@ -134,10 +145,14 @@ export async function compareProject(sides: Sides, project: Project, settleMs: n
   const model = await prepare(compose, compose, project);
   await prepare(swarmd, compose, project);
   await loadStandIns(model, compose.engines[0], swarmd.engines);
+  let isRemoved = false;
   try {
-    return await runSteps(sides, project, model, settleMs);
+    const outcome = await runSteps(sides, project, model, settleMs);
+    isRemoved = outcome.failures.length === 0;
+    return outcome;
   } finally {
-    await Promise.all([compose, swarmd].map((side) => side.exec(project.name, ['down', '-v'])));
+    if (!isRemoved)
+      await Promise.all([compose, swarmd].map((side) => side.exec(project.name, DOWN_WITH_VOLUMES.args)));
     for (const side of [compose, swarmd]) rmSync(side.directoryOf(project.name), { recursive: true });
   }
 }

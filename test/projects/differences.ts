@@ -39,6 +39,16 @@ export function differencesOf(compose: Facts, swarmd: Facts, said: string): Diff
     });
 }
 
+/** The lines that one side has more often than the other. */
+export function unmatchedLines(compose: readonly string[], swarmd: readonly string[]): string[] {
+  const surplus = new Map<string, number>();
+  for (const line of compose) surplus.set(line, (surplus.get(line) ?? 0) + 1);
+  for (const line of swarmd) surplus.set(line, (surplus.get(line) ?? 0) - 1);
+  return [...surplus]
+    .filter(([, count]) => count !== 0)
+    .map(([line, count]) => `only ${count > 0 ? 'Compose' : 'swarmd'}: ${line}`);
+}
+
 export function describeDifference({ fact, compose, swarmd, announcement }: Difference): string {
   const text = `${fact}: Compose ${JSON.stringify(compose)}, swarmd ${JSON.stringify(swarmd)}`;
   return announcement === undefined ? text : `${text} (${announcement})`;

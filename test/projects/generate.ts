@@ -3,10 +3,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Random, randomBelow } from '../../src/base/random.ts';
 import { seededRandom } from '../support/fakes/seeded-random.ts';
-import type { Project, Step } from './compare.ts';
+import type { Project } from './compare.ts';
 import { STAND_IN } from './stand-ins.ts';
-
-export const UP: Step = { args: ['up', '-d'] };
+import { buildStep, copySteps, DOWN, DOWN_WITH_VOLUMES, linesOf, QUERIES, type Step, UP } from './steps.ts';
 
 const FILES: Readonly<Record<string, string>> = {
   '.env': 'REVISION=1\n',
@@ -32,7 +31,7 @@ function drawService(random: Random, name: string, variables: object = {}): obje
       command: pick<unknown>(random, 'serve --title "a b"', ['serve', '']),
       entrypoint: ['/entry.sh', name],
       env_file: 'app.env',
-      hostname: `${name}-host`,
+      hostname: `${name}-Host`,
       read_only: true,
       restart: pick(random, 'always', 'unless-stopped', 'on-failure', 'no'),
       secrets: ['key'],
@@ -44,7 +43,7 @@ function drawService(random: Random, name: string, variables: object = {}): obje
   };
 }
 
-function drawFile(random: Random): object {
+function drawFile(random: Random): { services: { app: object }; [key: string]: object } {
   const isFixed = pick(random, true, false);
   const hasSeed = pick(random, true, false);
   const revision = { REVISION: '${REVISION}' };
@@ -69,7 +68,7 @@ function drawFile(random: Random): object {
     networks: ['default', 'back'],
     depends_on: hasSeed ? pick<object>(random, afterDb, afterSeed) : afterDb,
     volumes: pick(random, [], ['data:/shared'], ['data:/shared:ro'], ['./uploads:/uploads:z']),
-    ...someOf(random, { build: { context: 'site', args: { FLAVOUR: 'plain' } } }),
+    ...someOf(random, { build: { context: 'site', args: { FLAVOUR: '${FLAVOUR:-plain}' } } }),
   };
   const web = {
     ...drawService(random, 'web'),
@@ -97,27 +96,39 @@ function drawFile(random: Random): object {
   };
 }
 
-function drawSteps(random: Random): Step[] {
+function drawSteps(random: Random, build: Step | undefined): Step[] {
   const service = (): string => pick(random, 'db', 'app', 'web');
   const choices: Step[][] = [
     [UP],
     [{ ...UP, edit: 'REVISION=2' }],
-    [{ args: ['exec', '-T', service(), STAND_IN, '--exit', '3'], code: 3 }],
-    [{ args: ['run', '--rm', '-T', '--no-deps', '--entrypoint', STAND_IN, 'app', '--exit', '4'], code: 4 }],
+    [{ args: ['exec', '-T', service(), STAND_IN, '--exit', '3'], code: 3, read: linesOf, isPassive: true }],
+    [
+      {
+        args: ['run', '--rm', '-T', '--no-deps', '--entrypoint', STAND_IN, 'app', '--exit', '4'],
+        code: 4,
+        read: linesOf,
+      },
+    ],
     [{ args: ['restart', service()] }],
     [{ args: ['stop', service()] }, pick(random, UP, { args: ['start'] })],
-    [{ args: pick(random, ['down'], ['down', '-v']) }, UP],
+    [pick(random, DOWN, DOWN_WITH_VOLUMES), UP],
   ];
   const take = (): Step[] => choices.splice(randomBelow(random, choices.length), 1).flat();
-  return [UP, ...take(), ...take(), ...take()];
+  const day = [...take(), ...take(), ...take()];
+  if (build !== undefined) {
+    const lastUp = day.findLastIndex(({ args }) => args[0] === 'up');
+    day.splice(lastUp === -1 ? day.length : lastUp, 0, build);
+  }
+  return [UP, ...pick<readonly Step[]>(random, QUERIES, copySteps('key.txt', 'db:/data/copy')), ...day];
 }
 
 export function generateProject(seed: number): Project {
   const random = seededRandom(seed);
-  const files = { ...FILES, 'compose.yaml': JSON.stringify(drawFile(random), null, 2) };
+  const file = drawFile(random);
+  const files = { ...FILES, 'compose.yaml': JSON.stringify(file, null, 2) };
   return {
     name: `seed-${seed}`,
-    steps: drawSteps(random),
+    steps: drawSteps(random, 'build' in file.services.app ? buildStep('FLAVOUR', `seed-${seed}`) : undefined),
     write(directory) {
       mkdirSync(join(directory, 'site'));
       for (const [path, text] of Object.entries(files)) writeFileSync(join(directory, path), text);

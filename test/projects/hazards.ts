@@ -11,7 +11,7 @@ const SERVICE_KEYS = new Set(
   entrypoint env_file environment expose extra_hosts group_add healthcheck hostname image init labels links logging
   mem_limit mem_reservation network_mode networks platform ports profiles pull_policy read_only restart scale secrets
   security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user volumes volumes_from
-  working_dir develop`.split(/\s+/),
+  working_dir develop pids_limit`.split(/\s+/),
 );
 const BUILD_KEYS = new Set(['context', 'dockerfile', 'target', 'args', 'labels']);
 

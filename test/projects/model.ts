@@ -40,6 +40,7 @@ export interface ServiceModel {
 }
 
 interface Resource {
+  readonly name?: string;
   readonly file?: string;
   readonly driver?: string;
   readonly driver_opts?: object;

@@ -45,6 +45,11 @@ function publishedOf({ ports = [] }: ServiceModel): NonNullable<ServiceModel['po
   return ports.filter(({ protocol, published = '' }) => protocol === 'tcp' && /^\d+$/.test(published));
 }
 
+/** With several networks, it is not defined which address a container takes for its own. */
+function hasOneAddress({ networks = {} }: ServiceModel): boolean {
+  return Object.keys(networks).length === 1;
+}
+
 export class Observer {
   /** The hosts on which the project was seen running. */
   readonly hosts = new Set<string>();
@@ -78,7 +83,7 @@ export class Observer {
         const ports = [
           this.#portOf(container.name),
           ...publishedOf(container.service).map(({ target }) => target),
-        ];
+        ].map((port) => (hasOneAddress(container.service) ? `own:${port}` : port));
         this.hosts.add(container.engine.host.name);
         return this.#ask(container, '--mark', container.name, String(step), ports.join(' '));
       }),
@@ -87,7 +92,8 @@ export class Observer {
     const counts = Object.keys(this.#model.services).map(
       (name): Fact => [`${name} running`, String(containers.filter((one) => one.name === name).length)],
     );
-    const facts = [...counts, ...reports.flat(), ...this.#starts(sinceMs)];
+    const facts = [...counts, ...reports.flat(), ...this.#starts(sinceMs), ...(await this.#volumes())];
+    if (containers.length === 0) facts.push(...(await this.#remains()));
     // Replicas that agree give one value.
     return new Map(
       Array.from(
@@ -95,6 +101,34 @@ export class Observer {
         ([name, all]) => [name, [...new Set(all.map(([, value]) => value))].toSorted().join(' | ')],
       ),
     );
+  }
+
+  async #listed<T>(path: string): Promise<T[]> {
+    const lists = this.#side.engines.map((engine) => engine.callJson<T[]>({ method: 'GET', path }));
+    return (await Promise.all(lists)).flat();
+  }
+
+  /** How many hosts have each named volume. */
+  async #volumes(): Promise<Fact[]> {
+    const lists = await this.#listed<{ Volumes: { Name: string }[] | null }>('/volumes');
+    const all = lists.flatMap(({ Volumes }) => Volumes ?? []);
+    return Object.entries(this.#model.volumes ?? {}).map(([key, { name }]) => [
+      `${key} volumes`,
+      String(all.filter(({ Name }) => Name === name).length),
+    ]);
+  }
+
+  /** What `down` must not leave. */
+  async #remains(): Promise<Fact[]> {
+    const containers = await this.#listed<{ Labels: Labels }>('/containers/json?all=true');
+    const networks = await this.#listed<{ Name: string }>('/networks');
+    return [
+      ['project containers', String(containers.filter((one) => this.#serviceOf(one.Labels) !== '').length)],
+      [
+        'project networks',
+        String(networks.filter(({ Name }) => Name.includes(`${this.#model.name}_`)).length),
+      ],
+    ];
   }
 
   #serviceOf(labels: Labels): string {
@@ -144,7 +178,15 @@ export class Observer {
 
   async #reportOf(container: Container): Promise<Fact[]> {
     const { name, service } = container;
-    const report = await this.#ask(container, '--report', this.#peersOf(service).join(' '));
+    const advertisers = Object.entries(this.#model.services)
+      .filter(([, other]) => hasOneAddress(other) && other.ports !== undefined)
+      .map(([other]) => `${other}:${this.#portOf(other)}`);
+    const report = await this.#ask(
+      container,
+      '--report',
+      this.#peersOf(service).join(' '),
+      advertisers.join(' '),
+    );
     const facts = [...report.matchAll(/^(.+?)=(.*)$/gm)]
       .filter(([, fact]) => fact !== 'hostname' || service.hostname !== undefined)
       .map(([, fact, value = '']): Fact => [`${name} ${fact}`, value]);

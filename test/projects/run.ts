@@ -9,8 +9,9 @@ import { parseArgs } from 'node:util';
 import { makeTestBed } from '../e2e/lib/hosts.ts';
 import { missingFor, thisMachine } from '../support/needs.ts';
 import { compareProject, NotComparable, type Project } from './compare.ts';
-import { generateProject, UP } from './generate.ts';
+import { generateProject } from './generate.ts';
 import { startSides } from './sides.ts';
+import { DOWN, QUERIES, UP } from './steps.ts';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -26,7 +27,7 @@ function projectAt(path: string): Project {
   const source = realpathSync(path);
   return {
     name: basename(source),
-    steps: [UP, UP],
+    steps: [UP, ...QUERIES, UP, DOWN],
     write: (directory) => cpSync(source, directory, { recursive: true, verbatimSymlinks: true }),
   };
 }
@@ -50,6 +51,7 @@ const counts = { passed: 0, failed: 0, skipped: 0 };
 try {
   const sides = await startSides(bed);
   for (const project of projects) {
+    const startMs = performance.now();
     try {
       const { failures, announced, facts, nodes } = await compareProject(
         sides,
@@ -58,9 +60,10 @@ try {
       );
       const verdict = failures.length === 0 ? 'passed' : 'failed';
       counts[verdict]++;
-      print(`${verdict} ${project.name}: ${facts[0]?.size ?? 0} facts, ${nodes} of 2 nodes`);
+      const seconds = Math.round((performance.now() - startMs) / 1_000);
+      print(`${verdict} ${project.name}: ${facts[0]?.size ?? 0} facts, ${nodes} of 2 nodes, ${seconds} s`);
       for (const line of [...failures, ...announced]) print(`  ${line}`);
-      if (values.facts) for (const [fact, value] of facts.at(-1) ?? []) print(`    ${fact} = ${value}`);
+      if (values.facts) for (const [fact, value] of facts[0] ?? []) print(`    ${fact} = ${value}`);
     } catch (error) {
       const verdict = error instanceof NotComparable && positionals.length > 0 ? 'skipped' : 'failed';
       counts[verdict]++;

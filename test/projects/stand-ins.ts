@@ -82,6 +82,7 @@ export function replacePrograms(model: ProjectModel, directory: string): void {
         `FROM ${BASE_IMAGE} AS ${stage}`,
         ...args.map((name) => `ARG ${name}`),
         `ENV BUILT="${[stage, ...args.map((name) => `$${name}`)].join(' ')}"`,
+        'LABEL built="$BUILT"',
       ],
     );
     if (existsSync(path)) writeFileSync(path, `${stages.join('\n')}\n`);

@@ -9,7 +9,8 @@ import { generateProject } from '../../projects/generate.ts';
 import { startSides } from '../../projects/sides.ts';
 import { makeTestBed } from '../lib/hosts.ts';
 
-const SEEDS = [9, 7];
+/** Between them they have every command that is compared. */
+const SEEDS = [9, 2];
 const SETTLE_MS = 60_000;
 
 test('projects run as under Compose', async (t) => {

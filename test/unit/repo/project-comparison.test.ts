@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { differencesOf } from '../../projects/differences.ts';
+import { differencesOf, unmatchedLines } from '../../projects/differences.ts';
 import { escapingLinks, extensionsOf, hazardsOf } from '../../projects/hazards.ts';
 
 const hazards = (web: object, rest: object = {}): string[] =>
@@ -54,4 +54,8 @@ test('a warning covers only its service and key', () => {
       ['web user', undefined],
     ],
   );
+});
+
+test('outputs are compared in any order, and repeated lines count', () => {
+  assert.deepEqual(unmatchedLines(['a', 'b', 'b'], ['c', 'b', 'a']), ['only Compose: b', 'only swarmd: c']);
 });
