@@ -3,6 +3,7 @@ import { failedPrecondition } from '../base/errors.ts';
 import { INVENTORY_METHOD, type InventoryQuery, REMOVE_VOLUME_METHOD } from '../model/stack/project.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
 import { requestText } from '../worker/images/engine.ts';
+import { boundPaths } from '../worker/runtime/docker/bound-paths.ts';
 import {
   engineInventory,
   type EngineRequest,
@@ -13,15 +14,17 @@ import {
 export function withInventoryCalls(
   handlers: RpcHandlers,
   nodeId: string,
-  engineHost: string | null,
+  { engineHost, dataDir }: { readonly engineHost: string | null; readonly dataDir: string },
 ): RpcHandlers {
   const engine = (signal: AbortSignal): EngineRequest => {
     if (engineHost === null) throw failedPrecondition('the node has no container engine');
     return (method, path) => requestText(engineHost, method, path, signal);
   };
   const calls: RpcHandlers['calls'] = {
-    [INVENTORY_METHOD]: (params, { signal }) =>
-      engineInventory(engine(signal), nodeId, params as InventoryQuery),
+    [INVENTORY_METHOD]: async (params, { signal }) => ({
+      ...(await engineInventory(engine(signal), nodeId, params as InventoryQuery)),
+      boundPaths: await boundPaths(dataDir, (params as InventoryQuery).stack),
+    }),
     [REMOVE_VOLUME_METHOD]: (params, { signal }) =>
       removeEngineVolume(engine(signal), nodeId, params as { stack: string; name: string }),
   };

@@ -217,7 +217,7 @@ export class Member {
                 withInventoryCalls(
                   withImageLookup(withImageCalls(extra, this.images), this.#options.engineHost),
                   this.nodeId,
-                  this.#options.engineHost,
+                  this.#options,
                 ),
                 () => this.#parts(),
               ),

@@ -5,6 +5,7 @@
 import { containersOf, isPod, podContainers } from '../pod.ts';
 import { hasNewerMatching } from '../routes/route.ts';
 import type { ConfigSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
+import { bundleOf } from '../stack/bundle.ts';
 import { hasPlainBraces, hasPlaceholder, isTemplate, usesStartFacts } from '../task-template.ts';
 import {
   CLUSTER_IMAGES_LEVEL,
@@ -106,6 +107,8 @@ export const workerUses: readonly Use<TaskSpec>[] = [
   ...usesAt<TaskSpec>(LEVEL_0_3, {
     'a tmpfs or SELinux option of a mount': (task) =>
       containersOf(task).some(({ mounts }) => mounts.some(hasShortOptions)),
+    'a bundle of files': (task) =>
+      containersOf(task).some(({ secrets }) => secrets.some((one) => bundleOf(one) !== null)),
   }),
   ...usesAt<TaskSpec>(CONTAINER_SETTINGS_LEVEL, {
     'a variable with plain braces': (task) =>

@@ -1,25 +1,42 @@
 /** The names of volumes that stand for directories of a project. A name holds the path, so nothing else records it. */
+import { bundlePrefix } from '../../../model/stack/bundle.ts';
 import { isPathBelow } from '../../../model/validation/workload/volumes.ts';
 
 const prefixOf = (stack: string): string => `${stack}_bind.`;
 
-/** `shop_bind.data.db` for `data/db`. */
-export function directoryVolume(stack: string, path: string): string {
-  const escaped = path.replace(/[^A-Za-z0-9/-]/g, (one) => `_${one.charCodeAt(0).toString(16)}_`);
-  return prefixOf(stack) + escaped.replaceAll('/', '.');
+function escaped(path: string): string {
+  return path.replace(/[^A-Za-z0-9/-]/g, (one) => `_${one.charCodeAt(0).toString(16)}_`).replaceAll('/', '.');
 }
 
-/** Null for any other volume. */
+/** `shop_bind.data.db` for `data/db`. */
+export function directoryVolume(stack: string, path: string): string {
+  return prefixOf(stack) + escaped(path);
+}
+
+/** For a path that files are sent into: `shop_files.conf` for `conf`, and `shop_files._` for the whole project. */
+export function bundleVolume(stack: string, path: string): string {
+  return bundlePrefix(stack) + (escaped(path) || '_');
+}
+
+/** Null for a volume of neither kind. */
 export function directoryOf(stack: string, volume: string): string | null {
+  if (volume === bundleVolume(stack, '')) return '';
   const path = volume
-    .slice(prefixOf(stack).length)
+    .slice(volume.indexOf('.', stack.length) + 1)
     .replaceAll('.', '/')
     .replace(/_([0-9a-f]{1,4})_/g, (_all, code: string) => String.fromCharCode(Number.parseInt(code, 16)));
-  return isPathBelow(path) && directoryVolume(stack, path) === volume ? path : null;
+  return isPathBelow(path) && volumesOf(stack, path).includes(volume) ? path : null;
+}
+
+function volumesOf(stack: string, path: string): string[] {
+  return [directoryVolume(stack, path), bundleVolume(stack, path)];
 }
 
 /** The volumes that may hold `path`: its own, and those of its parents. */
 export function volumesAbove(stack: string, path: string): string[] {
   const parts = isPathBelow(path) ? path.split('/') : [];
-  return parts.map((_, index) => directoryVolume(stack, parts.slice(0, index + 1).join('/')));
+  return [
+    bundleVolume(stack, ''),
+    ...parts.flatMap((_, index) => volumesOf(stack, parts.slice(0, index + 1).join('/'))),
+  ];
 }

@@ -35,6 +35,7 @@ import { eventLogPath } from './exit-recorder.ts';
 import { StartGates } from './start-gates.ts';
 import { isUp, listeningPort, taskState } from './state.ts';
 import { ContainerDownloads } from './storage/artifacts.ts';
+import { recordBoundPaths } from './bound-paths.ts';
 import { TaskStorage } from './storage/task-storage.ts';
 import { DockerTaskFiles } from './task-files.ts';
 import { DockerVolumes } from './volumes.ts';
@@ -233,6 +234,7 @@ export class DockerRuntime implements Runtime {
       await this.#keepAnonymousVolumes(task, bare.body, signal);
     const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
     await this.#trackGarbage(task, 'volume', named);
+    if (this.#options.dataDir !== undefined) await recordBoundPaths(this.#options.dataDir, task);
     if (found !== null) await this.#containers.delete(found.id, signal);
     const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
     const mounted = await this.#files.mount({

@@ -1,8 +1,10 @@
 /** The relative binds of a project whose daemon is remote. The CLI's connection is in memory, whatever the address. */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
   existsSync,
+  linkSync,
   mkdirSync,
   mkdtempSync,
   rmSync,
@@ -15,14 +17,20 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { failedPrecondition } from '../../../../src/base/errors.ts';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
-import { reportedInventory } from '../../../../src/model/stack/project.ts';
+import { reportedInventory, type StackInventory } from '../../../../src/model/stack/project.ts';
 import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
 import { volumeFates } from '../../../../src/stacks/plan/project/deletion.ts';
-import { directoryOf, directoryVolume } from '../../../../src/stacks/plan/project/directory-volumes.ts';
+import {
+  bundleVolume,
+  directoryOf,
+  directoryVolume,
+} from '../../../../src/stacks/plan/project/directory-volumes.ts';
+import { bundleOf } from '../../../../src/model/stack/bundle.ts';
+import { readBundle } from '../../../../src/worker/runtime/docker/storage/bundles.ts';
 import { aCaller } from '../../../support/access/scene.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 
-async function project(t: TestContext, initial: Record<string, string> = {}) {
+async function project(t: TestContext, initial: Record<string, string> = {}, featureLevel = LEVEL_0_3) {
   const cli = await ManagedCli.start(t);
   const parent = mkdtempSync(join(tmpdir(), 'swarmd-binds-'));
   t.after(() => rmSync(parent, { recursive: true }));
@@ -48,20 +56,37 @@ async function project(t: TestContext, initial: Record<string, string> = {}) {
       return result.stdout + result.stderr;
     };
   const { store } = cli.node.log;
+  const node = store.get('node', cli.node.nodeId) ?? assert.fail();
+  const object = {
+    ...node,
+    status: { ...node.status, state: 'ready' as const },
+    description: { ...node.description, featureLevel },
+  };
+  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
   const spec = (name: string) =>
     [...store.all('service')].find((one) => one.spec.name === `shop_${name}`)?.spec ?? assert.fail(name);
   /** The content or the source of each path in the container. */
   const seen = (name: string) => {
     const { secrets, mounts } = spec(name).task.container;
     return Object.fromEntries([
-      ...secrets.map(({ id, directory = '/', file }) => [
-        join(directory, file.name),
-        atob(store.get('secret', id)?.spec.data ?? '?'),
-      ]),
+      ...secrets
+        .filter((one) => bundleOf(one) === null)
+        .map(({ id, directory = '/', file }) => [
+          join(directory, file.name),
+          atob(store.get('secret', id)?.spec.data ?? '?'),
+        ]),
       ...mounts.map(({ target, source = '', volume }) => [target, join(source, volume?.subpath ?? '')]),
     ]) as Record<string, string>;
   };
-  return { cli, store, at, write, spec, seen, up: upWith('-H', 'ssh://server'), upLocally: upWith() };
+  /** What the service's node unpacks for the mount at `target`. */
+  const bundle = (name: string, target: string) => {
+    const { secrets, mounts } = spec(name).task.container;
+    const parts = secrets.filter(
+      (one) => bundleOf(one) === mounts.find((mount) => mount.target === target)?.source,
+    );
+    return readBundle(parts.map(({ id }) => Buffer.from(store.get('secret', id)?.spec.data ?? '', 'base64')));
+  };
+  return { cli, store, bundle, at, write, spec, seen, up: upWith('-H', 'ssh://server'), upLocally: upWith() };
 }
 
 test('files travel as secrets, follow edits and roll back', async (t) => {
@@ -71,39 +96,124 @@ test('files travel as secrets, follow edits and roll back', async (t) => {
     'html/empty': '',
   });
   chmodSync(at('run.sh'), 0o700);
-  symlinkSync('a b/ü.html', at('html/link'));
-  const binds = { web: ['./html:/www/', './run.sh:/run.sh:ro'], other: ['./run.sh:/x:ro'] };
+  const binds = { web: ['./html:/www/:ro', './run.sh:/run.sh:ro'], other: ['./run.sh:/x:ro'] };
   const output = await up(binds);
-  assert.match(output, /warning: shop_web: \.\/html is sent as a read-only copy; writing to it fails/);
-  assert.match(output, /note: shop_web: \.\/run\.sh is sent as a read-only copy\n/);
+  assert.match(output, /note: \.\/\S+, \.\/\S+: sent as a read-only copy\n/);
   assert.doesNotMatch(output, /hunter2/);
-  const first = { '/www/a b/ü.html': 'one', '/www/empty': '', '/www/link': 'one', '/run.sh': 'hunter2' };
+  const first = { '/www/a b/ü.html': 'one', '/www/empty': '', '/run.sh': 'hunter2' };
   assert.deepEqual(seen('web'), first);
   const other = spec('other');
   assert.equal(other.task.container.secrets[0]?.file.mode, 0o700);
   await up(binds);
-  assert.deepEqual([[...store.all('secret')].length, [...store.all('config')].length], [4, 0]);
+  assert.deepEqual([[...store.all('secret')].length, [...store.all('config')].length], [3, 0]);
   write({ 'html/a b/ü.html': 'two' });
   rmSync(at('html/empty'));
   await up(binds);
-  assert.deepEqual(seen('web'), { '/www/a b/ü.html': 'two', '/www/link': 'two', '/run.sh': 'hunter2' });
+  assert.deepEqual(seen('web'), { '/www/a b/ü.html': 'two', '/run.sh': 'hunter2' });
   assert.deepEqual(spec('other'), other);
   await cli.run('stack', 'rollback', '--detach', 'shop');
   assert.deepEqual(seen('web'), first);
+});
+
+test('what may be written is sent into one volume, wherever up runs, and rolls back', async (t) => {
+  const { cli, write, spec, seen, bundle, up, upLocally } = await project(t, {
+    'app/main': 'one',
+    'app/pub/a': 'a',
+    'app/node_modules/x': 'x',
+    'acme.json': '',
+  });
+  const binds = {
+    app: { user: '70', volumes: ['./app:/app', '/app/node_modules'] },
+    web: ['./app/pub:/www:ro', './acme.json:/acme.json'],
+  };
+  const sent = async () =>
+    (await bundle('app', '/app')).map(({ name, data, uid }) =>
+      name === 'main' ? `${data} of ${uid}` : name,
+    );
+  assert.match(await up(binds), /note: \.\/app, .*: sent into a volume on the node/);
+  assert.deepEqual(seen('web'), {
+    '/www': 'shop_files.app/files/pub',
+    '/acme.json': 'shop_files.acme_2e_json/files',
+  });
+  assert.deepEqual(await sent(), ['', 'one of 70', 'node_modules', 'pub', 'pub/a']);
+  assert.deepEqual(await bundle('web', '/www'), await bundle('app', '/app'));
+  assert.deepEqual(new Set((await bundle('web', '/www')).map(({ uid }) => uid)), new Set([70]));
+  const first = spec('app');
+  await upLocally(binds);
+  assert.deepEqual(spec('app'), first);
+  write({ 'app/main': 'two' });
+  await up(binds);
+  assert.equal((await sent())[1], 'two of 70');
+  await cli.run('stack', 'rollback', '--detach', 'shop');
+  assert.equal((await sent())[1], 'one of 70');
+  assert.match(await up({ app: ['./app:/app:ro'] }), /warning: .*shop_files\.app stays on the node/);
+});
+
+test('data is marked to be copied once', async (t) => {
+  const { bundle, up } = await project(t, {
+    main: 'm',
+    'data/rows': 'r',
+    'pg/PG_VERSION': '17',
+    'pg/1': '',
+    state: 'SQLite format 3\0',
+  });
+  const output = await up({ app: ['.:/app'], db: ['./data:/d'] });
+  assert.match(output, /warning: \.\/data: taken for data/);
+  assert.match(output, /only the first "up" copies the data in data, pg, state/);
+  const updated = (await bundle('app', '/app')).flatMap(({ name, isSeed }) => (isSeed ? [] : name));
+  assert.deepEqual(updated, ['', 'compose.yaml', 'main']);
+});
+
+test('large files, links and empty directories reach a volume of each task', async (t) => {
+  const { at, spec, bundle, up } = await project(t, { 'www/ü': '' });
+  const large = randomBytes(1_200_000);
+  writeFileSync(at('www/ü'), large);
+  symlinkSync(at('www/ü'), at('www/link'));
+  mkdirSync(at('www/empty'));
+  await up({ web: ['./www:/www:ro'] });
+  const [, empty, link, file] = await bundle('web', '/www');
+  assert.deepEqual([empty?.type, link?.type], ['directory', 'symlink']);
+  assert.equal(Buffer.from(link?.data ?? '', 'latin1').toString(), 'ü');
+  assert.ok(large.equals(Buffer.from(file?.data ?? '', 'latin1')));
+  assert.equal(spec('web').task.container.mounts[0]?.volume?.scope, 'task');
+  assert.deepEqual(pinsOf(spec('web')), []);
+});
+
+test('an older node gets only read-only copies', async (t) => {
+  const { seen, up } = await project(t, { 'html/a': 'a', 'data/rows': 'r', 'acme.json': '' }, LEVEL_0_3 - 1);
+  assert.match(await up({ web: ['./html:/www'] }), /warning: \.\/html: .*writing to it fails/);
+  for (const bind of ['./data:/x', './acme.json:/x'])
+    assert.match(await up({ web: [bind] }, 1), /cannot be sent until all nodes are upgraded/);
+  assert.deepEqual(seen('web'), { '/www/a': 'a' });
+});
+
+test('no new volume replaces a directory in which the removed project wrote', async (t) => {
+  const { cli, store, seen, up } = await project(t);
+  const upAgain: typeof up = (...args) => {
+ cli.interceptors.set('volume.inventory', async (call) => {
+    const found = (await call()) as StackInventory;
+    return { ...found, nodes: found.nodes.map((node) => ({ ...node, boundPaths: ['/srv/shop/data'] })) };
+  });
+return up(...args); };
+  for (const bind of ['./data:/d', '.:/app'])
+    assert.match(await upAgain({ db: [bind] }, 1), /would start without the files in \/srv\/shop\/data on node/);
+  assert.deepEqual([...store.all('service')], []);
+  await upAgain({ db: ['/srv/shop/data:/d', './other:/o'] });
+  assert.deepEqual(seen('db'), { '/d': '/srv/shop/data', '/o': 'shop_bind.other' });
 });
 
 test('an empty directory becomes one volume, and stays it when it fills or up runs on the node', async (t) => {
   const { cli, at, write, spec, seen, up, upLocally } = await project(t, { 'out/.gitkeep': '' });
   const binds = { db: { user: '70', volumes: ['./data:/d', './out:/o'] }, web: ['./data/pub:/p:ro'] };
   const expected = [{ '/d': 'shop_bind.data', '/o': 'shop_bind.out' }, { '/p': 'shop_bind.data/pub' }];
-  assert.match(await up(binds), /\.\/data is missing here, so it lives on its node/);
+  assert.match(await up(binds), /\.\/data, .*: empty or missing here, so kept on the node/);
   assert.equal(existsSync(at('data')), false);
   assert.deepEqual([seen('db'), seen('web')], expected);
   assert.deepEqual([spec('db'), spec('web')].flatMap(pinsOf), [cli.node.nodeId, cli.node.nodeId]);
   assert.equal(spec('db').task.container.mounts[0]?.volume?.uid, 70);
   write({ 'data/pub/rows': 'mine' });
   for (const again of [up, upLocally]) {
-    assert.match(await again(binds), /warning: shop_db: \.\/data lives .* the files here are not used/);
+    assert.match(await again(binds), /warning: \.\/data.*: kept on the node.* the files here are not used/);
     assert.deepEqual([seen('db'), seen('web')], expected);
   }
 });
@@ -130,7 +240,7 @@ test('a parent directory shows the volumes below it, and omits what other mounts
     'app/c': 'old',
     c: 'new',
   });
-  const output = await up({ web: ['./app:/app:ro', '/app/lib', './c:/app/c'], db: ['./app/state:/s'] });
+  const output = await up({ web: ['./app:/app:ro', '/app/lib', './c:/app/c:ro'], db: ['./app/state:/s'] });
   assert.match(output, /it lacks \.git/);
   assert.deepEqual(seen('web'), {
     '/app/main': 'm',
@@ -171,41 +281,36 @@ test('what cannot be sent is refused, and nothing is stored', async (t) => {
     '../key': 'k',
     'big/f': '',
     'www/a': 'a',
-    'loop/a': 'a',
-    'data/rows': 'r',
-    'acme.json': '',
+    'sum/a': '',
+    'sum/b': '',
     'a.conf': 'c',
   });
   truncateSync(at('big/f'), 5 * 2 ** 30);
-  for (let index = 0; index <= 1000; index++) write({ [`many/${index}`]: '' });
-  for (let index = 0; index < 34; index++) write({ [`sum/${index}`]: 'x'.repeat(500_000) });
+  mkdirSync(at('many'));
+  for (let index = 0; index <= 20_000; index++) linkSync(at('a.conf'), at(`many/${index}`));
+  for (const path of ['sum/a', 'sum/b']) truncateSync(at(path), 33 * 2 ** 20);
   symlinkSync('..', at('out'));
   symlinkSync('../a.conf', at('www/link'));
-  symlinkSync('.', at('loop/self'));
+  symlinkSync('loop', at('loop'));
   const cases: [unknown, RegExp][] = [
-    ['./big:/x', /compose\.yaml:1: services\.web\.volumes\[0\]: \.\/big is too large .* 500 KiB/],
-    ['./many:/x', /too large .* 1000 files/],
-    ['./sum:/x', /too large .* 16 MiB/],
+    ['./big:/x', /compose\.yaml:1: services\.web\.volumes\[0\]: \.\/big is too large .* 64 MiB/],
+    ['./many:/x', /too large .* 20000 files/],
+    ['./sum:/x', /too large .* 64 MiB/],
     ['../key:/x', /outside the project's directory/],
     ['./out/key:/x', /is a link to .*, outside/],
     ['./out/missing:/x', /is a link to .*, outside/],
     ['./www:/x', /www\/link is a link to .*, outside/],
     ['./loop:/x', /ELOOP/],
-    ['./data:/x', /looks like data/],
-    ['./acme.json:/x', /looks like data/],
     [{ type: 'bind', source: './none', target: '/x' }, /does not exist/],
   ];
   for (const [bind, message] of cases) assert.match(await up({ web: [bind] }, 1), message);
-  assert.match(await up({ a: ['./a.conf:/x'], b: { volumes_from: ['a'] } }, 1), /cannot be passed on/);
+  assert.match(await up({ a: ['./a.conf:/x:ro'], b: { volumes_from: ['a'] } }, 1), /cannot be passed on/);
   assert.deepEqual([...store.all('service'), ...store.all('secret')], []);
 });
 
 test('compose run gets the same copies and volumes', async (t) => {
-  const { cli, store, seen, up } = await project(t, { 'html/a': 'a' });
-  const node = store.get('node', cli.node.nodeId) ?? assert.fail();
-  await up({ web: ['./html:/www', './data:/d'] });
-  const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 } };
-  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  const { cli, seen, up } = await project(t, { 'html/a': 'a' });
+  await up({ web: ['./html:/www:ro', './data:/d'] });
   cli.interceptors.set('service.create', async (call) => {
     await call();
     throw failedPrecondition('no task runs here');
@@ -220,13 +325,14 @@ test('a deployer sends files without a grant, and gets no path of a node', async
   cli.node.caller = aCaller('deployer');
   await up({ web: ['./a.conf:/a', './data:/d'] });
   assert.match(await up({ web: [`${at('a.conf')}:/a`] }, 1), /grant/);
-  assert.deepEqual(seen('web'), { '/a': 'c', '/d': 'shop_bind.data' });
+  assert.deepEqual(seen('web'), { '/a': 'shop_files.a_2e_conf/files', '/d': 'shop_bind.data' });
 });
 
 test("a volume's name gives its directory back", () => {
   for (const path of ['a/b', 'a.b', 'a_2e_b', '.x/ü 😀']) {
     assert.match(directoryVolume('shop', path), /^[\w.-]+$/);
     assert.equal(directoryOf('shop', directoryVolume('shop', path)), path);
+    assert.equal(directoryOf('shop', bundleVolume('shop', path)), path);
   }
   for (const name of ['shop_data', 'bank_bind.a', 'shop_bind.'])
     assert.equal(directoryOf('shop', name), null);

@@ -1,14 +1,9 @@
 /** Reads the sources of relative binds for a remote daemon. It stops at the first limit, and stays inside the project. */
-import { hash } from 'node:crypto';
 import { lstatSync, opendirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { errorMessage, SwarmdError } from '../../../../base/errors.ts';
-import { SECRET_BYTES_MAX } from '../../../../model/defaults.ts';
+import { type BundleEntry, SENT_BYTES_MAX, SENT_FILES_MAX } from '../../../../model/stack/bundle.ts';
 import { type BindContent, bindError, type BindReader, type BindUse, pathInside } from './uses.ts';
-
-/** For all binds of a project. Directories count as files. */
-export const SENT_FILES_MAX = 1_000;
-export const SENT_BYTES_MAX = 16 * 2 ** 20;
 
 /** Files that do not make a directory full. */
 const PLACEHOLDERS: ReadonlySet<string> = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store']);
@@ -20,34 +15,47 @@ export function bindReader(): BindReader {
     const size = stats.isFile() ? stats.size : 0;
     totalBytes += size - (sizes.get(path) ?? 0);
     sizes.set(path, size);
-    if (size <= SECRET_BYTES_MAX && totalBytes <= SENT_BYTES_MAX && sizes.size <= SENT_FILES_MAX) return;
+    if (totalBytes <= SENT_BYTES_MAX && sizes.size <= SENT_FILES_MAX) return;
     throw bindError(
       use,
-      `is too large to send, at ${path}: the limit is ${SECRET_BYTES_MAX / 1024} KiB for a file, and ${SENT_FILES_MAX} files or ${SENT_BYTES_MAX / 2 ** 20} MiB for the project`,
+      `is too large to send, at ${path}: the limit is ${SENT_FILES_MAX} files or ${SENT_BYTES_MAX / 2 ** 20} MiB for the project`,
     );
   };
   const read: BindReader['read'] = (use, isCovered) => {
     const root = realInside(use, realpathSync.native(use.bind.directory), use.bind.source);
-    const content: BindContent = { files: [], omitted: [] };
+    const content: BindContent = { entries: [], mountPoints: [], omitted: [] };
     const visit = (name: string): void => {
-      // Under Compose, a link does not reach the rest of the project either.
-      const real = realInside(use, root, join(root, name));
-      const [path, stats] = [join(use.path, name), statSync(real)];
-      count(use, path, stats);
-      if (stats.isFile()) {
-        const { mode, uid, gid } = stats;
-        const key = hash('sha256', path).slice(0, 12);
-        content.files.push({ name, key, data: readFileSync(real, 'base64'), mode, uid, gid });
+      const [path, real] = [join(use.path, name), join(root, name)];
+      const stats = lstatSync(real);
+      const { uid, gid } = stats;
+      const entry = (type: BundleEntry['type'], data = ''): BundleEntry => ({
+        name,
+        type,
+        data,
+        mode: stats.mode & 0o777,
+        uid,
+        gid,
+        isSeed: false,
+      });
+      if (name !== '' && isCovered(name)) {
+        if (!stats.isSymbolicLink()) content.mountPoints.push(entry(stats.isFile() ? 'file' : 'directory'));
         return;
       }
+      count(use, path, stats);
+      if (stats.isFile()) return void content.entries.push(entry('file', readFileSync(real, 'latin1')));
+      if (stats.isSymbolicLink()) {
+        // Under Compose, a link does not reach the rest of the project either.
+        const target = relative(dirname(real), realInside(use, root, real)) || '.';
+        return void content.entries.push(entry('symlink', Buffer.from(target).toString('latin1')));
+      }
       if (!stats.isDirectory()) throw bindError(use, `cannot be sent: ${path} is a socket, pipe or device`);
+      content.entries.push(entry('directory'));
       const children = namesIn(real);
-      if (children.length === 0) content.omitted.push(`the empty directory ${name}`);
       if (children.length > SENT_FILES_MAX)
         throw bindError(use, `is too large to send: the limit is ${SENT_FILES_MAX} files`);
       for (const child of children) {
         if (child === '.git') content.omitted.push(join(name, child));
-        else if (!isCovered(join(name, child))) visit(join(name, child));
+        else visit(join(name, child));
       }
     };
     visit('');

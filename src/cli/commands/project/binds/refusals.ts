@@ -2,12 +2,9 @@
 import { resolve } from 'node:path/posix';
 import { barePath, containersOf } from '../../../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../../model/spec.ts';
+import type { StackInventory } from '../../../../model/stack/project.ts';
 import { hostPaths } from '../../../../stacks/plan/project/ties.ts';
-import { bindError, type BindUse, isOutside, pathInside } from './uses.ts';
-
-/** The usual names of what services write. A match only ever leads to a refusal. */
-const DATA_SOURCE = /(?:^|[/_.-])(?:(?:pg|db)?data|storage|uploads|logs?|backups?|sqlite3?)$|\.db$/i;
-const DATA_TARGET = /^\/var\/(?:lib|log)\/[^/]+$|\/data(?:\/db)?$/;
+import { bindError, type BindUse, isOutside, overlaps } from './uses.ts';
 
 /** The path on a node that the deployed stack binds in the place of `use`, if a service may have written there. */
 export function writtenOnNode(
@@ -26,9 +23,7 @@ export function writtenOnNode(
         return isSameMount || isSamePath ? source : [];
       }),
   );
-  return sources.find((source) =>
-    written.some((one) => (pathInside(one.path, source) ?? pathInside(source, one.path)) !== null),
-  );
+  return sources.find((source) => written.some((one) => overlaps(one.path, source)));
 }
 
 export function requireInProject(use: BindUse): void {
@@ -44,7 +39,8 @@ export function requireDispensable(use: BindUse, deployed: readonly ServiceSpec[
   const hasFiles = ({ secrets, mounts }: ContainerSpec): boolean =>
     secrets.some(({ file, directory = file.name }) => directory === use.target) ||
     mounts.some(
-      ({ type, readOnly, target }) => type === 'bind' && readOnly && resolve('/', target) === use.target,
+      ({ type, readOnly, target, volume }) =>
+        (type === 'bind' || volume?.scope === 'task') && readOnly && resolve('/', target) === use.target,
     );
   if (deployed.some(({ name, task }) => name === use.service.name && containersOf(task).some(hasFiles)))
     throw bindError(
@@ -54,22 +50,31 @@ export function requireDispensable(use: BindUse, deployed: readonly ServiceSpec[
     );
 }
 
-/** Throws if a read-only copy cannot be expected to do. */
-export function requireCopyable(use: BindUse, services: readonly ServiceSpec[]): void {
-  const { mount, path, target, service } = use;
-  if (!mount.readOnly && (DATA_SOURCE.test(path) || DATA_TARGET.test(target))) throw dataError(use);
-  const isLent =
-    services.some(({ task }) =>
-      task.shares?.some((one) => one.service === service.name && one.kind === 'volumes'),
-    ) || containersOf(service.task).some(({ mounts }) => mounts.some((one) => barePath(one) === target));
-  if (isLent)
-    throw bindError(use, 'cannot be passed on to another container as a copy', 'Give each its own bind');
+/** Throws if a new volume would take the place of what the project wrote on a node, before a `down`. */
+export function requireNoEarlierData(
+  use: BindUse,
+  { nodes }: StackInventory,
+  absolute: ReadonlySet<string>,
+): void {
+  for (const { hostname, boundPaths = [] } of nodes) {
+    // The project's own directory may have any name there.
+    const earlier = boundPaths.find(
+      (path) => !absolute.has(path) && (use.path === '' || `${path}/`.includes(`/${use.path}/`)),
+    );
+    if (earlier !== undefined)
+      throw bindError(
+        use,
+        `would start without the files in ${earlier} on node ${hostname}, where the project ran before`,
+        'To keep them, write that path in the compose file, or run "swarmd up" there. To do without them, rename it on the node, or add ":ro" if it is only read',
+      );
+  }
 }
 
-export function dataError(use: BindUse): Error {
-  return bindError(
-    use,
-    'looks like data that the service writes, but would be sent as a read-only copy',
-    'If it is only read, add ":ro". Otherwise mount a named volume or an empty directory, which lives on the node; "swarmd compose cp" copies files into it',
+/** Whether another container gets the mount too. Secrets are not passed on. */
+export function isLent({ target, service }: BindUse, services: readonly ServiceSpec[]): boolean {
+  return (
+    services.some(({ task }) =>
+      task.shares?.some((one) => one.service === service.name && one.kind === 'volumes'),
+    ) || containersOf(service.task).some(({ mounts }) => mounts.some((one) => barePath(one) === target))
   );
 }

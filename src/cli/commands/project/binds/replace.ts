@@ -1,138 +1,102 @@
 /**
  * Replaces the relative binds of a project whose directory is not on the node (ADR 100).
  *
- * Invariants:
- * - What is sent is read-only, and nothing is sent into a volume. So no deployment overwrites what a service wrote.
- * - A directory that has a volume keeps it, whatever it holds here and wherever `up` runs.
+ * What is only read becomes a copy for each task. What may be written lives in a volume on its node.
  */
-import { basename, join, resolve } from 'node:path/posix';
-import type { SecretId } from '../../../../model/ids.ts';
+import { join, resolve } from 'node:path/posix';
 import { STACK_LABEL } from '../../../../model/objects.ts';
+import { payloadFields } from '../../../../model/payloads.ts';
 import { mapContainers } from '../../../../model/pod.ts';
-import type { ContainerSpec, Mount, SecretSpec, ServiceSpec } from '../../../../model/spec.ts';
-import type { StackInventory } from '../../../../model/stack/project.ts';
+import type { ContainerSpec, Mount, SecretSpec } from '../../../../model/spec.ts';
+import { BUNDLE_ROOT, type BundleEntry, SENT_PACKED_BYTES_MAX } from '../../../../model/stack/bundle.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { engineVolumes } from '../../../../stacks/plan/project/ties.ts';
-import { directoryOf, directoryVolume } from '../../../../stacks/plan/project/directory-volumes.ts';
+import { isLent, requireInProject, requireNoEarlierData, writtenOnNode } from './refusals.ts';
+import { type BindFacts, chooseRoots, heldRoots, type Root, rootOf } from './roots.ts';
+import { bundleSecrets, copyVolume, fitsSingleSecrets, type SentSecret, singleSecrets } from './secrets.ts';
+import { looksLikeData, seedsOf } from './seeds.ts';
 import {
-  dataError,
-  requireCopyable,
-  requireDispensable,
-  requireInProject,
-  writtenOnNode,
-} from './refusals.ts';
-import {
+  type BindContent,
   bindError,
-  type BindReader,
   type BindUse,
   bindUses,
+  isBlank,
   pathInside,
-  type ProjectFile,
   shownPath,
 } from './uses.ts';
-
-export interface BindFacts {
-  readonly deployed: readonly ServiceSpec[];
-  readonly inventory: StackInventory;
-  /** Null on the daemon's machine, where only directories that already have a volume are replaced. */
-  readonly reader: BindReader | null;
-}
 
 interface Scene extends BindFacts {
   readonly plan: StackPlan;
   readonly uses: readonly BindUse[];
-  /** The directories that have a volume, and with them those that get one now; parents first. */
-  readonly held: readonly string[];
-  readonly stored: readonly string[];
+  readonly roots: readonly Root[];
+  readonly bundles: Map<Root, Bundle>;
+}
+
+interface Bundle {
+  readonly secrets: readonly SentSecret[];
+  /** Paths in the project. */
+  readonly seeds: readonly string[];
+  readonly omitted: readonly string[];
 }
 
 interface Treatment {
   readonly use: BindUse;
   readonly mounts: readonly Mount[];
-  readonly files: readonly ProjectFile[];
+  readonly secrets: readonly SentSecret[];
   readonly text: string;
   readonly isWarning: boolean;
 }
 
-/** `lines` tell the user how each bind is treated. Throws for one that cannot be replaced safely. */
+/** `lines` tell the user how the binds are treated, one for each way. Throws for one that cannot be replaced safely. */
 export function replaceBinds(
   plan: StackPlan,
   facts: BindFacts,
 ): { readonly plan: StackPlan; readonly lines: readonly string[] } {
-  const { reader } = facts;
   const uses = bindUses(plan);
-  if (reader !== null) uses.forEach(requireInProject);
-  const held = heldDirectories(plan.name, facts);
-  const stored = [...held];
-  for (const use of uses.toSorted((a, b) => a.path.length - b.path.length)) {
-    if (reader === null || use.path === '' || rootOf(stored, use) !== undefined) continue;
-    const kind = reader.kindOf(use);
-    if (kind === 'missing') requireDispensable(use, facts.deployed);
-    if (isBlank(kind) && mayBeWritten(plan, uses, held, use)) stored.push(use.path);
-  }
-  const scene = { ...facts, plan, uses, held, stored: stored.toSorted() };
+  if (facts.isRemote) uses.forEach(requireInProject);
+  const scene: Scene = { ...facts, plan, uses, roots: chooseRoots(plan, uses, facts), bundles: new Map() };
   const treatments = uses.flatMap((use) => treat(scene, use) ?? []);
-  const lines = treatments.map(
-    ({ use, text, isWarning }) =>
-      `${isWarning ? 'warning' : 'note'}: ${use.service.name}: ${shownPath(use)} ${text}`,
+  const lines = Array.from(
+    Map.groupBy(treatments, ({ text }) => text),
+    ([text, same]) =>
+      `${same.some(({ isWarning }) => isWarning) ? 'warning' : 'note'}: ${listed(same.map(({ use }) => shownPath(use)))}: ${text}`,
   );
-  for (const { service, source, isRelative } of reader === null ? [] : plan.binds)
-    if (!isRelative) lines.push(`note: ${service}: ${source} is a path on the node; nothing is sent`);
-  return { plan: treatments.length === 0 ? plan : treated(plan, treatments), lines: [...new Set(lines)] };
+  const absolute = [...absoluteSources(plan)];
+  if (facts.isRemote && absolute.length > 0)
+    lines.push(`note: ${listed(absolute)}: on the node; nothing is sent`);
+  return { plan: treatments.length === 0 ? plan : treated(plan, treatments), lines };
 }
 
-function isBlank(kind: string | undefined): boolean {
-  return kind === 'missing' || kind === 'empty';
+function listed(names: readonly string[]): string {
+  return [...new Set(names)].join(', ');
 }
 
-/** A service of an inactive profile may be the writer. */
-function mayBeWritten(
-  plan: StackPlan,
-  uses: readonly BindUse[],
-  held: readonly string[],
-  { path }: BindUse,
-): boolean {
-  const written = [...held, ...uses.flatMap((one) => (one.mount.readOnly ? [] : one.path))];
-  return (
-    plan.disabledServices.length > 0 ||
-    written.some((one) => (pathInside(path, one) ?? pathInside(one, path)) !== null)
-  );
-}
-
-function heldDirectories(stack: string, { inventory, deployed }: BindFacts): string[] {
-  const known = [
-    ...inventory.nodes.flatMap(({ volumes }) => volumes),
-    ...inventory.records,
-    ...engineVolumes(deployed),
-  ];
-  return [...new Set(known.flatMap(({ name }) => directoryOf(stack, name) ?? []))];
-}
-
-function rootOf(directories: readonly string[], { path }: BindUse): string | undefined {
-  return directories.findLast((one) => pathInside(one, path) !== null);
+function absoluteSources({ binds }: StackPlan): Set<string> {
+  return new Set(binds.flatMap(({ source, isRelative }) => (isRelative ? [] : source)));
 }
 
 /** Null if the bind stays as it is. */
 function treat(scene: Scene, use: BindUse): Treatment | null {
-  const { reader, plan, deployed } = scene;
-  const root = rootOf(scene.stored, use);
+  const { reader, isRemote, plan, deployed } = scene;
+  const root = rootOf(scene.roots, use);
   const inner = innerVolumes(scene, use);
-  if (reader === null && root === undefined && inner.length === 0) return null;
-  const absolute = new Set(plan.binds.flatMap(({ source, isRelative }) => (isRelative ? [] : source)));
+  if (!isRemote && root === undefined && inner.length === 0) return null;
+  const absolute = absoluteSources(plan);
   const onNode = writtenOnNode(use, deployed, absolute);
-  const mounted = engineVolumes(deployed).map(({ name }) => directoryOf(plan.name, name));
   if (root !== undefined) {
-    if (onNode === undefined || mounted.includes(root)) return asVolume(scene, use, root, inner);
-    if (reader === null) return null;
-  } else if (reader === null) {
+    if (onNode === undefined && root.isNew) requireNoEarlierData(use, scene.inventory, absolute);
+    if (onNode === undefined || engineVolumes(deployed).some(({ name }) => name === root.volume))
+      return (root.isSent ? asSentVolume : asVolume)(scene, use, root, inner);
+    if (!isRemote) return null;
+  } else if (!isRemote) {
     const text = `contains ${inner.map(({ source }) => `volume ${source}`).join(', ')} of a remote "up"`;
-    return { use, mounts: [use.mount, ...inner], files: [], text, isWarning: true };
+    return { use, mounts: [use.mount, ...inner], secrets: [], text, isWarning: true };
   } else if (onNode === undefined || (use.mount.readOnly && !isBlank(reader.kindOf(use))))
-    return asCopy(scene, reader, use, inner, onNode);
+    return asCopy(scene, use, inner, onNode);
   throw bindError(
     use,
     `is deployed as ${onNode} on the node, where a service may have written`,
-    'To keep those files, write that path in the compose file, or run "swarmd up" there; after "swarmd down", the service would start without them. To send the files of this machine instead, add ":ro"',
+    'To keep those files, write that path in the compose file, or run "swarmd up" there. To send the files of this machine instead, add ":ro"',
   );
 }
 
@@ -145,121 +109,199 @@ function isCovered({ container, target }: BindUse, name: string): boolean {
 }
 
 /** A bind of a parent directory shows what services write below it. */
-function innerVolumes({ stored, plan }: Scene, use: BindUse): Mount[] {
-  return stored.flatMap((directory) => {
-    const name = pathInside(use.path, directory);
+function innerVolumes({ roots, plan }: Scene, use: BindUse): Mount[] {
+  return roots.flatMap((root) => {
+    const name = pathInside(use.path, root.path);
     if (name === null || name === '' || isCovered(use, name)) return [];
-    return { ...volumeMount(plan.name, directory, use, { noCopy: true }), target: join(use.target, name) };
+    const options = { noCopy: true, ...(root.isSent && { subpath: BUNDLE_ROOT }) };
+    return { ...volumeMount(plan.name, root, use, options), target: join(use.target, name) };
   });
 }
 
-function volumeMount(stack: string, directory: string, { mount }: BindUse, options: Mount['volume']): Mount {
+function volumeMount(stack: string, root: Root, { mount }: BindUse, options: Mount['volume']): Mount {
   const { target, readOnly } = mount;
   const volume = { ...options, labels: { [STACK_LABEL]: stack } };
-  return { type: 'volume', source: directoryVolume(stack, directory), target, readOnly, volume };
+  return { type: 'volume', source: root.volume, target, readOnly, volume };
 }
 
-/** The numeric user that all writers of the directory have. Without one, the image decides. */
-function ownerOf({ uses }: Scene, directory: string): Mount['volume'] {
+/** The numeric user that all writers of the directory have, if any. */
+function ownerOf({ uses }: Scene, directory: string): { uid?: number; gid?: number } {
   const writers = uses.filter(({ path, mount }) => !mount.readOnly && pathInside(directory, path) !== null);
   const users = new Set(writers.map(({ container }) => container.user ?? ''));
   const [, uid, gid] = /^([1-9]\d{0,8})(?::(\d{1,9}))?$/.exec([...users].join()) ?? [];
   return uid === undefined ? {} : { uid: Number(uid), ...(gid !== undefined && { gid: Number(gid) }) };
 }
 
-function asVolume(scene: Scene, use: BindUse, root: string, inner: readonly Mount[]): Treatment {
-  const subpath = pathInside(root, use.path) ?? '';
+function asVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mount[]): Treatment {
+  const subpath = pathInside(root.path, use.path) ?? '';
   const mount = volumeMount(scene.plan.name, root, use, {
-    ...(use.mount.readOnly ? { noCopy: true } : ownerOf(scene, root)),
+    ...(use.mount.readOnly ? { noCopy: true } : ownerOf(scene, root.path)),
     ...(subpath !== '' && { subpath, noCopy: true }),
   });
-  const place = `lives on its node, in volume ${mount.source}`;
-  const kind = scene.reader?.kindOf(use);
-  if (kind === 'file') throw bindError(use, `is a file here, but ${place}`, 'Give the file another path');
-  const base = { use, mounts: [mount, ...inner], files: [] };
-  if (!scene.held.includes(root)) {
-    const text = `is ${kind} here, so it ${place}. That is new: it has only what the image has there, and no data of an earlier run in a directory of the node`;
+  const kind = scene.isRemote ? scene.reader.kindOf(use) : 'directory';
+  if (kind === 'file')
+    throw bindError(
+      use,
+      `is a file here, but lives on its node, in volume ${root.volume}`,
+      'Give the file another path',
+    );
+  const base = { use, mounts: [mount, ...inner], secrets: [] };
+  if (root.isNew) {
+    const text =
+      'empty or missing here, so kept on the node, in a new volume that has only what the image has there';
     return { ...base, text, isWarning: false };
   }
-  if (isBlank(kind)) return { ...base, text: place, isWarning: false };
-  const text = `${place}; the files here are not used. To use them instead, rename the directory, or delete the volume after "swarmd down"`;
+  if (isBlank(kind)) return { ...base, text: KEPT, isWarning: false };
+  const text = `kept on the node, in volume ${root.volume}; the files here are not used. To use them instead, rename the directory, or delete the volume after "swarmd down"`;
   return { ...base, text, isWarning: true };
 }
 
-function asCopy(
-  { plan, stored }: Scene,
-  reader: BindReader,
-  use: BindUse,
-  mounts: readonly Mount[],
-  onNode: string | undefined,
-): Treatment {
-  const { readOnly } = use.mount;
-  requireCopyable(use, plan.services);
+const KEPT = 'kept on the node, in a volume';
+
+function contentOf({ reader, roots }: Scene, use: BindUse): BindContent {
+  const inner = roots.flatMap(({ path }) => pathInside(use.path, path) || []);
+  const content = reader.read(use, (name) => isCovered(use, name) || inner.includes(name));
+  // The engine cannot create a mount point in a read-only volume.
+  for (const name of inner)
+    if (!content.mountPoints.some((one) => one.name === name))
+      content.mountPoints.push({
+        name,
+        type: 'directory',
+        data: '',
+        mode: 0o755,
+        uid: 0,
+        gid: 0,
+        isSeed: false,
+      });
+  return content;
+}
+
+/** All binds of a root get the same bundle, which has only what one of them shows. */
+function bundleFor(scene: Scene, root: Root): Bundle {
+  const uses = scene.uses
+    .filter((use) => rootOf(scene.roots, use) === root && !isBlank(scene.reader.kindOf(use)))
+    .sort((a, b) => a.path.length - b.path.length);
+  const byName = new Map<string, BundleEntry>();
+  const omitted: string[] = [];
+  for (const use of uses) {
+    const content = contentOf(scene, use);
+    const owner = { ...ownerOf(scene, root.path), ...ownerOf(scene, use.path) };
+    const moved = (one: BundleEntry): BundleEntry => ({
+      ...one,
+      ...owner,
+      name: join('/', pathInside(root.path, use.path) ?? '', one.name).slice(1),
+    });
+    for (const one of content.mountPoints.map(moved)) byName.getOrInsert(one.name, one);
+    for (const one of content.entries.map(moved)) byName.set(one.name, one);
+    omitted.push(...content.omitted.map((name) => join(use.path, name)));
+  }
+  const seeds = seedsOf(root.path, uses, [...byName.values()]);
+  const entries = Array.from(byName.values(), (one) => ({
+    ...one,
+    isSeed: seeds.some((seed) => pathInside(seed, one.name) !== null),
+  }));
+  const secrets = uses[0] === undefined ? [] : bundleSecrets(scene.plan.name, uses[0], root.volume, entries);
+  return { secrets, seeds: seeds.map((name) => join('/', root.path, name).slice(1)), omitted };
+}
+
+function asSentVolume(scene: Scene, use: BindUse, root: Root, inner: readonly Mount[]): Treatment {
+  const { secrets, seeds, omitted } = scene.bundles.getOrInsertComputed(root, () => bundleFor(scene, root));
+  const subpath = join(BUNDLE_ROOT, pathInside(root.path, use.path) ?? '');
+  const base = {
+    use,
+    secrets,
+    mounts: [volumeMount(scene.plan.name, root, use, { noCopy: true, subpath }), ...inner],
+  };
+  if (isBlank(scene.reader.kindOf(use))) return { ...base, text: KEPT, isWarning: false };
+  if (seeds.some((seed) => pathInside(seed, use.path) !== null)) {
+    const text = `taken for data and ${KEPT}. Only the first "up" copies the files; later edits here are not used (add ":ro" if they are only read)`;
+    return { ...base, text, isWarning: true };
+  }
+  const below = (paths: readonly string[]): string =>
+    listed(paths.flatMap((path) => pathInside(use.path, path) ?? []));
+  const differences = [
+    below(seeds) && `only the first "up" copies the data in ${below(seeds)}`,
+    below(omitted) && `it lacks ${below(omitted)}`,
+  ].filter((text) => text !== '');
+  const text = [
+    'sent into a volume on the node; what a service writes stays there, and is never overwritten',
+    ...differences,
+  ].join('; ');
+  return { ...base, text, isWarning: differences.length > 0 };
+}
+
+function asCopy(scene: Scene, use: BindUse, inner: readonly Mount[], onNode: string | undefined): Treatment {
+  const { plan, reader } = scene;
+  const { target, readOnly } = use.mount;
+  if (isLent(use, plan.services))
+    throw bindError(use, 'cannot be passed on to another container as a copy', 'Give each its own bind');
   if (isBlank(reader.kindOf(use))) {
-    const text = 'has no files here, so the service gets an empty directory';
+    const text = 'no files here, so the service gets an empty directory';
     return {
       use,
       mounts: [{ type: 'tmpfs', target: use.target, readOnly: true }],
-      files: [],
+      secrets: [],
       text,
       isWarning: true,
     };
   }
-  const { files, omitted } = reader.read(
-    use,
-    (name) => isCovered(use, name) || stored.includes(join(use.path, name)),
-  );
+  const { entries, mountPoints, omitted } = contentOf(scene, use);
+  const isSmall = fitsSingleSecrets(entries);
   // People create an empty file so that the engine does not make a directory of what the service will write.
-  if (!readOnly && files.some(({ name, data }) => name === '' && data === '')) throw dataError(use);
-  if (files.length === 0) throw bindError(use, 'has no file to send that other mounts do not cover');
-  const more = omitted.length > 5 ? ` and ${omitted.length - 5} more` : '';
+  const isData = looksLikeData(use) || (!readOnly && entries[0]?.type === 'file' && entries[0].data === '');
+  if (!scene.hasBundles && (isData || !isSmall))
+    throw bindError(
+      use,
+      'cannot be sent until all nodes are upgraded: they take only a few small, read-only files',
+    );
+  const left = onNode ?? rootOf(heldRoots(plan.name, scene), use)?.volume;
   const differences = [
-    ...(readOnly ? [] : ['writing to it fails (add ":ro" if that is fine, or use a named volume)']),
-    ...(omitted.length === 0 ? [] : [`it lacks ${omitted.slice(0, 5).join(', ')}${more}`]),
-    ...(onNode === undefined ? [] : [`${onNode} stays on the node, and is no longer mounted there`]),
+    ...(readOnly ? [] : ['writing to it fails until all nodes are upgraded']),
+    ...(omitted.length === 0 ? [] : [`it lacks ${listed(omitted)}`]),
+    ...(left === undefined ? [] : [`${left} stays on the node, and is no longer mounted there`]),
   ];
-  const text = ['is sent as a read-only copy', ...differences].join('; ');
-  return { use, mounts, files, text, isWarning: differences.length > 0 };
-}
-
-/** Short enough for a version's suffix, and recognizable in a diff. */
-function secretName(stack: string, { path }: BindUse, { name, key }: ProjectFile): string {
-  const hint = basename(join(path, name)).replace(/[^\w.-]/g, '-');
-  return `${stack}_${key}-${hint.slice(0, Math.max(0, 42 - stack.length))}`
-    .replace(/[_.-]+$/, '')
-    .replace(/\.(?=v\d+$)/, '-');
-}
-
-function referencesOf(stack: string, { use, files }: Treatment): ContainerSpec['secrets'] {
-  return files.map((one) => {
-    // Only a private file keeps its owner, so that another person's checkout restarts nothing.
-    const isPublic = (one.mode & 0o004) !== 0;
-    const [uid, gid] = isPublic ? ['0', '0'] : [String(one.uid), String(one.gid)];
-    const mode = isPublic ? (one.mode & 0o111 ? 0o755 : 0o644) : one.mode & 0o777;
-    return {
-      id: '' as SecretId,
-      name: secretName(stack, use, one),
-      file: { name: one.name || use.target, uid, gid, mode },
-      ...(one.name !== '' && { directory: use.target }),
-    };
-  });
+  const base = {
+    use,
+    text: ['sent as a read-only copy', ...differences].join('; '),
+    isWarning: differences.length > 0,
+  };
+  if (isSmall) return { ...base, mounts: inner, secrets: singleSecrets(plan.name, use, entries) };
+  const source = copyVolume(use);
+  return {
+    ...base,
+    mounts: [
+      { type: 'volume', source, target, readOnly, volume: { scope: 'task', subpath: BUNDLE_ROOT } },
+      ...inner,
+    ],
+    secrets: bundleSecrets(plan.name, use, source, [...entries, ...mountPoints]),
+  };
 }
 
 function treated(plan: StackPlan, treatments: readonly Treatment[]): StackPlan {
   const secrets = new Map<string, SecretSpec>();
   const labels = { [STACK_LABEL]: plan.name };
-  for (const { use, files } of treatments) {
-    for (const file of files) {
-      const name = secretName(plan.name, use, file);
-      secrets.set(name, { name, labels, data: file.data, ...(file.data === '' && { allowEmpty: true }) });
+  let totalBytes = 0;
+  for (const { use, secrets: sent } of treatments) {
+    for (const { reference, content } of sent.filter((one) => !secrets.has(one.reference.name))) {
+      const { name } = reference;
+      secrets.set(name, { name, labels, ...payloadFields(content.toString('base64')) });
+      totalBytes += content.length;
     }
+    if (totalBytes > SENT_PACKED_BYTES_MAX)
+      throw bindError(
+        use,
+        `is too large to send: the limit is ${SENT_PACKED_BYTES_MAX / 2 ** 20} MiB for the project, after compression`,
+      );
   }
   const change = (container: ContainerSpec): ContainerSpec => {
     const own = treatments.filter(({ use }) => use.container === container);
     return {
       ...container,
       mounts: container.mounts.flatMap((one) => own.find(({ use }) => use.mount === one)?.mounts ?? one),
-      secrets: [...container.secrets, ...own.flatMap((one) => referencesOf(plan.name, one))],
+      secrets: [
+        ...container.secrets,
+        ...new Set(own.flatMap((one) => one.secrets.map(({ reference }) => reference))),
+      ],
     };
   };
   const gone = treatments.flatMap(({ use, mounts }) => (mounts.includes(use.mount) ? [] : use.bind));

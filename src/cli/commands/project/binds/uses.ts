@@ -4,6 +4,7 @@ import { escapeValue } from '../../../../base/control-characters.ts';
 import { SwarmdError } from '../../../../base/errors.ts';
 import { containersOf } from '../../../../model/pod.ts';
 import type { ContainerSpec, Mount, ServiceSpec } from '../../../../model/spec.ts';
+import type { BundleEntry } from '../../../../model/stack/bundle.ts';
 import type { StackBind } from '../../../../stacks/compose/load-context.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 
@@ -18,21 +19,12 @@ export interface BindUse {
   readonly target: string;
 }
 
-export interface ProjectFile {
-  /** Relative to the bind's source; '' if that is the file. */
-  readonly name: string;
-  /** A short digest of its path in the project. */
-  readonly key: string;
-  /** In base64. */
-  readonly data: string;
-  readonly mode: number;
-  readonly uid: number;
-  readonly gid: number;
-}
-
 export interface BindContent {
-  readonly files: ProjectFile[];
-  /** The names of empty directories and repositories. */
+  /** Named relative to the bind's source. */
+  readonly entries: BundleEntry[];
+  /** Empty stand-ins for what other mounts cover. */
+  readonly mountPoints: BundleEntry[];
+  /** The names of repositories. */
   readonly omitted: string[];
 }
 
@@ -60,6 +52,14 @@ export function pathInside(directory: string, path: string): string | null {
   if (path === directory) return '';
   const prefix = directory === '' ? '' : directory.replace(/\/?$/, '/');
   return path.startsWith(prefix) ? path.slice(prefix.length) : null;
+}
+
+export function overlaps(one: string, other: string): boolean {
+  return (pathInside(one, other) ?? pathInside(other, one)) !== null;
+}
+
+export function isBlank(kind: ReturnType<BindReader['kindOf']>): boolean {
+  return kind === 'missing' || kind === 'empty';
 }
 
 export function isOutside({ path }: BindUse): boolean {

@@ -3,14 +3,23 @@
  * so a link in a volume leads nowhere on the host, and it translates ids where it remaps users.
  */
 import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import type Dockerode from 'dockerode';
 import { SwarmdError } from '../../../../base/errors.ts';
 import type { TaskId } from '../../../../model/ids.ts';
-import { type Chunks, type Entry, firstOwner, type Owner, tarOf } from '../../artifacts/entries.ts';
+import {
+  type Chunks,
+  type Entry,
+  firstOwner,
+  type Owner,
+  tarEntries,
+  tarOf,
+} from '../../artifacts/entries.ts';
 import { NODE_LABEL, TASK_LABEL } from '../container-options.ts';
 import { DockerContainers } from '../containers.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from '../engine.ts';
 import { statusOf } from '../errors.ts';
+import type { StoredFile } from './bundles.ts';
 
 /** On task volumes and helpers: the id of the container with which they are removed. */
 export const OWNER_LABEL = 'swarmd.owner';
@@ -106,7 +115,27 @@ export class VolumeHelper {
     return this.#put(volume, '/', [{ name: pathOf(volume).slice(1), type: 'directory', ...permissions }]);
   }
 
-  write(volume: string, entries: AsyncIterable<Entry>): Promise<void> {
+  /** Null if there is nothing at `path`. */
+  read(volume: string, path: string, bytesMax: number): Promise<StoredFile | null> {
+    return this.#call(`read ${path} of volume ${volume}`, async (abortSignal): Promise<StoredFile | null> => {
+      const archive = await this.#container
+        .getArchive({ path: `${pathOf(volume)}/${path}`, abortSignal })
+        .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error)));
+      if (archive === null) return null;
+      try {
+        for await (const { type, content, linkname = '' } of tarEntries(archive as Chunks)) {
+          if (content === undefined) return { type, content: Buffer.from(linkname) };
+          if (content.size > bytesMax) break;
+          return { type, content: await buffer(content.chunks) };
+        }
+        return { type: 'other', content: Buffer.alloc(0) };
+      } finally {
+        (archive as Readable).destroy();
+      }
+    });
+  }
+
+  write(volume: string, entries: AsyncIterable<Entry> | Iterable<Entry>): Promise<void> {
     return this.#put(volume, pathOf(volume), entries);
   }
 

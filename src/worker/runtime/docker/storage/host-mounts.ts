@@ -20,7 +20,7 @@ import {
   unlink,
   writeFile,
 } from 'node:fs/promises';
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { invalidArgument, SwarmdError, systemErrorCode } from '../../../../base/errors.ts';
 
@@ -89,6 +89,18 @@ export async function openBeneath(volume: string, subpath: string): Promise<File
     }
   }
   return handle;
+}
+
+/** Removes a file or an empty directory, which the engine's API cannot. Resolves to whether it could. */
+export async function removeBeneath(volume: string, subpath: string): Promise<boolean> {
+  try {
+    await using parent = await openBeneath(volume, dirname(subpath));
+    const path = `/proc/self/fd/${parent.fd}/${basename(subpath)}`;
+    await unlink(path).catch(() => rmdir(path));
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 export async function createDirectory(path: string): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * Prepares the volumes of containers: task volumes, owners, subpaths and artifacts (ADR 76).
+ * Prepares the volumes of containers: task volumes, owners, subpaths, artifacts (ADR 76) and bundles.
  *
  * Invariants:
  * - Everything is found again by labels and mounts, so a new daemon can start and remove what an earlier one created.
@@ -9,11 +9,13 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Dockerode from 'dockerode';
 import { errorMessage, failedPrecondition } from '../../../../base/errors.ts';
+import { Semaphore } from '../../../../base/semaphore.ts';
 import { isId, type TaskId } from '../../../../model/ids.ts';
 import { engineImage } from '../../../../model/images/reference.ts';
-import type { Task } from '../../../../model/objects.ts';
+import { STACK_LABEL, type Task } from '../../../../model/objects.ts';
 import { SUBPATH_MAJOR, unmetRequirement } from '../../../../model/placement/engine-requirements.ts';
 import type { Mount } from '../../../../model/spec.ts';
+import { bundleOf, bundlePrefix, SENT_BYTES_MAX } from '../../../../model/stack/bundle.ts';
 import { isTaskVolume, setsOwner } from '../../../../model/workload/volumes.ts';
 import { holderOf, memberId } from '../../../core/pod.ts';
 import type { TaskSetup } from '../../../types.ts';
@@ -22,6 +24,7 @@ import { DockerContainers } from '../containers.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from '../engine.ts';
 import type { ArtifactSources } from '../../artifacts/content.ts';
 import { artifactEntries, artifactOwner } from './artifacts.ts';
+import { type BundleVolume, readBundle, unpackBundle } from './bundles.ts';
 import {
   engineStatus,
   type HelperJob,
@@ -35,6 +38,7 @@ import {
   hasOwnFileSystem,
   mountMemory,
   mountSubpath,
+  removeBeneath,
   removePlaces,
   SUBPATHS_ROOT,
   unmount,
@@ -82,6 +86,8 @@ export class TaskStorage {
   readonly #created = new Map<TaskId, boolean>();
   /** The tmpfs mounts that this process made, by the container that owns them. */
   readonly #memory = new Map<TaskId, Set<string>>();
+  /** Tasks share the volumes of bundles, and a bundle is unpacked in memory. */
+  readonly #unpacking = new Semaphore(1);
 
   constructor(engine: DockerEngine, nodeId: string) {
     this.#engine = engine;
@@ -119,9 +125,11 @@ export class TaskStorage {
       const mustLast = isWritten || (pod?.shape.init.length ?? 0) > 0;
       await this.#createVolume(job, uses[0] as Mount, { owner, mustLast, isShared: pod !== undefined });
     }
-    const fill = (): Promise<string[]> => {
+    const warnings = await this.#unpackBundles(job, task, mounts, setup);
+    const secrets = container.secrets.filter((one) => bundleOf(one) === null);
+    const fill = async (): Promise<string[]> => {
       const sources = { downloads, taskId: task.id, container, configs: setup.configs };
-      return this.#fill(job, mounts, sandbox && { sandbox, sources });
+      return [...warnings, ...(await this.#fill(job, mounts, sandbox && { sandbox, sources }))];
     };
     const version = this.#engine.factsNow?.engineVersion ?? '';
     const isBound =
@@ -129,9 +137,9 @@ export class TaskStorage {
       unmetRequirement([{ what: '', major: SUBPATH_MAJOR }], version) !== undefined;
     const final = isBound ? withBoundSubpaths(mounts, this.#placesOf(task.id)) : mounts;
     return {
-      task: { ...task, spec: { ...task.spec, container: { ...container, mounts: final } } },
+      task: { ...task, spec: { ...task.spec, container: { ...container, mounts: final, secrets } } },
       hostConfig: isBound ? { MaskedPaths: await this.#maskedPaths(job, container.privileged === true) } : {},
-      fill: mounts.some(setsOwner) ? fill : null,
+      fill: mounts.some(setsOwner) || warnings.length > 0 ? fill : null,
     };
   }
 
@@ -225,6 +233,55 @@ export class TaskStorage {
     if (!isOwnMount) return;
     await mountMemory(Mountpoint, memoryOptions(mount));
     this.#memory.getOrInsert(owner, new Set()).add(Mountpoint);
+  }
+
+  /** `mounts` are the task's, with the engine's names. Resolves to warnings. */
+  async #unpackBundles(
+    job: HelperJob,
+    task: Task,
+    mounts: readonly Mount[],
+    setup: TaskSetup,
+  ): Promise<string[]> {
+    const { container } = task.spec;
+    const prefix = bundlePrefix(task.serviceAnnotations.labels[STACK_LABEL] ?? '');
+    const warnings: string[] = [];
+    for (const [source, parts] of Map.groupBy(container.secrets, bundleOf)) {
+      const mount =
+        mounts[container.mounts.findIndex((one) => one.type === 'volume' && one.source === source)];
+      if (mount === undefined) continue;
+      const { source: Name = '', volume: { labels: Labels = {} } = {} } = mount;
+      const refusal = failedPrecondition(`volume ${Name} was not made for the files of this stack`);
+      if (!isTaskVolume(mount) && !Name.startsWith(prefix)) throw refusal;
+      const request = { path: '/volumes/create', query: {}, body: { Name, Labels } };
+      const found = await this.#engine.post<Volume>(`create volume ${Name}`, job.signal, request);
+      if (!isPlain(found)) throw refusal;
+      const contents = parts.flatMap(({ id }) => setup.secrets.get(id) ?? []);
+      const texts = await this.#unpacking.run(job.signal, () => this.#unpack(job, found, contents));
+      warnings.push(...texts.map((text) => `volume ${Name}: ${text}`));
+    }
+    return warnings;
+  }
+
+  async #unpack(
+    job: HelperJob,
+    { Name, Mountpoint }: Volume,
+    parts: readonly Uint8Array[],
+  ): Promise<string[]> {
+    const entries = await readBundle(parts);
+    // Half of a file would look like a service's change, so only the reads before it can be cancelled.
+    const lasting = { ...job, signal: new AbortController().signal };
+    return await withHelper(lasting, volumeMounts([Name]), (helper) => {
+      const volume: BundleVolume = {
+        read: (path) => {
+          job.signal.throwIfAborted();
+          return helper.read(Name, path, SENT_BYTES_MAX);
+        },
+        write: (some) => helper.write(Name, some),
+        remove: async (path) =>
+          this.#engine.host.startsWith('unix:') && (await removeBeneath(Mountpoint, path)),
+      };
+      return unpackBundle(volume, entries);
+    });
   }
 
   /** It follows the container's creation, in which the engine gives an empty volume the owner of the image's directory. */

@@ -1,0 +1,43 @@
+/**
+ * A bundle: files of a project that a node unpacks into a volume (ADR 100).
+ *
+ * It is gzipped JSON lines, cut into secrets. Their targets name the volume, and are not mounted.
+ */
+import type { ContainerSpec } from '../spec.ts';
+
+/** For all binds of a project. Directories count as files. */
+export const SENT_FILES_MAX = 20_000;
+export const SENT_BYTES_MAX = 64 * 2 ** 20;
+export const SENT_PACKED_BYTES_MAX = 32 * 2 ** 20;
+/** Of the JSON lines. */
+export const BUNDLE_BYTES_MAX = 2 * SENT_BYTES_MAX;
+
+/** The subpath of the volume that stands for the bound file or directory. */
+export const BUNDLE_ROOT = 'files';
+
+export interface BundleEntry {
+  /** Relative to the root; '' for the root itself. */
+  readonly name: string;
+  readonly type: 'file' | 'directory' | 'symlink';
+  /** The content, or the link's target, with one character for each byte. */
+  readonly data: string;
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+  /** It is written only into a new volume, and never removed. */
+  readonly isSeed: boolean;
+}
+
+/** How the names of a stack's lasting volumes for bundles start. */
+export function bundlePrefix(stack: string): string {
+  return `${stack}_files.`;
+}
+
+export function partTarget(volume: string, index: number): string {
+  return `/run/swarmd-bundles/${volume}/${index}`;
+}
+
+/** The volume whose bundle the secret is a part of; null for any other secret. */
+export function bundleOf({ file }: ContainerSpec['secrets'][number]): string | null {
+  return /^\/run\/swarmd-bundles\/([^/]+)\/\d+$/.exec(file.name)?.[1] ?? null;
+}

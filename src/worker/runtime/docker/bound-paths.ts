@@ -1,0 +1,47 @@
+/** Remembers the paths that a project's tasks could write on this node, which outlast the stack (ADR 100). */
+import { hash } from 'node:crypto';
+import { mkdir, opendir, readdir, readlink, stat, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { systemErrorCode } from '../../../base/errors.ts';
+import { STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
+
+const PREFIX = 'path:';
+
+const directoryOf = (dataDir: string, stack: string): string => join(dataDir, 'binds', hash('sha256', stack));
+
+/** Each record is a link, which is created atomically. Its prefix keeps programs from following it. */
+export async function recordBoundPaths(dataDir: string, { serviceAnnotations, spec }: Task): Promise<void> {
+  if (!isOfProject(serviceAnnotations) && !isOneOff(serviceAnnotations)) return;
+  const directory = directoryOf(dataDir, serviceAnnotations.labels[STACK_LABEL] ?? '');
+  for (const { type, source = '', readOnly } of spec.container.mounts) {
+    if (type !== 'bind' || readOnly) continue;
+    await mkdir(directory, { recursive: true, mode: 0o700 })
+      .then(() => symlink(PREFIX + source, join(directory, hash('sha256', source))))
+      // Usually it exists. A full disk must not keep the task from starting either.
+      .catch(() => {});
+  }
+}
+
+/** Those that may still hold something. */
+export async function boundPaths(dataDir: string, stack: string): Promise<string[]> {
+  const directory = directoryOf(dataDir, stack);
+  const paths: string[] = [];
+  for (const name of await readdir(directory).catch(() => [])) {
+    const path = (await readlink(join(directory, name)).catch(() => '')).slice(PREFIX.length);
+    if (!(await isVacant(path))) paths.push(path);
+  }
+  return paths.sort();
+}
+
+async function isVacant(path: string): Promise<boolean> {
+  try {
+    const stats = await stat(path);
+    if (!stats.isDirectory()) return stats.size === 0;
+    await using directory = await opendir(path);
+    return (await directory.read()) === null;
+  } catch (error) {
+    return systemErrorCode(error) === 'ENOENT';
+  }
+}

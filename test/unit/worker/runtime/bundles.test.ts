@@ -1,0 +1,121 @@
+/** How a node unpacks the files of a project into a volume that services write. */
+import assert from 'node:assert/strict';
+import { buffer } from 'node:stream/consumers';
+import { test } from 'node:test';
+import { gzipSync } from 'node:zlib';
+import type { BundleEntry } from '../../../../src/model/stack/bundle.ts';
+import {
+  type BundleVolume,
+  readBundle,
+  unpackBundle,
+} from '../../../../src/worker/runtime/docker/storage/bundles.ts';
+
+/** Null is a directory. */
+type Files = Record<string, string | null>;
+
+function entriesOf(files: Files, isSeed = false): BundleEntry[] {
+  return Object.entries(files).map(([name, data]) => ({
+    name,
+    type: data === null ? 'directory' : 'file',
+    data: data ?? '',
+    mode: 0o755,
+    uid: 0,
+    gid: 0,
+    isSeed,
+  }));
+}
+
+function aVolume() {
+  const disk = new Map<string, string | null>();
+  const volume: BundleVolume = {
+    read: (path) => {
+      const data = disk.get(path);
+      return Promise.resolve(
+        data === undefined
+          ? null
+          : { type: data === null ? 'directory' : 'file', content: Buffer.from(data ?? '') },
+      );
+    },
+    write: async (entries) => {
+      for (const { name, content } of entries) {
+        assert.ok(
+          !disk.has(name) || (disk.get(name) === null) === (content === undefined),
+          `${name} has another type`,
+        );
+        disk.set(name, content === undefined ? null : (await buffer(content.chunks)).toString());
+      }
+    },
+    remove: (path) =>
+      Promise.resolve(!disk.keys().some((one) => one.startsWith(`${path}/`)) && disk.delete(path)),
+  };
+  return {
+    disk,
+    volume,
+    send: async (files: Files, isSeed = false) =>
+      (await unpackBundle(volume, entriesOf({ '': null, ...files }, isSeed))).join(),
+    seen: (): Files =>
+      Object.fromEntries(
+        [...disk].filter(([path]) => path.startsWith('files/')).map(([path, data]) => [path.slice(6), data]),
+      ),
+  };
+}
+
+test('edits arrive and roll back around what the service wrote, changed and deleted', async () => {
+  const { disk, send, seen } = aVolume();
+  const first = { conf: '1', state: '0', installer: 'i', shape: 'file' };
+  await send(first);
+  disk.set('files/state', '7').set('files/own', 'o').delete('files/installer');
+  const added = { conf: '2', shape: null, 'shape/a': 'a', new: 'n' };
+  assert.equal(await send({ ...first, ...added }), '');
+  assert.deepEqual(seen(), { ...added, state: '7', own: 'o' });
+  assert.equal(await send(first), '');
+  assert.deepEqual(seen(), { conf: '1', shape: 'file', state: '7', own: 'o' });
+});
+
+test('nothing is updated while a file differs on both sides', async () => {
+  for (const name of ['sent', 'own']) {
+    const { disk, send, seen } = aVolume();
+    await send({ conf: '1', sent: 's', old: 'o' });
+    disk.set(`files/${name}`, 'node');
+    const before = seen();
+    assert.match(
+      await send({ conf: '2', [name]: 'laptop' }),
+      new RegExp(`no file was updated, because ${name} changed`),
+    );
+    assert.deepEqual(seen(), before);
+    assert.equal(await send({ conf: '2', [name]: 'node' }), '');
+    assert.deepEqual(seen(), { conf: '2', [name]: 'node' });
+  }
+});
+
+test('a directory in which the service wrote does not become a file', async () => {
+  const { disk, send, seen } = aVolume();
+  await send({ x: null });
+  disk.set('files/x/own', 'o');
+  assert.match(await send({ x: 'file' }), /no file was updated, because x changed/);
+  assert.deepEqual(seen(), { x: null, 'x/own': 'o' });
+});
+
+test('files that left the project stay if the service changed one, or if they are no longer bound', async () => {
+  const { disk, volume, send, seen } = aVolume();
+  await send({ table: 't', index: 'i', conf: '1' });
+  await unpackBundle(volume, entriesOf({ conf: '2' }));
+  disk.set('files/table', 'rows');
+  assert.match(await send({ conf: '2' }), /keeps table, index/);
+  assert.deepEqual(seen(), { table: 'rows', index: 'i', conf: '2' });
+});
+
+test('data is copied once, and never removed', async () => {
+  const { send, seen } = aVolume();
+  await send({ db: '1' }, true);
+  await send({ db: '2', wal: 'w' }, true);
+  await send({});
+  assert.deepEqual(seen(), { db: '1' });
+});
+
+test('a damaged bundle, and a name outside the volume, are refused', async () => {
+  const packed = (name: string) => gzipSync(`${JSON.stringify(entriesOf({ [name]: 'x' })[0])}\n`);
+  assert.deepEqual(await readBundle([packed('b'), packed('a')]), entriesOf({ a: 'x', b: 'x' }));
+  for (const bad of [packed('../sent.json'), packed('/a'), packed('a').subarray(0, 30)])
+    await assert.rejects(readBundle([bad]), /invalid bundle/);
+});
