@@ -337,7 +337,9 @@ export class HttpServer {
       else api(request, response);
     };
     if (certificate === null) return createServer(common, handler);
-    const server = createSecureServer({ ...common, ...contextOf(certificate) }, handler);
+    // Otherwise the quiet stream of a client that vanished would never end.
+  const probes = { keepAlive: true, keepAliveInitialDelay: 60_000 };
+  const server = createSecureServer({ ...common, ...probes, ...contextOf(certificate) }, handler);
     explainPlainRequests(server);
     server.on('secureConnection', (socket) => socket.disableRenegotiation());
     return server as unknown as Server;

@@ -17,6 +17,9 @@ export const NO_PERMISSION = 77;
 /** Flow-control window of a stream and of the connection; HTTP/2's 64 KiB would limit `cp` to that per round trip. */
 export const TUNNEL_WINDOW_BYTES = 2 * 1024 * 1024;
 
+/** TCP notices a client that vanished only when it has something to send. A suspended client need not answer. */
+const PING_MS = 15_000;
+
 /** Options of both ends. Node's limits against hostile peers would reject new streams while others are busy. */
 export const HTTP2_OPTIONS = {
   settings: { initialWindowSize: TUNNEL_WINDOW_BYTES },
@@ -26,7 +29,10 @@ export const HTTP2_OPTIONS = {
   streamResetRate: 1_000_000,
 } as const;
 
-/** One stream that reads from `input` and writes to `output`. */
+/**
+ * One stream that reads from `input` and writes to `output`. Destroy it, and not its HTTP/2 session: Node throws if the
+ * session's last frame meets an unfinished write.
+ */
 export function joinStreams(input: Readable, output: Writable): Duplex {
   const [near, far] = duplexPair();
   input.pipe(far.on('error', () => {})).pipe(output);
@@ -54,16 +60,19 @@ export async function serveTunnel(
   signal: AbortSignal,
 ): Promise<void> {
   output.write(`${TUNNEL_GREETING}\n`);
-  const session = performServerHandshake(joinStreams(input, output), HTTP2_OPTIONS);
+  const transport = joinStreams(input, output);
+  const session = performServerHandshake(transport, HTTP2_OPTIONS);
   // Each connection listens for the end of the session.
   session.setMaxListeners(0);
   session.setLocalWindowSize(TUNNEL_WINDOW_BYTES);
   session.on('stream', (stream) => forward(stream as ServerHttp2Stream, socketPath));
   // A client that disappears is the usual end.
   session.on('error', () => {});
-  signal.addEventListener('abort', () => session.destroy(), { once: true });
-  input.once('end', () => session.destroy());
+  signal.addEventListener('abort', () => transport.destroy(), { once: true });
+  input.once('end', () => transport.destroy());
+  const pings = setInterval(() => session.destroyed || session.ping(() => {}), PING_MS);
   await new Promise((resolve) => session.once('close', resolve));
+  clearInterval(pings);
   input.destroy();
 }
 

@@ -98,12 +98,13 @@ export class Tunnel {
       signal,
     );
     if (!(await shell.expect(TUNNEL_GREETING, signal))) throw startError(launcher.name, await shell.exited);
+    const transport = joinStreams(shell.output, shell.input);
     const http2 = connect('http://swarmd', {
-      createConnection: () => joinStreams(shell.output, shell.input),
+      createConnection: () => transport,
       ...HTTP2_OPTIONS,
     });
     const end = (): void => {
-      http2.destroy();
+      transport.destroy();
       shell.kill();
     };
     http2.once('connect', () => {

@@ -57,6 +57,19 @@ test('a lost tunnel ends its connections and is opened again', async (t) => {
   assert.equal(starts().length, 2);
 });
 
+test('a tunnel that ends during a write closes its connections', async (t) => {
+  const { tunnel, starts, listen } = tunnelTo(t);
+  await listen();
+  const connection = (await tunnel.dial()).resume();
+  const pid = starts()[0] as number;
+  process.kill(pid, 'SIGSTOP');
+  connection.write(Buffer.alloc(4_000_000));
+  await new Promise(setImmediate);
+  process.kill(pid, 'SIGKILL');
+  await new Promise((resolve) => connection.once('close', resolve));
+  await assertEchoes(tunnel, 10);
+});
+
 test('a swarmd without dial-stdio is called too old, and is not tried again', async (t) => {
   const { tunnel, starts } = tunnelTo(t, `echo "Error: unknown command 'dial-stdio'" >&2; exit 1`);
   for (const _ of [1, 2]) await assert.rejects(tunnel.dial(), /swarmd on web is too old/);
