@@ -7,11 +7,15 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, w
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { systemClock } from '../../src/base/clock.ts';
 import { ManualClock } from '../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import type { ConfigId, SecretId } from '../../src/model/ids.ts';
-import type { Task } from '../../src/model/objects.ts';
+import { STACK_LABEL, type Task } from '../../src/model/objects.ts';
+import { partTarget } from '../../src/model/stack/bundle.ts';
+import { PROJECT_LABEL } from '../../src/model/stack/project.ts';
+import { boundPaths } from '../../src/worker/runtime/docker/bound-paths.ts';
 import { warningsOf } from '../../src/model/status/texts.ts';
 import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
 import { SecretDirectory } from '../../src/worker/runtime/docker/secrets.ts';
@@ -152,6 +156,45 @@ function engineTests(): void {
       await later.remove(task.id, signal());
       await later.close();
       assert.ok(!(await volumes()).includes(task.id));
+    });
+
+    const inShop = (task: Task): Task => ({ ...task, serviceAnnotations: { name: 'shop_web', labels: { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' } } });
+
+    test('a bundle updates the files of its own volume around what a task wrote', async () => {
+      const run = async (files: Record<string, string>, script: string, source = 'shop_files.c'): Promise<string> => {
+        const id = 's'.repeat(25) as SecretId;
+        const lines = Object.entries({ '': '', ...files }).map(([name, data]) =>
+          `${JSON.stringify({ name, data, type: name === '' ? 'directory' : 'file', mode: 0o700, uid: 7, gid: 7, isSeed: false })}\n`);
+        const task = inShop(shell(`cd /c/files && ${script}`, {
+          user: '7',
+          mounts: [{ type: 'volume', source, target: '/c', readOnly: false, volume: { uid: 7 } }],
+          secrets: [{ id, name: 's', file: { name: partTarget(source, 0), uid: '0', gid: '0', mode: 0o400 } }],
+        }));
+        await runtime.create(task, { ...plainSetup, secrets: new Map([[id, gzipSync(lines.join(''))]]) }, signal());
+        await runtime.start(task.id, signal());
+        await waitFor('its exit', async () => (await runtime.inspect(task.id, signal()))?.phase === 'exited');
+        const state = await runtime.inspect(task.id, signal());
+        assert.equal(state?.container.exitCode, 0);
+        return state?.note ?? '';
+      };
+      await run({ a: '1', b: '1', old: '1' }, 'printf w >b && printf x >own');
+      assert.equal(await run({ a: '2', b: '1' }, '[ $(cat *) = 2wx ]'), '');
+      assert.match(await run({ a: '3', b: '3' }, '[ $(cat *) = 2wx ]'), /no file was updated, because b /);
+      await assert.rejects(run({}, 'true', 'bank_files.c'), /not made for the files of this stack/);
+    });
+
+    test('a bind that a project could write is remembered, and reported while it has files', async (t) => {
+      const dataDir = mkdtempSync(join(tmpdir(), 'swarmd-bound-'));
+      const own = new DockerRuntime({ engineHost: `unix://${engine.socketPath}`, nodeId, clusterId: 'c1', dataDir }, { clock: systemClock(), log: silentLogger });
+      t.after(() => own.close().then(() => rmSync(dataDir, { recursive: true })));
+      const source = join(dataDir, 'data');
+      mkdirSync(source);
+      const task = inShop(shell('true', { mounts: [{ type: 'bind', source, target: '/d', readOnly: false }] }));
+      await own.create(task, plainSetup, signal());
+      await own.remove(task.id, signal());
+      assert.deepEqual(await boundPaths(dataDir, 'shop'), []);
+      writeFileSync(join(source, 'rows'), '');
+      assert.deepEqual([await boundPaths(dataDir, 'shop'), await boundPaths(dataDir, 'bank')], [[source], []]);
     });
 
     test('another node’s containers on the same engine are not listed', async () => {

@@ -96,6 +96,8 @@ export interface EngineInventory {
   readonly addresses: readonly string[];
   /** Whether Docker Compose runs a project of the stack's name. */
   readonly runsCompose: boolean;
+  /** The paths that the project's tasks could write there at any time, unless they are empty or gone. */
+  readonly boundPaths?: readonly string[];
 }
 
 export interface NodeInventory extends EngineInventory {

@@ -27,4 +27,5 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
   ),
   addresses: z.array(name),
   runsCompose: z.boolean(),
+  boundPaths: z.array(z.string().max(4_096)).exactOptional(),
 });

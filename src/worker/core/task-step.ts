@@ -11,6 +11,7 @@
 import { assertNever } from '../../base/assert.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import type { TaskStatus } from '../../model/objects.ts';
+import { isOfProject } from '../../model/stack/project.ts';
 import { compareTaskStates, hasEnded, isTerminalState, type TaskState } from '../../model/task-state.ts';
 import {
   isBefore,
@@ -305,7 +306,9 @@ function withStatus(
 ): Change {
   const observed = local.observed === 'unknown' ? null : local.observed;
   const facts = observed === null ? {} : withFacts(observed, state);
-  const note = observed?.note === undefined || isTerminalState(state) ? '' : ` (${observed.note})`;
+  // `up` reports the warnings of one-shots too.
+  const isDone = state === 'complete' && local.task !== null && isOfProject(local.task.serviceAnnotations);
+  const note = observed?.note === undefined || (isTerminalState(state) && !isDone) ? '' : ` (${observed.note})`;
   const { healthy: _, ...kept } = local.status;
   const status: TaskStatus = {
     ...(isTerminalState(state) ? kept : local.status),

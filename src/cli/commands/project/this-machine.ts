@@ -2,7 +2,9 @@
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { withExactImages } from '../../../model/images/resolve.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
+import { predatesProjects } from '../../../model/stack/project.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { composeRunsText, inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { volumesAbove } from '../../../stacks/plan/project/directory-volumes.ts';
@@ -13,6 +15,7 @@ import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { listPushed } from '../image/pushed.ts';
+import { clusterLevel } from '../stack/managers.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { bindReader } from './binds/reader.ts';
 import { replaceBinds } from './binds/replace.ts';
@@ -49,7 +52,9 @@ export async function keepWithData(
   const { plan, lines } = replaceBinds(loaded, {
     deployed: deployed.map(({ spec }) => spec),
     inventory: withoutStaleRecords(found),
-    reader: isRemote(endpoint) ? bindReader() : null,
+    reader: bindReader(),
+    isRemote: isRemote(endpoint),
+    hasBundles: isRemote(endpoint) && (await clusterLevel(api)) >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
   });
   const { relativeBinds } = plan;
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));

@@ -83,7 +83,7 @@ function listed(names: readonly string[]): string {
 }
 
 function conflictText(names: readonly string[]): string {
-  return `no file was updated, because ${listed(names)} changed both on the node and in the project. Make them equal with "swarmd compose cp", then run "swarmd up --force-recreate"`;
+  return `no file was updated, because ${listed(names)} changed both on the node and in the project. Undo the edit, or delete one of the two copies, then run "swarmd up --force-recreate"`;
 }
 
 /** `entries` has parents first. Resolves to warnings. */
