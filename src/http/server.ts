@@ -338,8 +338,8 @@ export class HttpServer {
     };
     if (certificate === null) return createServer(common, handler);
     // Otherwise the quiet stream of a client that vanished would never end.
-  const probes = { keepAlive: true, keepAliveInitialDelay: 60_000 };
-  const server = createSecureServer({ ...common, ...probes, ...contextOf(certificate) }, handler);
+    const probes = { keepAlive: true, keepAliveInitialDelay: 60_000 };
+    const server = createSecureServer({ ...common, ...probes, ...contextOf(certificate) }, handler);
     explainPlainRequests(server);
     server.on('secureConnection', (socket) => socket.disableRenegotiation());
     return server as unknown as Server;

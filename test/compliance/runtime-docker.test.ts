@@ -158,19 +158,36 @@ function engineTests(): void {
       assert.ok(!(await volumes()).includes(task.id));
     });
 
-    const inShop = (task: Task): Task => ({ ...task, serviceAnnotations: { name: 'shop_web', labels: { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' } } });
+    const inShop = (task: Task): Task => ({
+      ...task,
+      serviceAnnotations: { name: 'shop_web', labels: { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' } },
+    });
 
     test('a bundle updates the files of its own volume around what a task wrote', async () => {
-      const run = async (files: Record<string, string>, script: string, source = 'shop_files.c'): Promise<string> => {
+      const run = async (
+        files: Record<string, string>,
+        script: string,
+        source = 'shop_files.c',
+      ): Promise<string> => {
         const id = 's'.repeat(25) as SecretId;
-        const lines = Object.entries({ '': '', ...files }).map(([name, data]) =>
-          `${JSON.stringify({ name, data, type: name === '' ? 'directory' : 'file', mode: 0o700, uid: 7, gid: 7, isSeed: false })}\n`);
-        const task = inShop(shell(`cd /c/files && ${script}`, {
-          user: '7',
-          mounts: [{ type: 'volume', source, target: '/c', readOnly: false, volume: { uid: 7 } }],
-          secrets: [{ id, name: 's', file: { name: partTarget(source, 0), uid: '0', gid: '0', mode: 0o400 } }],
-        }));
-        await runtime.create(task, { ...plainSetup, secrets: new Map([[id, gzipSync(lines.join(''))]]) }, signal());
+        const lines = Object.entries({ '': '', ...files }).map(
+          ([name, data]) =>
+            `${JSON.stringify({ name, data, type: name === '' ? 'directory' : 'file', mode: 0o700, uid: 7, gid: 7, isSeed: false })}\n`,
+        );
+        const task = inShop(
+          shell(`cd /c/files && ${script}`, {
+            user: '7',
+            mounts: [{ type: 'volume', source, target: '/c', readOnly: false, volume: { uid: 7 } }],
+            secrets: [
+              { id, name: 's', file: { name: partTarget(source, 0), uid: '0', gid: '0', mode: 0o400 } },
+            ],
+          }),
+        );
+        await runtime.create(
+          task,
+          { ...plainSetup, secrets: new Map([[id, gzipSync(lines.join(''))]]) },
+          signal(),
+        );
         await runtime.start(task.id, signal());
         await waitFor('its exit', async () => (await runtime.inspect(task.id, signal()))?.phase === 'exited');
         const state = await runtime.inspect(task.id, signal());
@@ -185,16 +202,24 @@ function engineTests(): void {
 
     test('a bind that a project could write is remembered, and reported while it has files', async (t) => {
       const dataDir = mkdtempSync(join(tmpdir(), 'swarmd-bound-'));
-      const own = new DockerRuntime({ engineHost: `unix://${engine.socketPath}`, nodeId, clusterId: 'c1', dataDir }, { clock: systemClock(), log: silentLogger });
+      const own = new DockerRuntime(
+        { engineHost: `unix://${engine.socketPath}`, nodeId, clusterId: 'c1', dataDir },
+        { clock: systemClock(), log: silentLogger },
+      );
       t.after(() => own.close().then(() => rmSync(dataDir, { recursive: true })));
       const source = join(dataDir, 'data');
       mkdirSync(source);
-      const task = inShop(shell('true', { mounts: [{ type: 'bind', source, target: '/d', readOnly: false }] }));
+      const task = inShop(
+        shell('true', { mounts: [{ type: 'bind', source, target: '/d', readOnly: false }] }),
+      );
       await own.create(task, plainSetup, signal());
       await own.remove(task.id, signal());
       assert.deepEqual(await boundPaths(dataDir, 'shop'), []);
       writeFileSync(join(source, 'rows'), '');
-      assert.deepEqual([await boundPaths(dataDir, 'shop'), await boundPaths(dataDir, 'bank')], [[source], []]);
+      assert.deepEqual(
+        [await boundPaths(dataDir, 'shop'), await boundPaths(dataDir, 'bank')],
+        [[source], []],
+      );
     });
 
     test('another node’s containers on the same engine are not listed', async () => {

@@ -1,6 +1,6 @@
 /** The limits and defaults of docs/reference/limits.md, with the values that the code uses. */
 import { REPOSITORY_PACKAGES_MAX } from '../../src/cli/commands/package/catalogue.ts';
-import { SENT_BYTES_MAX, SENT_FILES_MAX } from '../../src/cli/commands/project/binds/reader.ts';
+import { SENT_BYTES_MAX, SENT_FILES_MAX, SENT_PACKED_BYTES_MAX } from '../../src/model/stack/bundle.ts';
 import { STACK_NAME_MAX } from '../../src/stacks/compose/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../src/stacks/compose/package/package.ts';
 import { ENV_EXPANSION_MAX } from '../../src/stacks/compose/env-file.ts';
@@ -351,7 +351,7 @@ const blocks: readonly string[] = [
     ['services, networks, secrets and configs of a stack', count(STACK_OBJECTS_MAX), 'rejected'],
     [
       'the files that a remote `up` sends',
-      `${SENT_FILES_MAX.toLocaleString('en-US')} with their directories, ${size(SENT_BYTES_MAX)}; each is a secret`,
+      `${SENT_FILES_MAX.toLocaleString('en-US')} with their directories, ${size(SENT_BYTES_MAX)}, ${size(SENT_PACKED_BYTES_MAX)} compressed`,
       'refused',
     ],
     ['a stack as JSON, with its secrets and configs in base64', size(STACK_REQUEST_BYTES_MAX), 'rejected'],

@@ -308,7 +308,8 @@ function withStatus(
   const facts = observed === null ? {} : withFacts(observed, state);
   // `up` reports the warnings of one-shots too.
   const isDone = state === 'complete' && local.task !== null && isOfProject(local.task.serviceAnnotations);
-  const note = observed?.note === undefined || (isTerminalState(state) && !isDone) ? '' : ` (${observed.note})`;
+  const note =
+    observed?.note === undefined || (isTerminalState(state) && !isDone) ? '' : ` (${observed.note})`;
   const { healthy: _, ...kept } = local.status;
   const status: TaskStatus = {
     ...(isTerminalState(state) ? kept : local.status),

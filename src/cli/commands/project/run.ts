@@ -4,6 +4,7 @@ import { failedPrecondition } from '../../../base/errors.ts';
 import { imageName } from '../../../model/images/reference.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ObjectChange } from '../../../model/stack/api.ts';
+import { warningsOf } from '../../../model/status/texts.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { splitVersion } from '../../../stacks/plan/file-versions.ts';
@@ -15,7 +16,7 @@ import { endpointOf, isRemote } from '../../connection/host.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError } from '../../output/format.ts';
+import { printError, printWarnings } from '../../output/format.ts';
 import { runTerminalSession } from '../../terminal-session.ts';
 import { buildImages, keepBuiltImages } from '../image/build.ts';
 import { listPushed } from '../image/pushed.ts';
@@ -76,12 +77,13 @@ async function runOnce(
   const constraints = await nodeConstraints(api, plan.name, spec, flags.volume.length > 0);
   const job = oneOffSpec(flags.deps ? spec : { ...spec, dependsOn: [] }, { ...overrides, constraints });
   const { tty = false, openStdin: stdin = false } = overrides.container;
-  return await withOneOff(cli, api, job, flags.withRegistryAuth === true, ({ id }) =>
-    runTerminalSession(
+  return await withOneOff(cli, api, job, flags.withRegistryAuth === true, (task) => {
+    printWarnings(cli, warningsOf(task.status));
+    return runTerminalSession(
       cli,
       (size) => {
         const channel = api.openChannel(
-          { ref: id, purpose: { kind: 'attach', stdin } },
+          { ref: task.id, purpose: { kind: 'attach', stdin } },
           { signal: cli.interrupt },
         );
         // Channel errors surface where its output is read.
@@ -89,8 +91,8 @@ async function runOnce(
         return channel;
       },
       { stdin, tty, detachKeys: null },
-    ),
-  );
+    );
+  });
 }
 
 function requireRunnable({ name, task, selector }: ServiceSpec): void {

@@ -16,7 +16,6 @@ import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { listPushed } from '../image/pushed.ts';
 import { clusterLevel } from '../stack/managers.ts';
-import { clusterLevel } from '../stack/managers.ts';
 import { bindReader } from './binds/reader.ts';
 import { replaceBinds } from './binds/replace.ts';
 import { bindUses } from './binds/uses.ts';
@@ -54,7 +53,8 @@ export async function keepWithData(
     inventory: withoutStaleRecords(found),
     reader: bindReader(),
     isRemote: isRemote(endpoint),
-    hasBundles: isRemote(endpoint) && (await clusterLevel(api)) >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
+    hasBundles:
+      level >= LEVEL_0_3 && !nodes.some((node) => node.status.state === 'ready' && predatesProjects(node)),
   });
   const { relativeBinds } = plan;
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));

@@ -45,13 +45,18 @@ export async function waitForStack(
 ): Promise<number> {
   if (deployed === null) return 0;
   const exitCode = options.detach ? 0 : await waitForOutcome(cli, api, deployed, options);
-  if (!options.detach && options.retry === true && !cli.interrupt.aborted) await reportTaskWarnings(cli, api, deployed);
+  if (!options.detach && options.retry === true && !cli.interrupt.aborted)
+    await reportTaskWarnings(cli, api, deployed);
   if (deployed.hasRoutes === true) await reportRoutes(cli, api, { stack: deployed.stack }, options.quiet);
   return exitCode;
 }
 
 /** What only the nodes can tell, such as files that they did not update. */
-async function reportTaskWarnings(cli: CliEnv, api: ApiConnection, { stack, services }: Deployed): Promise<void> {
+async function reportTaskWarnings(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack, services }: Deployed,
+): Promise<void> {
   const tasks = (await api.call('task.list', { service: null, node: null, stack }))
     .filter(({ serviceAnnotations }) => services.includes(serviceAnnotations.name))
     .sort((a, b) => a.meta.createdAt - b.meta.createdAt);

@@ -190,13 +190,17 @@ test('an older node gets only read-only copies', async (t) => {
 test('no new volume replaces a directory in which the removed project wrote', async (t) => {
   const { cli, store, seen, up } = await project(t);
   const upAgain: typeof up = (...args) => {
- cli.interceptors.set('volume.inventory', async (call) => {
-    const found = (await call()) as StackInventory;
-    return { ...found, nodes: found.nodes.map((node) => ({ ...node, boundPaths: ['/srv/shop/data'] })) };
-  });
-return up(...args); };
+    cli.interceptors.set('volume.inventory', async (call) => {
+      const found = (await call()) as StackInventory;
+      return { ...found, nodes: found.nodes.map((node) => ({ ...node, boundPaths: ['/srv/shop/data'] })) };
+    });
+    return up(...args);
+  };
   for (const bind of ['./data:/d', '.:/app'])
-    assert.match(await upAgain({ db: [bind] }, 1), /would start without the files in \/srv\/shop\/data on node/);
+    assert.match(
+      await upAgain({ db: [bind] }, 1),
+      /would start without the files in \/srv\/shop\/data on node/,
+    );
   assert.deepEqual([...store.all('service')], []);
   await upAgain({ db: ['/srv/shop/data:/d', './other:/o'] });
   assert.deepEqual(seen('db'), { '/d': '/srv/shop/data', '/o': 'shop_bind.other' });
@@ -277,7 +281,7 @@ test('a real bind that may have been written is not replaced unasked', async (t)
 });
 
 test('what cannot be sent is refused, and nothing is stored', async (t) => {
-  const { store, at, write, up } = await project(t, {
+  const { store, at, up } = await project(t, {
     '../key': 'k',
     'big/f': '',
     'www/a': 'a',
