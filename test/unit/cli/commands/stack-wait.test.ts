@@ -16,8 +16,10 @@ async function redeploy(before: string, after: string) {
   await cluster.apply(target(`services: {${after}}`), { atomicTimeoutMs: TIMEOUT_MS });
   const clock = new ManualClock(cluster.log.nowMs);
   let printed = '';
+  let printedAt = 0;
   const cli = new TestCli().cliEnv((_, text) => {
     printed += text;
+    printedAt = cluster.log.nowMs;
   });
   const services = cluster.store.all('service').map(({ spec }) => spec.name);
   const waiting = waitForStack(
@@ -30,16 +32,18 @@ async function redeploy(before: string, after: string) {
     await cluster.run(1);
     clock.advance(1_000);
   }
-  return { outcome: [await waiting, cluster.store.get('stack', 'shop')?.atomic?.state], printed };
+  const lagMs = printedAt - (cluster.store.byName('service', 'shop_w')?.updateStatus?.completedAt ?? 0);
+  return { outcome: [await waiting, cluster.store.get('stack', 'shop')?.atomic?.state], printed, lagMs };
 }
 
-test('a monitor period may outlast the timeout', async () => {
-  const { outcome, printed } = await redeploy(
+test('a monitor period may outlast the timeout, and passes once', async () => {
+  const { outcome, printed, lagMs } = await redeploy(
     'w: {image: a}',
     'w: {image: b, deploy: {update_config: {monitor: 12s}}}',
   );
   assert.deepEqual(outcome, [0, 'succeeded']);
   assert.match(printed, /shop_w: running\n$/);
+  assert.ok(lagMs <= 2_000, `${lagMs} ms of the fake clock`);
 });
 
 test('a service that does not come up in time is rolled back', async () => {
