@@ -8,18 +8,13 @@ import { printError } from '../../output/format.ts';
 import { buildImages, keepBuiltImages } from '../image/build.ts';
 import { prepareBinds } from '../stack/binds.ts';
 import { PROFILE } from '../stack/compose-files.ts';
-import {
-  type DeployOptions,
-  deployOptionsOf,
-  REGISTRY_AUTH,
-  TIMEOUT,
-  withResolveFlag,
-} from '../stack/deploy-options.ts';
+import { type DeployOptions, REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
 import { applyStack, deployStack, reportWarnings } from '../stack/deployment.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { nameOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { type ProjectFlags, withProjectFlags } from './find-project.ts';
 import { restartService } from './lifecycle.ts';
+import { projectOptionsOf } from './moved-tags.ts';
 import { INTERRUPTED } from './one-off.ts';
 import { loadSelection, partOf } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
@@ -78,7 +73,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   const flags = command.opts<UpFlags>();
   const prune = flags.removeOrphans === true;
   const options = {
-    ...deployOptionsOf(cli, command),
+    ...projectOptionsOf(cli, command),
     prune,
     detach: !flags.wait,
     showDiff: true,

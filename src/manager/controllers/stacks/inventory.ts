@@ -1,13 +1,13 @@
 /**
  * Asks every node what it holds of a stack.
  * Invariant: a caller with stack patterns learns only of volumes that the stack may mount, and only an admin learns the
- * names of containers and which images an engine has.
+ * names of containers and which images an engine has, apart from versions of those that the stack runs.
  */
 import { Semaphore } from '../../../base/semaphore.ts';
 import { isInScope } from '../../../model/access/caller.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
 import { imageReferenceProblem } from '../../../model/image-reference.ts';
-import type { ClusterNode, VolumeLocation } from '../../../model/objects.ts';
+import { type ClusterNode, STACK_IMAGE_LABEL, type VolumeLocation } from '../../../model/objects.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
 import {
   INVENTORY_METHOD,
@@ -24,6 +24,7 @@ import { stackOf } from '../../admission/patterns.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { holderOf, locatesData, ownerOf } from '../../planning/scheduler/volume-data.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
 
 const ANSWER_TIMEOUT_MS = 10_000;
 const QUERIES_IN_FLIGHT_MAX = 128;
@@ -42,10 +43,13 @@ export async function stackInventory(
       state.isGranted(stack, need('volume', name).grant),
   );
   const seesEngine = isPermitted(caller, 'engine.read');
+  const tags = new Set(objectsOf(view, stack).services.map(({ spec }) => spec.labels[STACK_IMAGE_LABEL]));
+  const isVisible = (image: string): boolean =>
+    seesEngine || (image.includes('@') && tags.has(image.split('@')[0]));
   const query = {
     stack,
     volumes: searched,
-    images: images.filter((image) => seesEngine && imageReferenceProblem(image) === null),
+    images: images.filter((image) => isVisible(image) && imageReferenceProblem(image) === null),
   };
   const known = Map.groupBy(view.all('volume'), volumeName);
   const inFlight = new Semaphore(QUERIES_IN_FLIGHT_MAX);

@@ -585,3 +585,31 @@ test('services are joined through a directory only if one of the two writes it',
   await up();
   assert.deepEqual(homes(), { writer: 'far', parent: 'far', sibling: 'vm', namesake: 'vm' });
 });
+
+test('a tag that has moved upgrades a service only after a pull, on request, or through the shortcut', async (t) => {
+  const { cli, store, far, write, run } = await site(t);
+  const digestOf = (version: string) => `sha256:${version.repeat(64)}`;
+  const versions = () =>
+    Array.from(store.all('service'), ({ spec }) => spec.task.container.image.at(-1)).join('');
+  const up = (version: string, ...args: string[]) => {
+    const body = { Descriptor: { digest: digestOf(version) } };
+    cli.askEngine = (path) => ({ status: path.startsWith('/distribution/') ? 200 : 404, body });
+    return run(0, ...args, '--no-wait');
+  };
+  write({ db: {} });
+  cli.node.caller = aCaller('deployer');
+  await up('1', 'compose', 'up');
+  write({ db: {}, tool: {} });
+  assert.match(await up('2', 'compose', 'up'), /keeping the deployed x;/);
+  assert.equal(versions(), '11');
+  far.images.set(`x@${digestOf('2')}`, { RepoDigests: [`x@${digestOf('2')}`] });
+  await up('2', 'compose', 'up');
+  assert.equal(versions(), '22');
+  await up('3', 'compose', 'up', '--pull', 'always');
+  assert.equal(versions(), '33');
+  assert.match(await up('4', 'up'), /warning: upgrading to the registry's newer x;/);
+  assert.equal(versions(), '44');
+  write({ db: {}, tool: { pull_policy: 'always' } });
+  await up('5', 'compose', 'up');
+  assert.equal(versions(), '45');
+});
