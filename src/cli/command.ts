@@ -209,9 +209,6 @@ const ARGUMENT_CODES = new Set([
   'commander.unknownCommand',
 ]);
 
-/** Commands under which an unknown subcommand may be a Docker command with another name here. */
-const DOCKER_HINT_PARENTS = new Set(['swarmd', 'swarmd service', 'swarmd stack']);
-
 function toUsageError(error: CommanderError, at: Command): Error {
   // Commander also throws after it has printed help or the version.
   if (error.exitCode === 0 || error.code === 'commander.help') return error;
@@ -221,7 +218,7 @@ function toUsageError(error: CommanderError, at: Command): Error {
   const word = /^unknown command '(.*)'$/.exec(what)?.[1] ?? '';
   const flag = /^unknown option '(--?[\w-]+)/.exec(what)?.[1] ?? '';
   const hint =
-    (DOCKER_HINT_PARENTS.has(command) ? dockerCommandHint(word) : undefined) ??
+    dockerCommandHint(word, command) ??
     dockerFlagHint(flag, has) ??
     (error.code === 'commander.excessArguments' && has('--compose-file')
       ? 'Pass compose files with -c'

@@ -18,9 +18,33 @@ const COMMANDS: Readonly<Record<string, string>> = {
   version: '--version',
 };
 
-/** A sentence that names the equivalent of Docker's command `word`; undefined if there is none. */
-export function dockerCommandHint(word: string): string | undefined {
-  return Object.hasOwn(COMMANDS, word) ? `Use "swarmd ${COMMANDS[word]}"` : undefined;
+const COMPOSE_COMMANDS: Readonly<Record<string, string>> = {
+  attach: 'attach',
+  create: 'up',
+  events: 'events',
+  images: 'compose config --images',
+  kill: 'compose stop -t 0',
+  ls: 'stack ls',
+  port: 'compose ps',
+  push: 'compose build',
+  rm: 'down" or "swarmd service rm',
+  scale: 'up --no-recreate --scale SERVICE=REPLICAS',
+  top: 'compose exec SERVICE ps',
+  version: '--version',
+  volumes: 'volume ls',
+};
+
+const COMMANDS_UNDER: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  swarmd: COMMANDS,
+  'swarmd service': COMMANDS,
+  'swarmd stack': COMMANDS,
+  'swarmd compose': COMPOSE_COMMANDS,
+};
+
+/** A sentence that names the equivalent of Docker's command `word` under `parent`; undefined if there is none. */
+export function dockerCommandHint(word: string, parent = 'swarmd'): string | undefined {
+  const commands = COMMANDS_UNDER[parent] ?? {};
+  return Object.hasOwn(commands, word) ? `Use "swarmd ${commands[word]}"` : undefined;
 }
 
 /** Flags of `docker run` and other orchestrators, and their equivalents for services. */

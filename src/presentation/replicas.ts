@@ -1,6 +1,7 @@
 /** A service's task counts as text. */
 import type { ServiceView } from '../model/api.ts';
 import { isExternal } from '../model/network/selector.ts';
+import { isOfProject } from '../model/stack/project.ts';
 
 /** `3/5`, `3/5 (max 2 per node)`, `1/1 (3/5 completed)`. */
 export function replicasText(service: ServiceView): string {
@@ -11,7 +12,13 @@ export function replicasText(service: ServiceView): string {
   const counts = `${running}/${desired}`;
   if (mode.kind === 'replicated-job') return `${counts} (${completed}/${mode.totalCompletions} completed)`;
   if (mode.kind === 'global-job') return `${counts} (${completed}/${desired} completed)`;
-  if (service.runsOnce === true)
+  if (
+    service.runsOnce === true ||
+    (mode.kind === 'replicated' &&
+      isOfProject(service.spec) &&
+      completed > 0 &&
+      running + completed <= desired)
+  )
     return `${running}/${desired - completed} (${completed}/${desired} completed)`;
   const most = task.placement.maxReplicasPerNode;
   return mode.kind === 'replicated' && most > 0 ? `${counts} (max ${most} per node)` : counts;

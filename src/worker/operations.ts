@@ -34,6 +34,7 @@ import { type Borrowed, borrowed, withMounts } from './core/sharing.ts';
 import { Semaphore } from '../base/semaphore.ts';
 import type { RequestDrain } from './tasks/draining.ts';
 import { taskDraining } from '../model/routes/task-ports.ts';
+import { stopTimeoutMs } from '../model/stack/stop-timeout.ts';
 
 export interface OperationDependencies {
   readonly runtimes: readonly Runtime[];
@@ -141,7 +142,8 @@ export class OperationRunner {
 
   async #perform(effect: RunEffect, abort: AbortController): Promise<WorkerEvent> {
     const { taskId, task, operation, runtime: kind } = effect;
-    const graceMs = operation === 'stop' && task !== null ? stopTimeMs(task.spec) : 0;
+    const graceMs =
+      operation === 'stop' && task !== null ? stopTimeMs(task.spec) + (this.#stopTimeoutMs(task) ?? 0) : 0;
     try {
       // Outside the concurrency limit, so that a slow request delays the stop of its own task only.
       const drained = operation === 'stop' ? this.#drain(effect, abort) : null;
@@ -173,6 +175,10 @@ export class OperationRunner {
       const state = await this.#runtime(effect.runtime).inspect(task.id, abort.signal);
       if (state !== null) await drain.finished(task, state, draining, network, abort.signal);
     });
+  }
+
+  #stopTimeoutMs(task: Task): number | undefined {
+    return stopTimeoutMs(task, this.#dependencies.assignments().service.get(task.serviceId)?.stopTimeout);
   }
 
   #withTimeout<T>(
@@ -221,7 +227,9 @@ export class OperationRunner {
         return applyProbes(runtime, taskId, await this.#listen(runtime, required(task), signal));
       case 'stop':
         if (task !== null) await this.#accept(runtime, task, signal);
-        await (task === null ? runtime.stop(taskId, signal) : this.#stopHooks.stop(runtime, task, signal));
+        await (task === null
+          ? runtime.stop(taskId, signal)
+          : this.#stopHooks.stop(runtime, task, signal, this.#stopTimeoutMs(task)));
         break;
       case 'remove':
         await runtime.remove(taskId, signal);

@@ -11,6 +11,7 @@ import { namePattern, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { isNamedVolume } from '../../model/workload/volumes.ts';
 import { filesOfRoute } from '../../model/routes/files.ts';
+import { ONE_OFF_LABEL, originOf } from '../../model/stack/one-off.ts';
 
 function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec) => Need[]): Need[] {
   return [
@@ -88,7 +89,13 @@ export function foreignReferences(state: ProposedState, spec: ServiceSpec): Need
     return term.service !== undefined && service(term.service).length === 0 ? [] : [need('anti-affinity')];
   };
   const { networks, shares = [], placement } = spec.task;
+  // Network policies admit a one-off wherever they admit its origin.
+  const origin = originOf(spec);
+  const isForeign = origin !== undefined && service(origin).length > 0;
   return [
+    ...(isForeign
+      ? [{ setting: 'labels', grant: null, why: `${ONE_OFF_LABEL} names a service of another stack` }]
+      : []),
     ...inContainers(spec, ({ secrets, configs, privileges, labels }) => [
       ...below(
         'secrets',

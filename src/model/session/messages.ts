@@ -26,6 +26,7 @@ import { isDesired } from '../task-state.ts';
 import type { NetworkPolicy } from '../network/network-policy.ts';
 import type { Draining } from '../routes/task-ports.ts';
 import type { Selection, SelectorRecord } from '../network/selector-records.ts';
+import type { StopTimeout } from '../stack/stop-timeout.ts';
 
 export interface SessionRequest {
   readonly description: NodeDescription;
@@ -122,6 +123,7 @@ export interface ServiceRecord {
   /** Set for a selector service. Its endpoints are those that name it in `selectedBy`. */
   readonly selector?: SelectorRecord;
   readonly networkPolicy?: NetworkPolicy;
+  readonly stopTimeout?: StopTimeout;
 }
 
 /**

@@ -63,11 +63,16 @@ export class StopHooks {
     this.#log = log;
   }
 
-  async stop(runtime: Runtime, task: Task, signal: AbortSignal): Promise<void> {
-    const hooked = [...namedContainers(task.spec)].flatMap(([name, { hooks, stopGraceMs }]) =>
-      hooks?.preStop === undefined || stopGraceMs === 0 ? [] : [{ name, action: hooks.preStop, stopGraceMs }],
-    );
-    if (hooked.length === 0) return await runtime.stop(task.id, signal);
+  /** `timeoutMs` replaces the grace period of the main container. */
+  async stop(runtime: Runtime, task: Task, signal: AbortSignal, timeoutMs?: number): Promise<void> {
+    const timeoutOf = (name: string): number | undefined => (name === '' ? timeoutMs : undefined);
+    const hooked = [...namedContainers(task.spec)].flatMap(([name, { hooks, stopGraceMs: ownMs }]) => {
+      const stopGraceMs = timeoutOf(name) ?? ownMs;
+      return hooks?.preStop === undefined || stopGraceMs === 0
+        ? []
+        : [{ name, action: hooks.preStop, stopGraceMs }];
+    });
+    if (hooked.length === 0 && timeoutMs === undefined) return await runtime.stop(task.id, signal);
     const running = runningNames(await runtime.inspect(task.id, signal));
     const ended = this.#ended.getOrInsert(task.id, new Map());
     const stopped = new AbortController();
@@ -90,7 +95,7 @@ export class StopHooks {
     }
     try {
       await runtime.stop(task.id, signal, async (name) => {
-        const leftMs = (await graces.get(name)) ?? ended.get(name);
+        const leftMs = (await graces.get(name)) ?? ended.get(name) ?? timeoutOf(name);
         signal.throwIfAborted();
         return leftMs;
       });

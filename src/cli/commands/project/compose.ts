@@ -12,16 +12,16 @@ import { registerProjectLogs } from './logs.ts';
 import { registerProjectPs } from './ps.ts';
 import { registerProjectRun } from './run.ts';
 import { registerUp } from './up.ts';
+import { withOtherFlags } from './other-flags.ts';
 
 export function registerCompose(program: SwarmdCommand, run: Run): void {
   const compose = program.sub('compose', 'operate the Compose project of this directory');
-  withProjectFlags(compose)
+  withOtherFlags(withProjectFlags(compose))
     .list('--profile <name>', PROFILE)
     .value('--project-directory <dir>', "base of relative paths (default: the first file's directory)")
     .value('--ansi <when>', 'has no effect: NO_COLOR turns colors off')
     .value('--progress <type>', 'has no effect: progress is plain without a terminal')
-    .flag('--compatibility', 'has no effect: `deploy` always applies')
-    .refuses({ '--dry-run': 'only "up" has it, after its name' });
+    .flag('--compatibility', 'has no effect: `deploy` always applies');
   withConnectionFlags(compose).hook('preAction', (_group, verb) => {
     const [before, after] = [compose.opts<Record<string, string[]>>(), verb.opts<Record<string, string[]>>()];
     for (const key of ['file', 'envFile', 'profile'])
@@ -40,4 +40,6 @@ export function registerCompose(program: SwarmdCommand, run: Run): void {
   registerProjectPull(compose, run);
   registerProjectConfig(compose, run);
   registerProjectCopy(compose, run);
+  // `up` and `down`, which are also shortcuts, have them already.
+  for (const verb of compose.commands as SwarmdCommand[]) if (verb.refused.size === 0) withOtherFlags(verb);
 }

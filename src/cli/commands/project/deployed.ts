@@ -12,7 +12,7 @@ import { type ProjectFlags, projectName } from './find-project.ts';
 export const SERVICES_ARGUMENT = ['[service...]', 'names in the compose file (default: all)'] as const;
 export const INDEX_FLAG = ['--index <number>', 'the replica, from 1'] as const;
 
-/** On a service that `stop` has scaled to 0: its number of replicas. */
+/** On a service that `stop` has stopped: its number of replicas, or `global`. */
 export const STOPPED_LABEL = 'swarmd.stopped';
 
 export interface DeployedProject {
@@ -66,6 +66,12 @@ export async function findDeployed(
 /** Also while it waits for its first health check. */
 export function hasStarted(task: Task): boolean {
   return isLive(task) && (task.status.state === 'running' || task.status.state === 'starting');
+}
+
+/** Whether the service was stopped or has ended. */
+export function isStartable({ id, spec }: ServiceView, tasks: readonly Task[]): boolean {
+  const own = tasks.filter(({ serviceId }) => serviceId === id);
+  return !spec.schedule && !own.some(isLive) && (own.length > 0 || STOPPED_LABEL in spec.labels);
 }
 
 export function indexOf(command: SwarmdCommand): number | null {

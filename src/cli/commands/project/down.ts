@@ -1,7 +1,7 @@
 /** `swarmd down`: removes the stack of the Compose project in the working directory. */
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { type Run, type SwarmdCommand } from '../../command.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
@@ -9,24 +9,40 @@ import { loadSources } from '../stack/compose-files.ts';
 import { removeExisting } from '../stack/remove.ts';
 import { announceVolumes, deleteVolumes } from './delete-volumes.ts';
 import { findProject, type ProjectFlags, projectName, withProjectFlags } from './find-project.ts';
+import { withOtherFlags } from './other-flags.ts';
+import { applyTimeout, STOP_TIMEOUT } from './stop-timeout.ts';
 
 export function registerDown(program: SwarmdCommand, run: Run): void {
   const command = program.sub(
     'down',
     'remove the stack of the compose file in this directory; its volumes stay, unless -v',
   );
-  withProjectFlags(command)
+  withOtherFlags(withProjectFlags(command))
+    .allowExcessArguments()
+    .value('-t, --timeout <seconds>', STOP_TIMEOUT)
+    .oneOf('--rmi <type>', 'only warns: nodes remove unused images themselves', ['local', 'all'])
     .flag('--remove-orphans', 'has no effect: all services of the stack are removed')
     .flag('-v, --volumes', "also delete the project's volumes on all nodes, except external and shared ones");
   withConnectionFlags(command).run(run, (_args, self) => down(run.cli, self));
 }
 
 async function down(cli: CliEnv, command: SwarmdCommand): Promise<number> {
-  const flags = command.opts<ProjectFlags & { readonly volumes?: boolean }>();
+  const flags = command.opts<
+    ProjectFlags & { readonly volumes?: boolean; readonly timeout?: string; readonly rmi?: string }
+  >();
+  if (command.args.length > 0)
+    throw new UsageError(
+      '"down" removes the whole project; for one service, use "swarmd compose stop SERVICE" or "swarmd service rm"',
+      fullName(command),
+      1,
+    );
+  if (flags.rmi !== undefined)
+    printError(cli, 'warning: --rmi removes no image; see "swarmd image ls" for those that were built');
   const name = await projectName(cli, flags);
   return await withApi(command, cli, async (api) => {
     const volumes =
       flags.volumes === true ? await announceVolumes(cli, api, name, await declaredServices(cli, flags)) : [];
+    if (flags.timeout !== undefined) await applyTimeout(cli, api, name, flags.timeout);
     const isRemoved = await removeProject(cli, api, name);
     return (await deleteVolumes(cli, api, name, volumes)) && isRemoved ? 0 : 1;
   });

@@ -1,4 +1,5 @@
 /** `compose exec` and `compose cp`. */
+import { Option } from 'commander';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { CliEnv } from '../../context.ts';
@@ -20,6 +21,8 @@ export function withSessionFlags(command: SwarmdCommand): SwarmdCommand {
     .flag('-i, --interactive', 'forward standard input (default)', true)
     .option('-t, --tty', 'allocate a pseudo-terminal if input and output are terminals (default)')
     .flag('-T, --no-tty', 'allocate no pseudo-terminal', true)
+    .addOption(new Option('--no-TTY').hideHelp())
+    .on('option:no-TTY', () => command.setOptionValue('tty', false))
     .list('-e, --env <NAME[=VALUE]>', 'set an environment variable')
     .value('-u, --user <user[:group]>', 'user to run as')
     .value('-w, --workdir <dir>', 'working directory inside the container')
@@ -46,8 +49,7 @@ export function registerProjectExec(compose: SwarmdCommand, run: Run): void {
     .argument('<service>', 'name in the compose file')
     .argument('<command...>', 'command and arguments')
     .flag('-d, --detach', 'start the command in the background')
-    .value(...INDEX_FLAG)
-    .refuses({ '--privileged': 'a command has the privileges of its service' });
+    .value(...INDEX_FLAG);
   runWithApi(withSessionFlags(command), run, async (api, cli, [key = '', ...words]) => {
     const [task] = await runningTasks(cli, api, command, key);
     return await exec(cli, command, task.id, words, {
@@ -62,11 +64,7 @@ export function registerProjectCopy(compose: SwarmdCommand, run: Run): void {
     .sub('cp', "copy files to all of a service's replicas, or from its first")
     .argument('<source>', 'SERVICE:PATH or PATH; - is a tar archive from standard input')
     .argument('<target>', 'PATH or SERVICE:PATH; - is a tar archive to standard output')
-    .value(...INDEX_FLAG)
-    .refuses({
-      '-a, --archive': 'to keep owners, pass a tar archive with -',
-      '-L, --follow-link': "name the link's target",
-    });
+    .value(...INDEX_FLAG);
   runWithApi(command, run, async (api, cli, [source = '', target = '']) => {
     const [from, to] = [parseCopyEnd(source), parseCopyEnd(target)];
     const usage = (message: string): Error => new UsageError(message, fullName(command), 1);

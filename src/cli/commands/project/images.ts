@@ -14,7 +14,7 @@ import { buildImages } from '../image/build.ts';
 import { REGISTRY_AUTH } from '../stack/deploy-options.ts';
 import { hasStarted, SERVICES_ARGUMENT } from './deployed.ts';
 import { withLocalValues } from './exec.ts';
-import { requireOneOffs, withOneOff } from './one-off.ts';
+import { requireProjectNodes, withOneOff } from './one-off.ts';
 import { loadSelection, partOf } from './selection.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
@@ -36,8 +36,7 @@ export function registerProjectBuild(compose: SwarmdCommand, run: Run): void {
     .flag('--no-cache', 'build every step again')
     .flag('--pull', 'look for newer base images')
     .flag('--with-dependencies', 'also those of the services that they depend on')
-    .flag('-q, --quiet', 'show the output only of a build that fails')
-    .refuses({ '--push': 'nodes get the images from the cluster; use "docker push" for a registry' });
+    .flag('-q, --quiet', 'show the output only of a build that fails');
   runWithApi(command, run, async (api, cli, keys) => {
     const flags = command.opts<BuildFlags>();
     const args = keyValues('build-arg', withLocalValues(cli, flags.buildArg));
@@ -97,7 +96,7 @@ async function pull(
     plan,
     flags.includeDeps === true ? withPrerequisites(plan.services, names) : names,
   );
-  await requireOneOffs(api);
+  await requireProjectNodes(api);
   const tasks = (await api.call('task.list', { service: null, node: null, stack: plan.name })).filter(
     hasStarted,
   );
@@ -117,9 +116,7 @@ async function pull(
   let exitCode = 0;
   for (const job of jobs.values()) {
     try {
-      const { nodeId } = await withOneOff(cli, api, job, flags.withRegistryAuth === true, (task) =>
-        Promise.resolve(task),
-      );
+      const { nodeId } = await withOneOff(cli, api, job, flags, (task) => Promise.resolve(task));
       const { hostname } = (await api.call('node.inspect', { ref: nodeId })).description;
       if (flags.quiet !== true) printError(cli, `Pulled ${job.task.container.image} on ${hostname}`);
     } catch (error) {

@@ -1,16 +1,15 @@
-/** `compose stop`, `start` and `restart`. A stopped service has no replicas, and a label says how many it had. */
+/** `compose stop`, `start` and `restart`. */
 import { sleep } from '../../../base/clock.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
 import { isPod } from '../../../model/pod.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
+import type { Labels } from '../../../model/meta.ts';
 import { prerequisitesOf, withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isOfProject, predatesProjects } from '../../../model/stack/project.ts';
 import { hasEnded, isLive, isStopped } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
-import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -18,67 +17,57 @@ import { printError, printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { plainDeployOptions } from '../stack/deploy-options.ts';
 import { waitForStack } from '../stack/wait.ts';
-import { type DeployedProject, findDeployed, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
-import { INTERRUPTED } from './one-off.ts';
+import { type DeployedProject, findDeployed, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
+import { INTERRUPTED, removeOneOff } from './one-off.ts';
+import { changeService, restarted, stopped, withLabels } from './change.ts';
+import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
+import { parseDurationMs } from '../../../model/quantities.ts';
+import { unwrap } from '../../flags/values.ts';
+
+interface Flags {
+  readonly force?: boolean;
+  readonly deps?: boolean;
+  readonly timeout?: string;
+  readonly waitTimeout?: string;
+}
 
 export function registerLifecycle(compose: SwarmdCommand, run: Run): void {
   const verb = (
     name: string,
     description: string,
-    work: (cli: CliEnv, api: ApiConnection, project: DeployedProject, force: boolean) => Promise<number>,
+    work: (cli: CliEnv, api: ApiConnection, project: DeployedProject, flags: Flags) => Promise<number>,
   ): SwarmdCommand => {
     const command = compose.sub(name, description).argument(...SERVICES_ARGUMENT);
-    if (name === 'start') command.flag('--wait', 'has no effect: the command always waits');
+    if (name === 'start')
+      command
+        .flag('--wait', 'has no effect: the command always waits')
+        .value('--wait-timeout <seconds>', 'how long to wait');
     else
       command
         .flag('--force', 'go on even if anonymous volumes may be lost')
-        .refuses({ '-t, --timeout <seconds>': 'set stop_grace_period in the compose file' });
+        .value('-t, --timeout <seconds>', STOP_TIMEOUT);
     runWithApi(command, run, async (api, cli, keys) => {
       const project = await findDeployed(cli, api, command, keys);
+      const oneOff = keys.length > 0 && project.services.find(({ spec }) => isOneOff(spec));
+      if (oneOff && name !== 'stop')
+        throw failedPrecondition(`${oneOff.spec.name} runs only once; use "swarmd compose run"`);
       const services = project.services.filter(
-        ({ spec, launch }) => !isOneOff(spec) && !spec.selector && !launch,
+        ({ spec, launch }) => (keys.length > 0 || !isOneOff(spec)) && !spec.selector && !launch,
       );
-      return await work(cli, api, { ...project, services }, command.opts()['force'] === true);
+      return await work(cli, api, { ...project, services }, command.opts<Flags>());
     });
     return command;
   };
   verb('stop', 'stop services until "start" or "up"; their volumes stay', stop);
   verb('start', 'start stopped services, and those that they depend on', start);
-  verb('restart', 'replace the containers of services; their volumes stay', restart);
+  verb('restart', 'replace the containers of services; their volumes stay', restart).flag(
+    '--no-deps',
+    'refuse if "depends_on" would restart other services',
+  );
 }
 
 function namesOf(services: readonly ServiceView[]): string[] {
   return services.map(({ spec }) => spec.name);
-}
-
-function change(api: ApiConnection, ref: string, edit: (spec: ServiceSpec) => ServiceSpec): Promise<unknown> {
-  return retryOnConflict(async () => {
-    const { spec, meta } = await api.call('service.inspect', { ref });
-    return await api.call('service.update', { ref, version: meta.version, spec: edit(spec) });
-  });
-}
-
-/** Replaces the tasks of a service, or starts those of a stopped one. */
-export async function restartService(api: ApiConnection, ref: string): Promise<void> {
-  await change(api, ref, restarted);
-}
-
-function stopped(spec: ServiceSpec): ServiceSpec {
-  const { mode, labels } = spec;
-  if (mode.kind !== 'replicated' || mode.replicas === 0) return spec;
-  return {
-    ...spec,
-    mode: { ...mode, replicas: 0 },
-    labels: { ...labels, [STOPPED_LABEL]: String(mode.replicas) },
-  };
-}
-
-function restarted(spec: ServiceSpec): ServiceSpec {
-  const { [STOPPED_LABEL]: count, ...labels } = spec.labels;
-  const { mode, task } = spec;
-  if (count !== undefined && mode.kind === 'replicated' && mode.replicas === 0)
-    return { ...spec, labels, mode: { ...mode, replicas: Number(count) } };
-  return { ...spec, labels, task: { ...task, forceUpdate: task.forceUpdate + 1 } };
 }
 
 /** Compose keeps a stopped container. Says what goes with these, and throws if that may include volumes. */
@@ -128,17 +117,26 @@ async function stop(
   cli: CliEnv,
   api: ApiConnection,
   project: DeployedProject,
-  force: boolean,
+  { force = false, timeout }: Flags,
 ): Promise<number> {
   const isOver = ({ id, spec }: ServiceView): boolean =>
     isJob(spec) && !spec.schedule && project.tasks.every((task) => task.serviceId !== id || hasEnded(task));
-  let rest = project.services.filter((service) => !isOver(service));
-  const fixed = rest.filter(({ spec }) => spec.mode.kind !== 'replicated' || spec.autoscale !== undefined);
-  if (fixed.length > 0)
-    throw failedPrecondition(
-      `cannot stop ${namesOf(fixed).join(', ')}: only a service with a fixed number of replicas can be stopped; nothing was changed. Name the others, or use "swarmd down"`,
-    );
+  const labels = await timeoutLabels(api, project.stack, timeout);
+  const {
+    oneOffs = [],
+    left = [],
+    plain = [],
+  } = Object.groupBy(
+    project.services.filter((service) => !isOver(service)),
+    ({ spec }) =>
+      isOneOff(spec) ? 'oneOffs' : isJob(spec) || spec.autoscale !== undefined ? 'left' : 'plain',
+  );
+  let rest = plain;
   await announceLoss(cli, api, { ...project, services: rest }, { force, stops: true });
+  for (const service of oneOffs) {
+    await removeOneOff(cli, api, service);
+    printLine(cli, `Removed ${service.spec.name}`);
+  }
   const specs = project.all.map(({ spec }) => spec);
   // Dependants stop first, also indirect ones. The managers admit no cycle.
   while (rest.length > 0) {
@@ -149,11 +147,14 @@ async function stop(
       ),
     );
     const wave = rest.filter(({ spec }) => !needed.has(spec.name));
-    for (const { id } of wave) await change(api, id, stopped);
+    for (const { id } of wave) await changeService(cli, api, id, (spec) => withLabels(stopped(spec), labels));
     for (const service of wave) await awaitStop(cli, api, service);
     rest = rest.filter((service) => !wave.includes(service));
   }
-  return 0;
+  if (left.length === 0) return 0;
+  throw failedPrecondition(
+    `${namesOf(left).join(', ')} did not stop, because jobs and autoscaled services cannot; use "swarmd service rm" or "swarmd down"`,
+  );
 }
 
 async function awaitStop(cli: CliEnv, api: ApiConnection, { id, spec }: ServiceView): Promise<void> {
@@ -180,30 +181,45 @@ function inStartOrder({ all, services }: DeployedProject): ServiceView[] {
   return names.flatMap((name) => all.filter(({ spec }) => spec.name === name));
 }
 
-async function start(cli: CliEnv, api: ApiConnection, project: DeployedProject): Promise<number> {
+async function start(
+  cli: CliEnv,
+  api: ApiConnection,
+  project: DeployedProject,
+  { waitTimeout }: Flags,
+): Promise<number> {
   const { stack } = project;
+  const wait =
+    waitTimeout === undefined ? {} : { waitMs: unwrap('wait-timeout', parseDurationMs(`${waitTimeout}s`)) };
   if (project.all.length === 0) throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
   const tasks = await api.call('task.list', { service: null, node: null, stack });
-  const services = inStartOrder(project).filter(({ id, spec }) => {
-    const own = tasks.filter(({ serviceId }) => serviceId === id);
-    return !spec.schedule && !own.some(isLive) && (own.length > 0 || STOPPED_LABEL in spec.labels);
-  });
+  const services = inStartOrder(project).filter((service) => isStartable(service, tasks));
   await announceLoss(cli, api, { ...project, services, tasks }, { force: true, stops: false });
-  return await startAgain(cli, api, stack, services);
+  return await startAgain(cli, api, stack, services, wait);
 }
 
 async function restart(
   cli: CliEnv,
   api: ApiConnection,
   project: DeployedProject,
-  force: boolean,
+  { force = false, deps, timeout }: Flags,
 ): Promise<number> {
+  const labels = await timeoutLabels(api, project.stack, timeout);
+  const names = namesOf(project.services);
+  const followers = project.all.filter(
+    ({ spec }) =>
+      !names.includes(spec.name) && spec.dependsOn?.some((one) => one.restart && names.includes(one.service)),
+  );
+  if (deps === false && followers.length > 0)
+    throw failedPrecondition(
+      `${namesOf(followers).join(', ')} would restart too, because of "restart: true" in depends_on; nothing was changed`,
+    );
   await announceLoss(cli, api, project, { force, stops: false });
   return await startAgain(
     cli,
     api,
     project.stack,
     inStartOrder(project).filter((one) => project.services.includes(one)),
+    { labels },
   );
 }
 
@@ -212,14 +228,16 @@ async function startAgain(
   api: ApiConnection,
   stack: string,
   services: readonly ServiceView[],
+  { labels, waitMs }: { readonly labels?: Labels; readonly waitMs?: number },
 ): Promise<number> {
   if (services.length === 0) return 0;
-  for (const { id } of services) await restartService(api, id);
+  for (const { id } of services) await changeService(cli, api, id, (spec) => restarted(spec, labels));
   const names = namesOf(services);
   const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
   const deployed = { stack, services: names, changed: new Set(names), before, revision: null };
   const exitCode = await waitForStack(cli, api, deployed, {
     ...plainDeployOptions,
+    timeoutMs: waitMs || plainDeployOptions.timeoutMs,
     detach: false,
     strict: true,
   });

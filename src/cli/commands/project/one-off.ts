@@ -23,13 +23,21 @@ const ONE_OFFS_MAX = 99;
 const STEM_LENGTH_MAX = 56;
 const NO_NODE_WAIT_MS = 10_000;
 
-/** Throws unless every node knows one-offs: an older one would start the command without its client. */
-export async function requireOneOffs(api: ApiConnection): Promise<void> {
+/** Throws unless every node knows projects: an older one would start a one-off without its client. */
+export async function requireProjectNodes(api: ApiConnection, what = 'this command'): Promise<void> {
   const old = (await api.call('node.list', {})).find(predatesProjects);
   if (old !== undefined)
     throw failedPrecondition(
-      `this command needs feature level ${LEVEL_0_3} on all nodes; upgrade ${escapeValue(old.description.hostname)}`,
+      `${what} needs feature level ${LEVEL_0_3} on all nodes; upgrade ${escapeValue(old.description.hostname)}`,
     );
+}
+
+interface OneOffFlags {
+  readonly withRegistryAuth?: boolean;
+  /** The job's name in its project; by default a numbered one. */
+  readonly name?: string;
+  /** The job stays if `use` succeeds. */
+  readonly detach?: boolean;
 }
 
 /** Calls `use` once the container exists and waits for its client. */
@@ -37,19 +45,23 @@ export async function withOneOff<T>(
   cli: CliEnv,
   api: ApiConnection,
   spec: ServiceSpec,
-  withRegistryAuth: boolean,
+  flags: OneOffFlags,
   use: (task: Task) => Promise<T>,
 ): Promise<T> {
-  const service = await create(cli, api, spec, withRegistryAuth);
+  const service = await create(cli, api, spec, flags);
+  let stays = false;
   try {
-    return await use(await startingTask(cli, api, service));
+    const result = await use(await startingTask(cli, api, service));
+    stays = flags.detach === true;
+    return result;
   } finally {
-    await remove(cli, api, service).catch((error: unknown) =>
-      printError(
-        cli,
-        `warning: ${service.spec.name} may still exist, until the cluster removes it: ${errorMessage(error)}`,
-      ),
-    );
+    if (!stays)
+      await removeOneOff(cli, api, service).catch((error: unknown) =>
+        printError(
+          cli,
+          `warning: ${service.spec.name} may still exist, until the cluster removes it: ${errorMessage(error)}`,
+        ),
+      );
   }
 }
 
@@ -58,7 +70,7 @@ async function create(
   cli: CliEnv,
   api: ApiConnection,
   spec: ServiceSpec,
-  withRegistryAuth: boolean,
+  { withRegistryAuth = false, name: key }: OneOffFlags,
 ): Promise<ServiceView> {
   const auth = withRegistryAuth ? registryAuthFor(cli, spec.task.container.image) : {};
   const stem = spec.name.slice(0, `${spec.labels[STACK_LABEL] ?? ''}_`.length + STEM_LENGTH_MAX);
@@ -66,11 +78,12 @@ async function create(
     cli.interrupt.throwIfAborted();
     // Ctrl-C must not lose the id of what was created.
     const signal = AbortSignal.timeout(ONE_OFF_CLIENT_WAIT_MS);
-    const name = `${stem}-run-${number}`;
+    const name = key !== undefined ? `${spec.labels[STACK_LABEL]}_${key}` : `${stem}-run-${number}`;
     try {
       return await api.call('service.create', { spec: { ...spec, name }, ...auth }, { signal });
     } catch (error) {
-      if (!hasCode(error, 'ALREADY_EXISTS', 'CONFLICT') || number === ONE_OFFS_MAX) throw error;
+      if (!hasCode(error, 'ALREADY_EXISTS', 'CONFLICT') || key !== undefined || number === ONE_OFFS_MAX)
+        throw error;
     }
   }
 }
@@ -100,8 +113,33 @@ async function startingTask(cli: CliEnv, api: ApiConnection, { id, spec }: Servi
   }
 }
 
+/** Starts the command and leaves it running. Only an attached client can start it, so it still runs at most once. */
+export async function startDetached(cli: CliEnv, api: ApiConnection, { id: ref }: Task): Promise<void> {
+  const channel = api.openChannel(
+    { ref, purpose: { kind: 'attach', stdin: false } },
+    { signal: cli.interrupt },
+  );
+  const ended = (async (): Promise<true> => {
+    for await (const frame of channel) if (frame.kind === 'exit') break;
+    return true;
+  })();
+  try {
+    await Promise.race([ended, channel.write({ kind: 'detach' })]);
+    while ((await Promise.race([ended, sleep(cli.clock, POLL_MS, cli.interrupt)])) !== true) {
+      const task = await api.call('task.inspect', { ref });
+      if (task.status.state === 'running') return;
+    }
+  } finally {
+    channel.destroy();
+  }
+}
+
 /** Waits until the command has ended, so that the next one does not meet it on its volumes. */
-async function remove(cli: CliEnv, interruptible: ApiConnection, { id, spec }: ServiceView): Promise<void> {
+export async function removeOneOff(
+  cli: CliEnv,
+  interruptible: ApiConnection,
+  { id, spec }: ServiceView,
+): Promise<void> {
   const signal = AbortSignal.timeout(Math.ceil(spec.task.container.stopGraceMs) + ONE_OFF_CLIENT_WAIT_MS);
   const api = withSignal(interruptible, signal);
   await api.call('service.remove', { ref: id }).catch((error: unknown) => {

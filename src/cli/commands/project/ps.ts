@@ -29,6 +29,7 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
     .list('--filter <status=state>', 'the same as --status')
     .flag('--services', 'names of services only')
     .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
+    .option('--orphans', 'also services that are no longer in the file (default)')
     .flag('--no-trunc', 'full ids')
     .flag('-q, --quiet', 'ids of tasks only');
   runWithApi(command, run, async (api, cli, keys) => {

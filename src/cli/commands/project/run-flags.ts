@@ -1,4 +1,5 @@
 /** The flags of `compose run`, and what they change in the service's container. */
+import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { compact } from '../../../base/compact.ts';
 import type { Mount, ServiceSpec } from '../../../model/spec.ts';
@@ -10,10 +11,20 @@ import type { CliEnv } from '../../context.ts';
 import { keyValues, parsePublish, unwrap } from '../../flags/values.ts';
 import { REGISTRY_AUTH } from '../stack/deploy-options.ts';
 import { sessionFlagsOf, withSessionFlags } from './exec.ts';
+import { errorMessage, invalidArgument } from '../../../base/errors.ts';
+import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
+import { changeCapabilities } from '../../../stacks/compose/service/capabilities.ts';
 
 export interface RunFlags {
   readonly rm?: boolean;
   readonly deps: boolean;
+  readonly detach?: boolean;
+  readonly name?: string;
+  readonly pull?: string;
+  readonly capAdd: readonly string[];
+  readonly capDrop: readonly string[];
+  readonly envFromFile: readonly string[];
+  readonly removeOrphans?: boolean;
   readonly build?: boolean;
   readonly entrypoint?: string;
   readonly label: readonly string[];
@@ -29,6 +40,13 @@ export function withRunFlags(command: SwarmdCommand): SwarmdCommand {
   command.setOptionValue('resolveImage', 'changed');
   return withSessionFlags(command)
     .flag('--rm', 'remove the container afterwards; it always is')
+    .flag('-d, --detach', 'start the command in the background, and print the name of its job')
+    .value('--name <name>', 'name of the job in the project and its networks')
+    .oneOf('--pull <policy>', 'when to pull the image', ['always', 'missing', 'never'])
+    .list('--cap-add <capability>', 'add a capability')
+    .list('--cap-drop <capability>', 'drop a capability')
+    .list('--env-from-file <file>', 'set the variables of a file')
+    .flag('--remove-orphans', 'remove services that are no longer in the file')
     .flag('--no-deps', 'do not start the services that it depends on')
     .flag('--build', 'build the images, even if they exist')
     .value('--entrypoint <command>', 'replace the entrypoint')
@@ -38,12 +56,10 @@ export function withRunFlags(command: SwarmdCommand): SwarmdCommand {
     .flag('-P, --service-ports', "publish the service's ports")
     .flag('--use-aliases', "answer to the service's names in its networks")
     .flag('-q, --quiet', 'suppress the output of builds')
+    .flag('--quiet-build', 'the same')
+    .on('option:quiet-build', () => command.setOptionValue('quiet', true))
     .flag('--quiet-pull', 'has no effect: pulls print nothing')
-    .flag(...REGISTRY_AUTH)
-    .refuses({
-      '-d, --detach': 'the command ends with its client; use "swarmd compose exec -d", or a service',
-      '--name <name>': 'the container is named after its service',
-    });
+    .flag(...REGISTRY_AUTH);
 }
 
 /** Throws UsageError. */
@@ -61,11 +77,21 @@ export function overridesOf(
     flags.entrypoint === undefined
       ? undefined
       : unwrap('entrypoint', splitShellWords(flags.entrypoint, 'compose'));
+  const { add, drop } = changeCapabilities(
+    { add: own.capabilityAdd ?? [], drop: own.capabilityDrop ?? [] },
+    { add: flags.capAdd, drop: flags.capDrop },
+  );
   const container = compact({
+    capabilityAdd: add,
+    capabilityDrop: drop,
+    pullPolicy: flags.pull,
     command: entrypoint?.length === 0 ? [''] : entrypoint,
     args: words.length > 0 || entrypoint !== undefined ? words : undefined,
     clearArgs: words.length > 0 && own.clearArgs === true ? false : undefined,
-    env: lastOfEach([...own.env, ...env], (entry) => entry.split('=')[0]),
+    env: lastOfEach(
+      [...own.env, ...flags.envFromFile.flatMap((file) => variablesOf(cli, file)), ...env],
+      (entry) => entry.split('=')[0],
+    ),
     mounts: lastOfEach([...own.mounts, ...binds], ({ target }) => target),
     labels: { ...own.labels, ...keyValues('label', flags.label) },
     tty: tty && interactive,
@@ -75,7 +101,21 @@ export function overridesOf(
   });
   const published = flags.publish.flatMap((text) => parsePublish('publish', text));
   const ports = [...(flags.servicePorts === true ? endpoint.ports : []), ...published];
-  return { container, ports, usesAliases: flags.useAliases === true };
+  return { container, ports, usesAliases: flags.useAliases === true, ...compact({ alias: flags.name }) };
+}
+
+function variablesOf(cli: CliEnv, file: string): string[] {
+  let content: Buffer;
+  try {
+    content = readFileSync(resolve(cli.cwd, file));
+  } catch (error) {
+    throw invalidArgument(`cannot read ${file}: ${errorMessage(error)}`);
+  }
+  const { assignments } = unwrap(
+    'env-from-file',
+    parseEnvFile(content, 'compose', (name) => (Object.hasOwn(cli.env, name) ? cli.env[name] : undefined)),
+  );
+  return assignments.map(({ name, value }) => `${name}=${value}`);
 }
 
 function lastOfEach<T>(items: readonly T[], keyOf: (item: T) => unknown): T[] {

@@ -16,7 +16,7 @@ import { endpointOf, isRemote } from '../../connection/host.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError, printWarnings } from '../../output/format.ts';
+import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { runTerminalSession } from '../../terminal-session.ts';
 import { buildImages, keepBuiltImages } from '../image/build.ts';
 import { listPushed } from '../image/pushed.ts';
@@ -24,7 +24,7 @@ import { prepareBinds } from '../stack/binds.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { applyStack, reportWarnings } from '../stack/deployment.ts';
 import { hasStarted } from './deployed.ts';
-import { INTERRUPTED, requireOneOffs, withOneOff } from './one-off.ts';
+import { INTERRUPTED, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, withRunFlags } from './run-flags.ts';
 import { loadSelection, partOf } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
@@ -64,20 +64,29 @@ async function runOnce(
   const { plan, names } = await loadSelection(cli, command, [key]);
   const [name = ''] = names;
   requireRunnable(specOf(plan, name));
+  const taken = [...plan.services.map((spec) => spec.name), ...plan.disabledServices];
+  if (flags.name !== undefined && taken.includes(`${plan.name}_${flags.name}`))
+    throw failedPrecondition(`--name: the project has a service ${flags.name}; choose another name`);
   // Rejects bad flags before anything is deployed.
   overridesOf(cli, command, specOf(plan, name), words);
   reportWarnings(cli, plan, false);
-  await requireOneOffs(api);
+  await requireProjectNodes(api);
   if (flags.rm !== true)
-    printError(cli, 'note: the container is removed when the command ends, as with --rm');
+    printError(cli, 'note: the container and its logs are removed when the command ends, as with --rm');
   // Standard output belongs to the command.
   const aside = { ...cli, terminal: { ...cli.terminal, stdout: cli.terminal.stderr, isTty: false } };
   const spec = await prepare(aside, api, command, plan, name);
   const overrides = overridesOf(cli, command, spec, words);
   const constraints = await nodeConstraints(api, plan.name, spec, flags.volume.length > 0);
   const job = oneOffSpec(flags.deps ? spec : { ...spec, dependsOn: [] }, { ...overrides, constraints });
+  if (flags.detach === true)
+    return await withOneOff(cli, api, job, flags, async (task) => {
+      await startDetached(cli, api, task);
+      printLine(cli, task.serviceAnnotations.name);
+      return 0;
+    });
   const { tty = false, openStdin: stdin = false } = overrides.container;
-  return await withOneOff(cli, api, job, flags.withRegistryAuth === true, (task) => {
+  return await withOneOff(cli, api, job, flags, (task) => {
     printWarnings(cli, warningsOf(task.status));
     return runTerminalSession(
       cli,
@@ -126,19 +135,29 @@ async function prepare(
     ...options,
     quiet: true,
     retry: true,
+    prune: flags.removeOrphans === true,
     check: (planned) => void (changes = planned.changes),
   });
   for (const one of changes)
     if (one.action !== 'keep') printError(cli, `${one.action}d ${one.kind} ${one.name}`);
   const existing = await api.call('service.list', { stack: plan.name });
-  const services = await options.withImages(api, [specOf(plan, name)], existing);
+  const services = await options.withImages(
+    api,
+    [specOf(plan, name)],
+    flags.pull === 'always' ? [] : existing,
+  );
   const networks = await api.call('network.list', { stack: plan.name });
   const { definition } = replaceBridges({ ...plan, services }, { networks, services: existing });
-  return mapServiceFiles(specOf(definition, name), (kind, reference) => {
-    const names = changes.filter((one) => one.kind === kind).map((one) => one.name);
-    const version = names.find((one) => splitVersion(one).stem === reference.name);
-    return version === undefined || names.includes(reference.name) ? reference : { id: '', name: version };
-  });
+  // A policy that was added to the deployed service restricts the job too.
+  const networkPolicy = existing.find(({ spec }) => spec.name === name)?.spec.networkPolicy;
+  return mapServiceFiles(
+    { ...(networkPolicy && { networkPolicy }), ...specOf(definition, name) },
+    (kind, reference) => {
+      const names = changes.filter((one) => one.kind === kind).map((one) => one.name);
+      const version = names.find((one) => splitVersion(one).stem === reference.name);
+      return version === undefined || names.includes(reference.name) ? reference : { id: '', name: version };
+    },
+  );
 }
 
 async function missingBuilds(api: ApiConnection, { builds }: StackPlan): Promise<StackPlan['builds']> {

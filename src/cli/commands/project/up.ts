@@ -8,12 +8,13 @@ import { printError } from '../../output/format.ts';
 import { buildImages, keepBuiltImages } from '../image/build.ts';
 import { prepareBinds } from '../stack/binds.ts';
 import { PROFILE } from '../stack/compose-files.ts';
-import { type DeployOptions, REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
-import { applyStack, deployStack, reportWarnings } from '../stack/deployment.ts';
-import { waitForStack } from '../stack/wait.ts';
+import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
+import { deployStack, reportWarnings } from '../stack/deployment.ts';
 import { nameOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { type ProjectFlags, withProjectFlags } from './find-project.ts';
-import { restartService } from './lifecycle.ts';
+import { withOtherFlags } from './other-flags.ts';
+import { deployMissing, recreate, withTimeout } from './recreate.ts';
+import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { projectOptionsOf } from './moved-tags.ts';
 import { INTERRUPTED } from './one-off.ts';
 import { loadSelection, partOf } from './selection.ts';
@@ -25,6 +26,10 @@ interface UpFlags extends ProjectFlags {
   readonly wait: boolean;
   readonly deps: boolean;
   readonly scale: readonly string[];
+  readonly recreate: boolean;
+  readonly pull?: string;
+  readonly t?: string;
+  readonly quietBuild?: boolean;
   readonly forceRecreate?: boolean;
   readonly removeOrphans?: boolean;
 }
@@ -34,16 +39,19 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     'up',
     'build and deploy the compose file of this directory, and wait until it runs',
   );
-  withProjectFlags(command)
+  withOtherFlags(withProjectFlags(command))
     .argument(...SERVICES_ARGUMENT)
     .list('--profile <name>', PROFILE)
     .flag('--no-deps', 'without the services that they depend on')
     .list('--scale <service=number>', 'number of replicas, until the next "up"')
     .flag('--force-recreate', 'replace the containers even if nothing has changed')
-    .oneOf('--pull <policy>', '--resolve-image always, or changed', ['always', 'missing'])
+    .flag('--no-recreate', 'only start and scale the services that exist')
+    .value('-t <seconds>', STOP_TIMEOUT)
+    .oneOf('--pull <policy>', '--resolve-image always, or changed', ['always', 'missing', 'never'])
     .on('option:pull', (policy) =>
       command.setOptionValue('resolveImage', policy === 'always' ? policy : 'changed'),
     )
+    .flag('--quiet-build', 'show the output only of a build that fails')
     .flag('--quiet-pull', 'has no effect: pulls print nothing')
     .flag('--build', 'build the images (default; --no-build keeps those that are deployed)', true)
     .flag('--remove-orphans', 'remove services that are no longer in the file')
@@ -51,17 +59,15 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     .flag('--dry-run', 'show the difference; nothing is built or deployed')
     .flag('--wait', 'wait for all services (default; --no-wait returns once the stack is applied)', true)
     .flag('-d, --detach', 'has no effect: the command never attaches to the logs')
-    .value('--timeout <duration>', 'how long to wait', TIMEOUT)
-    .value('--wait-timeout <seconds>', 'the same, in seconds')
+    .value('--timeout <duration>', 'how long to wait; a number without a unit means -t', TIMEOUT)
+    .on('option:timeout', (value: string) => {
+      if (/^[1-9]\d*$/.test(value)) command.setOptionValue('t', value).setOptionValue('timeout', TIMEOUT);
+    })
+    .value('--wait-timeout <seconds>', 'how long to wait, in seconds')
     .on('option:wait-timeout', (seconds) => command.setOptionValue('timeout', `${seconds}s`))
     .flag('-q, --quiet', 'suppress progress output')
     .flag('--strict', 'treat warnings about the files, and a rollback while waiting, as errors')
-    .flag(...REGISTRY_AUTH)
-    .refuses({
-      '--abort-on-container-exit': 'use "swarmd compose run SERVICE"',
-      '--exit-code-from <service>': 'use "swarmd compose run SERVICE"',
-      '-V, --renew-anon-volumes': 'use "swarmd down" first',
-    });
+    .flag(...REGISTRY_AUTH);
   withConnectionFlags(withResolveFlag(command)).run(run, async (keys, self) => {
     const exitCode = await up(run.cli, self, keys);
     // The shortcut keeps the exit code of its first release.
@@ -81,23 +87,39 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   };
   if (flags.forceRecreate === true && options.atomic)
     throw new UsageError('--force-recreate and --atomic cannot be combined', fullName(command));
+  if (!flags.recreate && (flags.forceRecreate === true || options.atomic))
+    throw new UsageError(
+      '--no-recreate cannot be combined with --force-recreate or --atomic',
+      fullName(command),
+    );
+  if (flags.pull === 'never')
+    printError(
+      cli,
+      'warning: a node still pulls an image that it lacks, unless the service has "pull_policy: never"',
+    );
   const { plan: written, names } = await loadSelection(cli, command, keys);
   const loaded = flags.scale.reduce((plan, text) => scaled(command, plan, text), written);
   reportWarnings(cli, loaded, options.strict);
   const endpoint = endpointOf(command, cli);
   return await withApi(command, cli, async (api) => {
+    const timeout = await timeoutLabels(api, loaded.name, flags.t);
     if (!prune) await warnOfOrphans(cli, api, loaded);
     const whole = await keepWithData(cli, api, endpoint, loaded, options);
     const placed = flags.deps
       ? partOf(whole, withPrerequisites(whole.services, names))
       : await withoutAbsentDependencies(api, partOf(whole, names));
     const plan = flags.build
-      ? await buildImages(cli, command, api, placed, options)
+      ? await buildImages(cli, command, api, placed, {
+          ...options,
+          quiet: options.quiet || flags.quietBuild === true,
+        })
       : await keepBuiltImages(api, placed);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
+    if (!flags.recreate) return await deployMissing(cli, api, plan, options);
+    const timed = withTimeout(plan, options, timeout);
     return flags.forceRecreate === true
-      ? await recreate(cli, api, plan, names, options)
-      : await deployStack(cli, api, plan, options);
+      ? await recreate(cli, api, plan, { names, timeout }, timed)
+      : await deployStack(cli, api, plan, timed);
   });
 }
 
@@ -132,27 +154,6 @@ async function withoutAbsentDependencies(api: ApiConnection, plan: StackPlan): P
     return kept.length === 0 ? spec : { ...spec, dependsOn: kept };
   });
   return { ...plan, services };
-}
-
-/** Deploys, and restarts those of `names` that the deployment leaves running. */
-async function recreate(
-  cli: CliEnv,
-  api: ApiConnection,
-  plan: StackPlan,
-  names: readonly string[],
-  options: DeployOptions,
-): Promise<number> {
-  const untouched = new Set(withPrerequisites(plan.services, names).filter((name) => names.includes(name)));
-  const deployed = await applyStack(cli, api, plan, {
-    ...options,
-    check: ({ changes }) => {
-      for (const { kind, name, action, restarts = [] } of changes)
-        if (kind === 'service' && (action === 'create' || restarts.length > 0)) untouched.delete(name);
-    },
-  });
-  if (deployed === null) return 0;
-  for (const name of untouched) await restartService(api, name);
-  return await waitForStack(cli, api, { ...deployed, changed: untouched.union(deployed.changed) }, options);
 }
 
 async function warnOfOrphans(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<void> {

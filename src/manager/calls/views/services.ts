@@ -13,6 +13,7 @@ import type { StateView } from '../../state/view.ts';
 import type { ApiContext } from '../context.ts';
 import { Serving } from './routes.ts';
 import { selectionStatusOf, selectorHealth } from './selectors.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
 
 export type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
 
@@ -73,7 +74,8 @@ export function taskCountsOf(
     if (task.status.state === 'complete') completedSlots.add(isSlotted ? task.slot : task.id);
   }
   let completed = completedSlots.size;
-  if (goal === 'running' && runsOnce(view, service)) {
+  const mayFinish = completed > 0 && service.spec.mode.kind === 'replicated' && isOfProject(service.spec);
+  if (goal === 'running' && (mayFinish || runsOnce(view, service))) {
     // The completed tasks of earlier changes are history.
     completed = slotsOf(view, service).filter(
       ({ finished }) => finished?.status.state === 'complete' && isUpToDate(service, finished),

@@ -9,6 +9,7 @@ import type { StateView } from '../../state/view.ts';
 import { isDue } from './deadline.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
+import { stopTimeoutOf } from '../../../model/stack/stop-timeout.ts';
 
 /** Whether a removed service must keep its tasks for now. */
 export function awaitsDependants(builder: PlanBuilder, view: StateView, { spec, meta }: Service): boolean {
@@ -20,7 +21,7 @@ export function awaitsDependants(builder: PlanBuilder, view: StateView, { spec, 
     const waitMs =
       REMOVAL_WAIT_MS +
       (drainingOf(dependant.spec)?.drainMs ?? 0) +
-      dependant.spec.task.container.stopGraceMs;
+      Math.max(dependant.spec.task.container.stopGraceMs, stopTimeoutOf(dependant.spec)?.graceMs ?? 0);
     if (isDue(meta.updatedAt, waitMs, builder.context.nowMs)) continue;
     wakeBy(builder, meta.updatedAt + waitMs);
     return true;

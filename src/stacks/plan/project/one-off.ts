@@ -9,6 +9,8 @@ export interface OneOffOptions {
   readonly container: Partial<ContainerSpec>;
   readonly ports: readonly PortConfig[];
   readonly usesAliases: boolean;
+  /** A name of its own in the networks where the service has one. */
+  readonly alias?: string;
   /** In addition to the service's. */
   readonly constraints: readonly string[];
 }
@@ -39,9 +41,13 @@ export function oneOffSpec(spec: ServiceSpec, options: OneOffOptions): ServiceSp
         ...(kept.length > 0 && { affinities: kept }),
         constraints: [...new Set([...placement.constraints, ...options.constraints])],
       },
-      networks: task.networks.map(({ ipv4Address: _v4, ipv6Address: _v6, ...network }) =>
-        options.usesAliases ? network : { ...network, aliases: [] },
-      ),
+      networks: task.networks.map(({ ipv4Address: _v4, ipv6Address: _v6, ...network }) => ({
+        ...network,
+        aliases: [
+          ...(options.usesAliases ? network.aliases : []),
+          ...(options.alias !== undefined && network.aliases.length > 0 ? [options.alias] : []),
+        ],
+      })),
     },
   };
 }

@@ -7,6 +7,9 @@ import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
+import { stopTimeoutMs, stopTimeoutOf } from '../../../../src/model/stack/stop-timeout.ts';
+import { makeTask } from '../../../support/fixtures/planner.ts';
 
 const FILE = `services:
   db: {image: postgres}
@@ -57,6 +60,13 @@ test('bad input changes nothing', async (t) => {
   assert.match(await compose('up --scale web=x', 125), /SERVICE=NUMBER/);
   assert.match(await compose('run -v data:/data web', 125), /--volume takes a path/);
   assert.match(await compose('exec --index 0 web sh', 125), /a number from 1/);
+  assert.match(await compose('stop -t soon', 125), /--timeout takes 0 to/);
+  assert.match(await compose('up --no-start', 125), /--no-start is refused/);
+  assert.match(await compose('down --dry-run', 125), /--dry-run is refused/);
+  assert.match(await compose('down web', 1), /removes the whole project/);
+  assert.match(await compose('kill', 1), /compose stop -t 0/);
+  assert.match(await compose('run --name tool web', 1), /has a service tool/);
+  assert.match(await compose('run --env-from-file absent web', 1), /cannot read absent/);
   assert.match(await compose('start', 1), /not deployed/);
   assert.equal(await services(), '');
 });
@@ -69,14 +79,67 @@ test('config prints the selected services and lists', async (t) => {
   assert.match(await compose('config db'), /^name: app\nservices:\n {2}db:\n {4}image: postgres\nconfigs:/);
 });
 
-test('stop changes nothing if one service cannot be stopped', async (t) => {
-  const { compose, services } = await project(
+/** Changes every later result of a method that lists. */
+function editList<T>(cli: ManagedCli, method: 'task.list' | 'node.list', edit: (all: T[]) => T[]): void {
+  cli.interceptors.set(method, async (call) => {
+    editList(cli, method, edit);
+    return edit((await call()) as T[]);
+  });
+}
+
+async function specOf(cli: ManagedCli, key: string): Promise<ServiceView['spec']> {
+  let found: ServiceView[] = [];
+  cli.interceptors.set('service.list', async (call) => (found = (await call()) as ServiceView[]));
+  await cli.run('service', 'ls');
+  return found.find(({ spec }) => spec.name === `app_${key}`)?.spec ?? assert.fail(key);
+}
+
+test('stop stops global services too, and fails for a job after it has stopped the rest', async (t) => {
+  const { cli, compose, services } = await project(
     t,
-    'services: {a: {image: a}, b: {image: b, deploy: {mode: global}}}',
+    'services: {a: {image: a}, b: {image: b, deploy: {mode: global}}, c: {image: c, deploy: {mode: replicated-job}}}',
   );
   await compose('up --no-wait');
-  assert.match(await compose('stop', 1), /cannot stop app_b/);
+  // No worker reports that a task has stopped.
+  editList<Task>(cli, 'task.list', (tasks) => tasks.filter(({ spec }) => spec.container.image === 'c'));
+  assert.match(await compose('stop --force', 1), /app_c did not stop/);
+  assert.match(await services(), /^a=0 b=0 c=1/);
+  assert.deepEqual((await specOf(cli, 'b')).task.placement.constraints, ['node.labels.swarmd.stopped==true']);
+  await compose('up --no-wait --no-recreate');
   assert.match(await services(), /^a=1 /);
+  assert.deepEqual((await specOf(cli, 'b')).task.placement.constraints, []);
+});
+
+test('up --no-recreate adds and scales, and applies no edit', async (t) => {
+  const { cli, compose, services } = await project(t);
+  await compose('up --no-wait web');
+  const { task } = await specOf(cli, 'web');
+  cli.env['SITE'] = 'two';
+  await compose('up --no-wait --no-recreate --scale web=3');
+  assert.equal(await services(), 'cache=1 db=1 web=3');
+  assert.deepEqual((await specOf(cli, 'web')).task, task);
+});
+
+test('a timeout reaches only the present tasks of the services that are replaced', async (t) => {
+  const { cli, compose } = await project(t);
+  assert.match(await compose('up -t 3', 1), /a timeout for stopping needs feature level 8/);
+  editList<ClusterNode>(cli, 'node.list', (nodes) =>
+    nodes.map((node) => ({
+      ...node,
+      description: { ...node.description, featureLevel: 8 },
+    })),
+  );
+  await compose('up --no-wait --no-deps web cache');
+  cli.env['SITE'] = 'two';
+  // Plans list only running tasks.
+  const changes = [{ name: 'app_web', restarts: ['app_web.1'] }, { name: 'app_cache' }];
+  cli.interceptors.set('stack.plan', () => Promise.resolve({ changes }));
+  await compose('up --no-wait --no-deps --timeout 30 web cache');
+  assert.equal(stopTimeoutOf(await specOf(cli, 'cache')), undefined);
+  const timeout = stopTimeoutOf(await specOf(cli, 'web')) ?? assert.fail('no timeout');
+  const graceOf = (createdAt: number) =>
+    stopTimeoutMs({ meta: { ...makeTask('t').meta, createdAt } }, timeout);
+  assert.deepEqual([graceOf(timeout.createdByMs), graceOf(timeout.createdByMs + 1)], [30_000, undefined]);
 });
 
 test('stop and restart refuse a service whose anonymous volumes would not last', async (t) => {

@@ -12,6 +12,7 @@ import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { network, routing } from '../../../support/fixtures/routing.ts';
 import { TeamCluster } from '../../../support/fixtures/team-cluster.ts';
 import { DEPLOYER, labelsOf } from '../../../support/fixtures/ways-out.ts';
+import { ONE_OFF_LABEL } from '../../../../src/model/stack/one-off.ts';
 
 interface Shape {
   readonly on?: readonly string[];
@@ -232,4 +233,18 @@ test("a host name that a neighbour's template expands to needs a grant", async (
   await site.put('', 'db', { on: ['back'], hostname: 'shop_db{{.Task.Slot}}' });
   await site.put('', 'site', { on: ['back', 'proxy'] });
   await assert.rejects(site.put('shop', 'app', { hostname: 'shop_db1' }), TAKEN);
+});
+
+test("a one-off cannot take the name of another stack's service in network policies", async () => {
+  const site = await Site.start();
+  const copy = (origin: string) =>
+    site.as(DEPLOYER, 'service.create', {
+      spec: {
+        name: 'shop_job',
+        labels: { ...labelsOf('shop'), [ONE_OFF_LABEL]: origin },
+        task: { container: { image: 'a:1' } },
+      },
+    });
+  await assert.rejects(copy(await site.put('shop_eu', 'api')), { message: /a service of another stack/ });
+  await copy(await site.put('shop', 'web'));
 });

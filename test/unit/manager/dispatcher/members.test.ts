@@ -3,9 +3,11 @@ import { test } from 'node:test';
 import { WORKLOADS_LEVEL } from '../../../../src/base/feature-level.ts';
 import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
-import type { Service, Task } from '../../../../src/model/objects.ts';
+import { type Service, STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import { HEARTBEAT, Mirror } from '../../../support/fixtures/dispatcher.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../../../support/fixtures/planner.ts';
+import { changedMembers, memberOf } from '../../../../src/manager/cluster/dispatcher/core/members.ts';
+import { ONE_OFF_LABEL } from '../../../../src/model/stack/one-off.ts';
 
 test('nodes that know the kind get the tasks that policies concern, from assignment to end', () => {
   const services = ['db', 'web', 'other'].map((id) => makeService(id));
@@ -49,4 +51,43 @@ test('nodes that know the kind get the tasks that policies concern, from assignm
   assert.deepEqual(put(guarded), [['db', 'web'], []]);
   assert.deepEqual(put(failed(tasks[1] as Task)), [['db'], []]);
   assert.deepEqual(put(db, failed(tasks[0] as Task)), [[], []]);
+});
+
+test('a one-off is a member under the name of its origin, if that is of its stack', () => {
+  const db = makeService('db');
+  const tasks = ['app', 'other'].map((stack) =>
+    makeTask(stack, {
+      service: stack,
+      node: 'n',
+      status: { state: 'assigned' },
+      serviceAnnotations: {
+        name: `${stack}_job`,
+        labels: { [STACK_LABEL]: stack, [ONE_OFF_LABEL]: 'app_web' },
+      },
+    }),
+  );
+  const store = makeStore({
+    nodes: [makeNode('n')],
+    services: [db, makeService('app'), makeService('other')],
+    tasks,
+  });
+  const object = {
+    ...db,
+    spec: { ...db.spec, networkPolicy: { ingress: [{ peers: [{ service: 'app_web' }] }] } },
+  };
+  const action = {
+    kind: 'update',
+    table: 'service',
+    object,
+    expect: store.get('service', db.id)?.meta.version,
+  } as Action;
+  const { changes } = store.apply(store.index + 1, { at: 1, actions: [action] });
+  assert.deepEqual(
+    changedMembers(store, changes).map(({ id }) => id),
+    ['app'],
+  );
+  assert.deepEqual(
+    tasks.map((task) => memberOf(store, task)).map((item) => item?.kind === 'member' && item.value.service),
+    ['app_web', false],
+  );
 });

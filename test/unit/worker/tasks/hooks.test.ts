@@ -69,6 +69,17 @@ test('a stop hook delays the signal, counts against the grace period, and cannot
   }
 });
 
+test("a command's timeout replaces the grace period of the main container", async () => {
+  const clock = new ManualClock(0);
+  const graces: unknown[] = [];
+  const runtime = Object.assign(new FakeRuntime({ clock }), {
+    stop: async (_id: string, _signal: AbortSignal, graceOf?: GraceOf) =>
+      void graces.push(await graceOf?.(''), await graceOf?.('proxy')),
+  });
+  await new StopHooks({ clock, log: silentLogger }).stop(runtime, makeTask({}), signal, 0);
+  assert.deepEqual(graces, [0, undefined]);
+});
+
 test("a sidecar's start gates the next container, its readiness the task, and its liveness fails the task", () => {
   const sidecar = (health: ContainerHealth['health'], isStarted: boolean, reason = ''): ContainerHealth[] => [
     { name: 'proxy', health, isStarted, reason, hasProbes: true },

@@ -53,6 +53,7 @@ import { prepullsOf } from '../../../state/prepulls.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
 import { servesWhileStarting } from './starting-endpoints.ts';
+import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 
 /** Whether the task can be sent to its node: it is assigned, and the node is attached to all its networks. */
 export function isDispatchable(view: StateView, task: Task): boolean {
@@ -153,6 +154,7 @@ export function serviceItem(service: Service): AssignmentItem {
 function serviceRecordOf(service: Service): ServiceRecord {
   const { sessionAffinity } = service.spec.endpoint;
   const { networkPolicy } = service.spec;
+  const stopTimeout = stopTimeoutOf(service.spec);
   const networkNames = networkNamesOf(service);
   const draining = drainingOf(service.spec);
   return {
@@ -165,6 +167,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
     ...(sessionAffinity === undefined ? {} : { sessionAffinity }),
     images: imagesOf(service),
     ...(networkPolicy && { networkPolicy }),
+    ...(stopTimeout && { stopTimeout }),
     ...(draining === null ? {} : { draining }),
     ...(networkNames.length > 0 && { networkNames }),
     ...selectorRecordOf(service.spec),

@@ -1,7 +1,7 @@
 /**
  * The records of the tasks that network policies concern (ADR 72).
  * Invariant: a task has one exactly while it is assigned and has not ended, and its service has a policy or is a peer in
- * one. A cluster without policies sends none.
+ * one. A cluster without policies sends none. A one-off counts as a task of the service that it copies.
  */
 import type { Service, Task } from '../../../../model/objects.ts';
 import type { AssignmentItem } from '../../../../model/session/messages.ts';
@@ -10,9 +10,17 @@ import { peerServices } from '../../../../model/network/network-policy.ts';
 import type { Change } from '../../../state/actions.ts';
 import { reverseIndex } from '../../../state/reverse-index.ts';
 import type { StateView } from '../../../state/view.ts';
+import { originOf } from '../../../../model/stack/one-off.ts';
 
 /** By the name of a service, the services whose policies concern it. */
 const policyIndex = reverseIndex('service', concernedBy, ['spec']);
+
+/** By the name of a service, the tasks of its one-offs. */
+const oneOffIndex = reverseIndex(
+  'task',
+  ({ serviceAnnotations }) => [originOf(serviceAnnotations) ?? []].flat(),
+  ['serviceAnnotations'],
+);
 
 function concernedBy(service: Service | null): Set<string> {
   if (service?.spec.networkPolicy === undefined) return new Set();
@@ -21,13 +29,10 @@ function concernedBy(service: Service | null): Set<string> {
 
 export function memberOf(view: StateView, task: Task | null): AssignmentItem | null {
   if (!holdsPlace(task)) return null;
-  const {
-    id,
-    serviceId,
-    nodeId,
-    serviceAnnotations: { name: service },
-  } = task;
-  if (!view.derived(policyIndex).ids.has(service)) return null;
+  const { id, serviceId, nodeId, serviceAnnotations: own } = task;
+  const service = originOf(own) ?? own.name;
+  const { ids } = view.derived(policyIndex);
+  if (!ids.has(service) && !ids.has(own.name)) return null;
   const networks = task.networks.map(({ networkId, address, address6 }) => ({
     networkId,
     address,
@@ -45,6 +50,7 @@ export function changedMembers(view: StateView, changes: readonly Change[]): Tas
   }
   return [...names].flatMap((name) => {
     const service = view.byName('service', name);
-    return service === undefined ? [] : [...view.tasksOfService(service.id)].filter(holdsPlace);
+    const oneOffs = [...view.derived(oneOffIndex).ids.get(name)].flatMap((id) => view.get('task', id) ?? []);
+    return [...(service === undefined ? [] : view.tasksOfService(service.id)), ...oneOffs].filter(holdsPlace);
   });
 }

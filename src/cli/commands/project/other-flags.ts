@@ -1,0 +1,77 @@
+/** Compose's remaining flags: those that would change nothing here are accepted, and the others refused by name. */
+import { Option } from 'commander';
+import type { SwarmdCommand } from '../../command.ts';
+
+const IGNORED: Readonly<Record<string, readonly string[]>> = {
+  compose: ['--all-resources', '--parallel <number>', '--no-ansi', '--verbose'],
+  up: ['--no-color', '--no-log-prefix', '--timestamps', '--no-attach <service>', '-y, --yes'],
+  build: ['--parallel', '--compress', '--force-rm', '--progress <type>'],
+  pull: ['--parallel', '--no-parallel'],
+  config: ['--no-normalize', '--no-path-resolution'],
+};
+
+function each(flags: readonly string[], reason: string): Record<string, string> {
+  return Object.fromEntries(flags.map((flag) => [flag, reason]));
+}
+
+const REFUSED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  up: {
+    ...each(
+      ['--abort-on-container-exit', '--abort-on-container-failure', '--exit-code-from <service>'],
+      'use "swarmd compose run SERVICE"',
+    ),
+    ...each(
+      ['--attach <service>', '--attach-dependencies', '--menu'],
+      'use "swarmd compose logs -f" afterwards',
+    ),
+    '--always-recreate-deps': 'name the services, with --force-recreate',
+    '--no-start': 'use "swarmd compose build" and "swarmd compose pull"',
+    '-V, --renew-anon-volumes': 'use "swarmd down" first',
+    '-w, --watch': 'run "swarmd up" after an edit',
+  },
+  exec: { '--privileged': 'a command has the privileges of its service' },
+  ps: { '--no-orphans': 'name the services' },
+  build: {
+    '--push': 'nodes get the images from the cluster; use "docker push" for a registry',
+    ...each(
+      [
+        '--builder <name>',
+        '--check',
+        '-m, --memory <bytes>',
+        '--print',
+        '--provenance <value>',
+        '--sbom <value>',
+      ],
+      'build with "docker compose build", then use "swarmd image push"',
+    ),
+  },
+  config: {
+    ...each(
+      ['--hash <services>', '--lock-image-digests', '--resolve-image-digests'],
+      '"swarmd up --dry-run" shows what would change, with the digests',
+    ),
+    ...each(
+      [
+        '--environment',
+        '--models',
+        '--no-consistency',
+        '--no-env-resolution',
+        '--no-interpolate',
+        '--variables',
+      ],
+      'use "docker compose config", which needs no engine',
+    ),
+  },
+  cp: {
+    '--all': 'name the job of "run", as "swarmd compose ps" shows it',
+    '-a, --archive': 'to keep owners, pass a tar archive with -',
+    '-L, --follow-link': "name the link's target",
+  },
+};
+
+export function withOtherFlags(command: SwarmdCommand): SwarmdCommand {
+  const verb = command.name();
+  for (const flag of IGNORED[verb] ?? []) command.addOption(new Option(flag).hideHelp());
+  if (verb !== 'up') command.refuses({ '--dry-run': 'only "up" has it, after its name' });
+  return command.refuses(REFUSED[verb] ?? {}, ['false']);
+}
