@@ -70,6 +70,8 @@ export class DispatcherServer {
   readonly #dependencies: DispatcherDependencies;
   readonly #core: DispatcherCore;
   readonly #sessions = new Map<NodeId, OpenSession>();
+  /** They outlast a session that the worker ends, as it does to send a new description. */
+  readonly #connections = new Map<NodeId, RpcConnection>();
   readonly #abort = new AbortController();
   readonly #timer: StallTimer;
   #flushPlanned = false;
@@ -98,7 +100,9 @@ export class DispatcherServer {
         if (this.#core.acceptsAgain(nodeId)) this.#flushSoon();
       },
       onSlow: (session) => {
-        if (this.#sessions.get(session.nodeId) === session) this.#sessions.delete(session.nodeId);
+        if (this.#sessions.get(session.nodeId) !== session) return;
+        this.#sessions.delete(session.nodeId);
+        this.#connections.delete(session.nodeId);
       },
     });
     this.#keepalives = new KeepaliveResponder(clock, (nodeId, nowMs) =>
@@ -120,7 +124,13 @@ export class DispatcherServer {
 
   /** The open connection of a node, for logs and the like. */
   connectionOf(nodeId: NodeId): RpcConnection | null {
-    return this.#sessions.get(nodeId)?.connection ?? null;
+    return this.#connections.get(nodeId) ?? null;
+  }
+
+  #forgetOnClose(nodeId: NodeId, connection: RpcConnection): void {
+    // The connection may outlive this term, and must not keep all of it.
+    const connections = this.#connections;
+    void connection.closed.then(() => connections.get(nodeId) === connection && connections.delete(nodeId));
   }
 
   /** Nodes with an open session. */
@@ -218,7 +228,9 @@ export class DispatcherServer {
       throw new SwarmdError('CANCELLED', 'the worker left before its session opened');
     const node = store.get('node', nodeId);
     if (node === undefined) throw removed(nodeId);
+    if (this.connectionOf(nodeId) !== context.connection) this.#forgetOnClose(nodeId, context.connection);
     this.#end(nodeId, null);
+    this.#connections.set(nodeId, context.connection);
     const session: OpenSession = {
       id: randomBase36(random, 25),
       nodeId,
@@ -374,6 +386,7 @@ export class DispatcherServer {
     this.#broadcastTimer?.cancel();
     this.#keepalives.clear();
     for (const nodeId of [...this.#sessions.keys()]) this.#end(nodeId, null);
+    this.#connections.clear();
     await this.#reports.settled;
     await this.#nodes.settled();
   }
@@ -429,7 +442,9 @@ export class DispatcherServer {
   }
 
   #end(nodeId: NodeId | undefined, reason: SwarmdError | null): void {
-    const session = nodeId === undefined ? undefined : this.#sessions.get(nodeId);
+    if (nodeId === undefined) return;
+    this.#connections.delete(nodeId);
+    const session = this.#sessions.get(nodeId);
     if (session === undefined) return;
     this.#sessions.delete(session.nodeId);
     session.over.abort(reason ?? undefined);

@@ -69,7 +69,10 @@ const request = { description, address: '', previousSession: '' };
 /** Opens a session of a node; `ended` settles with it. */
 function openSession({ server }: ReturnType<typeof setUp>, nodeId = 'n1', stream = new FakeStream()) {
   const leave = new AbortController();
-  const context = aContext(aConnection(peerOf(nodeId)), leave.signal);
+  const closed = new Promise<string>((resolve) =>
+    leave.signal.addEventListener('abort', () => resolve('left')),
+  );
+  const context = aContext({ ...aConnection(peerOf(nodeId)), closed }, leave.signal);
   const ended = server.session(request, stream, context).then(
     () => 'ended' as const,
     (error: Error & { code?: string }) => error,
@@ -239,6 +242,7 @@ describe('dispatcher server: sessions', () => {
     await first.welcome();
     first.stream.finish();
     assert.equal(await first.ended, 'ended');
+    assert.equal(it.server.connectionOf('n1' as NodeId), first.context.connection, 'between two sessions');
     const second = openSession(it);
     await second.welcome();
     second.leave.abort(new Error('connection lost'));
