@@ -241,7 +241,10 @@ export class OperationRunner {
         return applyProbes(runtime, taskId, await runtime.inspect(taskId, signal));
     }
     try {
-      return applyProbes(runtime, taskId, await runtime.inspect(taskId, signal));
+      const state = await runtime.inspect(taskId, signal);
+      if (operation === 'start' && state?.phase === 'running')
+        await this.#dependencies.networks.started?.(required(task), state.container.pid, signal);
+      return applyProbes(runtime, taskId, state);
     } catch (error) {
       // The operation itself succeeded; only the inspection needs a retry.
       const { message } = toSwarmdError(error, 'RUNTIME');
