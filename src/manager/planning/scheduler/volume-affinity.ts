@@ -153,7 +153,7 @@ function bindPreferred(search: Search, { info, record }: Home, homes: readonly H
 /** Binds to the data of other services that use the same volume name, preferring the same slot. */
 function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | null {
   const { view, task } = search;
-  const found = localVolumes(task).flatMap(({ name }) =>
+  const found = localVolumes(task).flatMap(({ name, isPerSlot }) =>
     view
       .derived(volumeIndex)
       .records(name)
@@ -161,7 +161,7 @@ function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | 
         const { user } = record;
         if (user === undefined || user.service === task.serviceAnnotations.name) return [];
         const info = destinationOf(view, record) ?? holderInfo(view, record);
-        if (info === undefined || !isCandidate(task, info)) return [];
+        if (info === undefined || !isCandidate(task, info, isPerSlot)) return [];
         const mode = view.byName('service', user.service)?.spec.mode.kind;
         const sameSlot = view.get('volume', locationId(name, user.service, Math.max(1, task.slot)));
         const rank = (mode === 'replicated' ? 0 : 2) + (sameSlot?.nodeId === record.nodeId ? 0 : 1);
@@ -189,13 +189,13 @@ function destinationOf(view: StateView, { displaced }: VolumeLocation): NodeInfo
 function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null {
   const { view, task } = search;
   const usage = view.derived(clusterUsage);
-  const found = localVolumes(task).flatMap(({ name, id }) => {
+  const found = localVolumes(task).flatMap(({ name, id, isPerSlot }) => {
     // Attempts that never started leave empty volumes behind.
     if (view.get('volume', id)?.unused === true) return [];
     const reporters = view.derived(volumeIndex).reporters.get(name);
     return reporters.flatMap((node) => {
       const info = usage.get(node.id);
-      return info !== undefined && isCandidate(task, info) ? [{ name, info }] : [];
+      return info !== undefined && isCandidate(task, info, isPerSlot) ? [{ name, info }] : [];
     });
   });
   return bindToCopies(search, found, mayWait);
@@ -233,8 +233,8 @@ function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | n
 }
 
 /** Replicas that share a name still spread: each takes a copy that no other one uses. */
-function isCandidate(task: Task, info: NodeInfo): boolean {
-  if (tasksOf(info, task.serviceId) > 0 && task.slot > 1) return false;
+function isCandidate(task: Task, info: NodeInfo, isPerSlot: boolean): boolean {
+  if (!isPerSlot && tasksOf(info, task.serviceId) > 0 && task.slot > 1) return false;
   return constraintsHold(requiredOf(task), info.node);
 }
 

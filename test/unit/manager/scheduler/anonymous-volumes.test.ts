@@ -52,3 +52,10 @@ test('a task without any leaves a drained node', () => {
   cluster.advance(60_000);
   assert.deepEqual(places(cluster), ['n1']);
 });
+
+test('after an update, although the node reports none, as of a task from before its upgrade', () => {
+  const cluster = database(options);
+  cluster.updateImage('app:2');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});

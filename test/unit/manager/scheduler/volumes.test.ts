@@ -18,6 +18,7 @@ import {
   NOW_MS,
   planContext,
 } from '../../../support/fixtures/planner.ts';
+import { database, listing, places, report } from '../../../support/fixtures/volumes.ts';
 
 const mount = { type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data', readOnly: false } as const;
 const spec = makeTaskSpec({ container: { mounts: [mount] } });
@@ -85,4 +86,12 @@ test('an explanation reports which node a slot waits for, though others could ta
     tasks[0]?.help.join('; ') ?? '',
     /^host-b availability is drain: .*; host-a has no data of volume data-1/,
   );
+});
+
+test('each slot finds the unrecorded volume of its name, also beside other replicas', () => {
+  const cluster = database({ source: 'data-{{.Task.Slot}}' });
+  report(cluster, 'n3', listing(['data-1', 'data-2', 'data-3']));
+  cluster.scale(3);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3', 'n3', 'n3']);
 });
