@@ -11,6 +11,8 @@ import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ServiceId } from '../../../model/ids.ts';
 import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
 import { isUpdating } from '../../../model/status/service-status.ts';
 import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isStopped } from '../../../model/task-state.ts';
@@ -122,9 +124,15 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
   if (!leaves && isStopped(task) && !hasEnded(task))
     return task.update?.failedAt === undefined && !isCounted(service, task);
   if (task.nodeId === '' || view.get('node', task.nodeId) !== undefined) return false;
-  // Without this record, a migration would run again because its node was removed.
-  const isCompleted = task.finished === true && task.status.state === 'complete' && task.slot > 0;
-  return leaves || !isCompleted || !runsOnce(view, service);
+  return leaves || !recordsOnlyRun(view, task, service);
+}
+
+/** Whether a migration, a project's one-shot or a one-off would run again without this task. */
+function recordsOnlyRun(view: StateView, { finished, slot, status }: Task, service: Service): boolean {
+  if (isOneOff(service.spec)) return true;
+  if (finished !== true || slot === 0) return false;
+  if (isOfProject(service.spec)) return status.state === 'complete' || status.state === 'failed';
+  return status.state === 'complete' && runsOnce(view, service);
 }
 
 /** Whether the task is kept only as history. */

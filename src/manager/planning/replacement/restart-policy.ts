@@ -8,7 +8,9 @@
  */
 import { WINDOW_RESTARTS_MAX } from '../../../model/defaults.ts';
 import type { RestartHistory, Service, Task } from '../../../model/objects.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
+import { isLive } from '../../../model/task-state.ts';
 import { BACKOFF_RESET_MS } from '../../../model/workload/rollout-limits.ts';
 import { rules, type StopCause } from './rules.ts';
 
@@ -33,6 +35,8 @@ function countedRestarts(task: Task): number {
 export function mayRestart(task: Task, cause: StopCause, isJob = false): boolean {
   const { condition, maxAttempts, windowMs } = task.spec.restart;
   const { policy } = rules[cause];
+  // Its client is attached to this task alone.
+  if (isOneOff(task.serviceAnnotations) && isLive(task)) return false;
   if (policy === 'ignored') return true;
   if (condition === 'none') return false;
   if (policy === 'condition') return true;

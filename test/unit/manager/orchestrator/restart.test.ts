@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planReplicated } from '../../../../src/manager/planning/orchestrator/replicated.ts';
 import { mayRestart } from '../../../../src/manager/planning/replacement/restart-policy.ts';
+import { ONE_OFF_LABEL } from '../../../../src/model/stack/one-off.ts';
 import { planStarts } from '../../../../src/manager/planning/replacement/starts.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
@@ -350,4 +351,11 @@ test('a leader whose clock is far behind does not make a delayed start wait for 
   cluster.failOver(-3_600_000);
   cluster.settle();
   assert.equal(cluster.up().length, 1);
+});
+
+test('a one-off gets no successor even where the policy has no say', () => {
+  const task = makeTask('t', { status: { state: 'running' } });
+  const oneOff = { ...task, serviceAnnotations: { name: 'run', labels: { [ONE_OFF_LABEL]: 'web' } } };
+  for (const cause of ['preemption', 'sharing', 'recovery'] as const)
+    assert.deepEqual([mayRestart(task, cause), mayRestart(oneOff, cause)], [true, false]);
 });

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
 import { ONE_SHOT_MS_MAX } from '../../../../src/model/workload/one-shot.ts';
 import { toDefinition } from '../../../../src/stacks/compose/definition.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
@@ -196,3 +197,14 @@ for (const [more, state] of [
     for (const image of ['a', 'once']) await project.up(`job: {image: ${image}, ${more}}`);
     assert.equal(project.service('shop_job').updateStatus?.state, state);
   });
+
+test('one-shots do not run again because their node was removed', async () => {
+  const project = new Project();
+  const deploy = `deploy: {labels: [${PROJECT_LABEL}=true]}`;
+  await project.up(`seed: {image: once, ${deploy}}, job: {image: crash, ${deploy}}`);
+  project.log.apply(
+    project.store.all('node').map(({ id }) => ({ kind: 'delete', table: 'node', id, expect: null })),
+  );
+  await project.run(5);
+  assert.deepEqual([project.states('seed'), project.states('job')], [['complete'], ['failed']]);
+});
