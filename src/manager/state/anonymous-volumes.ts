@@ -1,19 +1,27 @@
 /** Finds the anonymous volumes of a project's task. Images declare some, so only the nodes' reports tell of them. */
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { barePath, isPod } from '../../model/pod.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, isOfProject } from '../../model/stack/project.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
 
-/** The nodes that report anonymous volumes of the task's slot. */
+/** The nodes that have anonymous volumes of the task's slot. */
 export function anonymousHolders(view: StateView, task: Task): readonly ClusterNode[] {
   if (!isOfProject(task.serviceAnnotations)) return [];
   const prefix = anonymousPrefix(task);
-  return view
-    .derived(volumeIndex)
-    .reporters.get(prefix)
-    .map((node) => currentHolder(view, node, prefix));
+  const reporters = view.derived(volumeIndex).reporters.get(prefix);
+  if (reporters.length > 0) return reporters.map((node) => currentHolder(view, node, prefix));
+  // A report takes seconds, but a volume in the spec exists as soon as its container does.
+  const last = declaresLasting(task) ? lastUser(view, task) : undefined;
+  const node = last !== undefined && declaresLasting(last) ? view.get('node', last.nodeId) : undefined;
+  return node === undefined ? [] : [node];
+}
+
+function declaresLasting({ serviceAnnotations, spec }: Task): boolean {
+  const isLasting = (one: Mount): boolean =>
+    barePath(one) !== null && (one.volume?.driver ?? one.volume?.scope) === undefined;
+  return isOfProject(serviceAnnotations) && !isPod(spec) && spec.container.mounts.some(isLasting);
 }
 
 /** Whether a successor with this spec takes over anonymous volumes of the task, as far as the managers know. */
