@@ -8,6 +8,7 @@
  */
 import { isOfProject } from '../../src/model/stack/project.ts';
 import { isDeepStrictEqual } from 'node:util';
+import { mayStartSlowly } from '../../src/model/workload/slow-start.ts';
 import { slotsInChange } from '../support/fakes/cluster.ts';
 import type { TaskId } from '../../src/model/ids.ts';
 import type { Service, Task, UpdateState } from '../../src/model/objects.ts';
@@ -270,7 +271,11 @@ export class ClusterChecks {
       (task) => updateStatus !== undefined && isCreatedByUpdate(service, updateStatus, task),
     );
     // Canaries replace no task, and all start at once.
-    const down = slotsInChange(created.filter((task) => !isCanary(service, task)));
+    const replacing = created.filter((task) => !isCanary(service, task));
+    // An unhealthy slow starter counts as a failure, which the update may tolerate, and yet runs on.
+    const down = slotsInChange(
+      replacing.filter((task) => task.update?.failedAt === undefined || !mayStartSlowly(task, task.status)),
+    );
     if (parallelism > 0 && state === 'updating' && down > parallelism)
       this.#violation(`service ${service.spec.name}: ${down} slots in change, parallelism is ${parallelism}`);
   }

@@ -3,6 +3,7 @@
  * and again after the created object is gone. cluster-checks.ts verifies that it applied at most once.
  */
 import { SwarmdError } from '../../src/base/errors.ts';
+import type { Caller } from '../../src/model/access/caller.ts';
 import type { ServiceView } from '../../src/model/api.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import type { Dice } from './draws.ts';
@@ -10,7 +11,7 @@ import type { Dice } from './draws.ts';
 /** How a client reaches the cluster. */
 export interface Client {
   readonly dice: Dice;
-  call<T>(method: string, params: unknown): Promise<T>;
+  call<T>(method: string, params: unknown, caller?: Caller): Promise<T>;
   sleep(ms: number): Promise<void>;
 }
 

@@ -2,6 +2,7 @@
  * The client workload: services are created, scaled, updated, rolled back and removed, and nodes are drained. Registers
  * are read and written, and their histories are checked for linearizability at the end.
  */
+import { OWN_CALLER } from '../../src/model/access/caller.ts';
 import { SwarmdError } from '../../src/base/errors.ts';
 import type { NodeView, ServiceView } from '../../src/model/api.ts';
 import {
@@ -198,13 +199,15 @@ export class Workload {
   }
 
   /** Calls a random manager. A crashed one never responds, so the client has its own timeout. */
-  async #call<T>(method: string, params: unknown): Promise<T> {
+  async #call<T>(method: string, params: unknown, caller = OWN_CALLER): Promise<T> {
     const host = this.#world.dice.pick(this.#hosts().filter((each) => each.live !== null));
     const manager = host?.live?.manager;
     if (manager === undefined) throw new SwarmdError('NO_LEADER', 'every manager is down');
     this.counts.calls += 1;
     try {
-      const response = this.#world.bounded(CALL_TIMEOUT_MS, (signal) => manager.call(method, params, signal));
+      const response = this.#world.bounded(CALL_TIMEOUT_MS, (signal) =>
+        manager.callAs(caller, method, params, signal),
+      );
       return (await response) as T;
     } catch (error) {
       this.counts[error instanceof SwarmdError && refusals.includes(error.code) ? 'refused' : 'unknown'] += 1;
@@ -248,7 +251,7 @@ export class Workload {
     const { dice, time } = this.#world;
     return {
       dice,
-      call: (method, params) => this.#call(method, params),
+      call: (method, params, caller) => this.#call(method, params, caller),
       sleep: (ms) => time.sleep(ms, null, 'client'),
     };
   }

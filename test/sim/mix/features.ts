@@ -28,6 +28,9 @@ export const actionNames = [
   'stopDaemon',
   'stopEngine',
   'cluster',
+  'up',
+  'oneOff',
+  'removeVolume',
 ] as const;
 export type ActionName = (typeof actionNames)[number];
 
@@ -57,6 +60,9 @@ const themes: readonly (readonly Feature[])[] = [
   ['quota', 'limits', 'autoscale', 'canary', 'scale', 'rollback', 'deploy'],
   ['network', 'hostname', 'job', 'gang', 'selector', 'runJob'],
   [],
+  ['oneShot', 'dependency', 'slowStart', 'up', 'stackRollback', 'drain', 'removeNode'],
+  ['oneOff', 'projectNetwork', 'priority', 'volume', 'drain', 'stopDaemon'],
+  ['anonymousVolume', 'volume', 'removeVolume', 'up', 'rollback', 'drain'],
 ];
 
 /** For a recovery from an old state: exclusive tasks that start and move in the time that is lost. */

@@ -41,6 +41,7 @@ export interface PromiseCheck {
   committed?(store: Store, changes: readonly Change[]): void;
   started?(run: Run): void;
   stopping?(run: Run): void;
+  removed?(machine: Machine, volume: string): void;
 }
 
 /** Whether the managers want the task, and know of no end. */

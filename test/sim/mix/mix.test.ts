@@ -7,8 +7,8 @@ import { MIX_EVENTS } from './mix.ts';
 
 /** A seed keeps its features when the product changes, but not its course. Several therefore aim at each occasion. */
 const SEEDS = [
-  12, 13, 35, 41, 46, 51, 80, 98, 110, 129, 142, 177, 184, 209, 211, 245, 299, 300, 325, 346, 363, 373, 392,
-  401, 427, 447, 477, 1233, 1276, 1471, 1729, 1991,
+  9, 41, 80, 83, 93, 107, 138, 139, 160, 161, 163, 176, 178, 199, 202, 209, 211, 223, 239, 244, 269, 317, 340,
+  368, 371, 416, 432, 441, 443, 471, 489,
 ];
 const OCCASIONS = [
   'fencedSlot',
@@ -28,6 +28,14 @@ const OCCASIONS = [
   'return',
   'name',
   'jobName',
+  'oneOff',
+  'done.complete',
+  'done.failed',
+  'retried',
+  'slowStart',
+  'anonymousKept',
+  'usedVolume',
+  'volumeRemoved',
 ];
 const options = { mix: true, events: MIX_EVENTS };
 

@@ -4,6 +4,7 @@ import type { Machine, World } from '../world/manager-host.ts';
 import type { Container, EngineObserver } from '../world/runtime.ts';
 import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
+import { leftOneOffs, oneOffs, slowStarts, staysDone } from './promises/lifecycle.ts';
 import { nameProblems } from './promises/names.ts';
 import { neverEmpty } from './promises/never-empty.ts';
 import { noTrial } from './promises/no-trial.ts';
@@ -23,7 +24,9 @@ export class Mix {
   constructor(world: MixWorld, machines: () => Machines) {
     this.ledger = new Ledger(world);
     this.ledger.checks.push(
-      ...[oneWriter, neverEmpty, stops, noTrial, quotas].map((check) => check(this.ledger)),
+      ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts].map((check) =>
+        check(this.ledger),
+      ),
     );
     this.operator = new Operator(this.ledger, machines);
     this.#machines = machines;
@@ -48,7 +51,7 @@ export class Mix {
     const machines = this.#machines();
     const { state, clock } = machines.leader() ?? {};
     if (!state || !clock) return ['nobody leads'];
-    const problems = unsettled(this.ledger, state.store, clock.nowMs());
+    const problems = [...leftOneOffs(state.store), ...unsettled(this.ledger, state.store, clock.nowMs())];
     return problems.length > 0 ? problems : nameProblems(this.ledger, state.store, machines.workers);
   }
 
@@ -65,6 +68,9 @@ export class Mix {
         for (const check of ledger.checks)
           if (!ledger.hasLostEntries || check.outlastsLoss) check[event]?.(run);
       };
-    return { started: report('started'), stopping: report('stopping') };
+    const removed = (volume: string): void => {
+      for (const check of ledger.checks) check.removed?.(machine, volume);
+    };
+    return { started: report('started'), stopping: report('stopping'), removed };
   }
 }

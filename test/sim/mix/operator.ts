@@ -1,21 +1,26 @@
 /** The operator of the mix: changes a few services, their stack, the nodes and the cluster through the API. */
 import { SwarmdError } from '../../../src/base/errors.ts';
+import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult, NodeView } from '../../../src/model/api.ts';
 import type { NodeSpec, ServiceSpec } from '../../../src/model/spec.ts';
 import type { StackDefinition } from '../../../src/model/stack/definition.ts';
+import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
+import { oneOffSpec } from '../../../src/stacks/plan/project/one-off.ts';
 import type { Dice } from '../draws.ts';
 import type { Machines } from '../faults/membership.ts';
 import type { Client } from '../keyed-changes.ts';
 import { clusterSettings, nodeSettings } from './cluster-settings.ts';
 import { type ActionName, drawFeatures, type Features } from './features.ts';
 import { isWanted, type Ledger } from './ledger.ts';
+import { checkRemoval } from './promises/removals.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
 import { Repository, SOURCE } from './repository.ts';
 import {
   FILES,
   NETWORK,
   newRecipe,
+  PROJECT_NETWORK,
   type ServiceSetting,
   serviceSettings,
   STACK,
@@ -26,6 +31,7 @@ import {
 const IN_STACK = [`${STACK}_a`, `${STACK}_b`] as const;
 /** Each refers to earlier ones only, so there is no cycle. */
 const SERVICES = [...IN_STACK, 'c'] as const;
+const DEPLOYER: Caller = { name: 'ci', role: 'deployer', stacks: null, via: 'socket', from: 'sim' };
 const ABANDON = /volume abandon (?:--node (\S+) )?([\w-]+)/g;
 
 export class Operator {
@@ -77,6 +83,12 @@ export class Operator {
       await this.#create(ref, this.#recipe(ref));
     },
     deploy: () => this.#apply({ definition: this.#definition(), revision: null }),
+    up: () => {
+      const definition = this.#definition(200);
+      return this.#apply({ definition, revision: null, retry: true }, this.#anyCaller());
+    },
+    oneOff: (name) => this.#runOneOff(name),
+    removeVolume: () => this.#removeVolume(),
     stackRollback: async () => {
       const { revision } = await this.#call('stack.inspect', { stack: STACK });
       await this.#apply({ definition: null, revision: Math.max(1, revision - this.#dice.below(3)) });
@@ -111,24 +123,37 @@ export class Operator {
     },
   };
 
-  async #call<M extends ApiMethod>(method: M, params: Patch<ApiParams<M>>): Promise<ApiResult<M>> {
+  async #call<M extends ApiMethod>(
+    method: M,
+    params: Patch<ApiParams<M>>,
+    caller?: Caller,
+  ): Promise<ApiResult<M>> {
     const { note } = this.#ledger.world;
     if (!/inspect|list/.test(method)) note(`operator: ${method} ${JSON.stringify(params)}`);
     try {
-      return await this.#client.call(method, params);
+      return await this.#client.call(method, params, caller);
     } catch (error) {
       note(`operator: ${method} failed: ${String(error)}`);
       throw error;
     }
   }
 
+  #anyCaller(): Caller | undefined {
+    return this.#dice.chance(250) ? DEPLOYER : undefined;
+  }
+
   /** Creates the first objects, before any fault. */
   async setUp(client: Client): Promise<void> {
     this.#client = client;
     const spec = { name: NETWORK, subnet: '172.30.0.0/24', ipv6: true, subnet6: 'fd00:30::/64' };
+    // Services get no virtual IPs in the smaller one.
+    const subnet = `172.31.0.0/${this.#dice.oneOf(24, 27)}`;
     const nodes = await this.#call('node.list', {});
     const steps = [
       this.#call('network.create', { spec }),
+      this.#call('network.create', {
+        spec: { name: PROJECT_NETWORK, subnet, labels: { [PROJECT_LABEL]: 'true' } },
+      }),
       ...FILES.flatMap((name) => [this.#createFile('secret', name), this.#createFile('config', name)]),
       ...nodes.map((node) => this.#setNode(node, { labels: { zone: this.#dice.oneOf('a', 'a', 'b') } })),
       ...(this.#features.actions.includes('quota') ? [this.#setQuota()] : []),
@@ -173,7 +198,7 @@ export class Operator {
     const recipe = this.#dice.chance(300) ? this.#reconfigured(name) : this.#recipe(name);
     return recipe.set(
       'version',
-      version(this.#dice, recipe.get('base')?.mode?.kind?.endsWith('job') === true),
+      version(this.#dice, recipe.get('base')?.mode?.kind?.endsWith('job') === true || recipe.has('oneShot')),
     );
   }
 
@@ -205,20 +230,58 @@ export class Operator {
     this.#recipes.get(ref)?.set('replicas', { mode });
   }
 
-  #definition(): StackDefinition {
+  #definition(changedPermille = 600): StackDefinition {
     const services = IN_STACK.filter(() => this.#dice.chance(900)).map((name) =>
-      cook(this.#dice.chance(600) ? this.#released(name) : this.#recipe(name), parseServiceSpec),
+      cook(this.#dice.chance(changedPermille) ? this.#released(name) : this.#recipe(name), parseServiceSpec),
     );
     const existing = (table: 'secret' | 'config'): string[] =>
       FILES.filter((name) => this.#ledger.store?.byName(table, name));
     const none = { secrets: [], configs: [] };
-    const external = { networks: [NETWORK], secrets: existing('secret'), configs: existing('config') };
+    const external = {
+      networks: [NETWORK, PROJECT_NETWORK],
+      secrets: existing('secret'),
+      configs: existing('config'),
+    };
     return { name: STACK, services, networks: [], ...none, external, versioned: none };
   }
 
-  async #apply(target: Pick<ApiParams<'stack.apply'>, 'definition' | 'revision'>): Promise<void> {
+  async #apply(
+    target: Pick<ApiParams<'stack.apply'>, 'definition' | 'revision' | 'retry'>,
+    caller?: Caller,
+  ): Promise<void> {
     const options = { prune: this.#dice.chance(500), atomicTimeoutMs: maybe(this.#dice, 15_000) };
-    await this.#call('stack.apply', { stack: STACK, digest: null, ...target, ...options });
+    await this.#call('stack.apply', { stack: STACK, digest: null, ...target, ...options }, caller);
+  }
+
+  /** Half of the clients leave their one-off behind. */
+  async #runOneOff(ref: string): Promise<void> {
+    const dice = this.#dice;
+    const service = await this.#call('service.inspect', { ref });
+    const container = { command: dice.chance(200) ? ['exit', '1'] : ['work', '8000'] };
+    const copy = oneOffSpec(service.spec, {
+      container,
+      ports: [],
+      usesAliases: dice.chance(500),
+      constraints: [],
+    });
+    const spec = { ...copy, name: `${ref}-run-${dice.between(1, 2)}` };
+    const { id } = await this.#call('service.create', { spec }, this.#anyCaller());
+    if (dice.chance(500)) return;
+    await this.#client.sleep(dice.below(12_000));
+    await this.#call('service.remove', { ref: id });
+  }
+
+  /** Tries any volume, sometimes just after the stack's removal, as `down -v` does. */
+  async #removeVolume(): Promise<void> {
+    const held = this.#machines().workers.flatMap(({ nodeId, engine }) =>
+      Array.from(engine.volumes.keys(), (name) => ({ stack: STACK, name, node: nodeId })),
+    );
+    const params = this.#dice.pick(held);
+    if (params === undefined) return;
+    if (this.#dice.chance(200)) await this.#call('stack.remove', { stack: STACK });
+    const caller = this.#anyCaller();
+    await checkRemoval(this.#ledger, params.name, () => this.#call('volume.remove', params, caller));
+    if (caller === DEPLOYER) this.#ledger.world.violation('removal: a deployer may delete a volume');
   }
 
   async #setQuota(): Promise<void> {

@@ -13,13 +13,16 @@ import type {
 } from '../../../src/model/spec.ts';
 import type { Dice } from '../draws.ts';
 import { maybe, type Patch, type Recipe } from './recipe.ts';
+import { DEFAULT_RESTART_LABEL } from '../../../src/model/workload/one-shot.ts';
 import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
 
 export const STACK = 'shop';
 export const NETWORK = 'net' as NetworkId;
+export const PROJECT_NETWORK = 'project-net' as NetworkId;
 export const FILES = ['one', 'two'] as const;
 /** Where a slot's own volume is mounted. */
 export const SLOT_PATH = '/slot';
+export const ANONYMOUS_PATH = '/anonymous';
 /** No machine has it. */
 export const FOREIGN_ARCHITECTURE = 's390x';
 
@@ -35,6 +38,7 @@ type Setting = (dice: Dice, subject: Subject) => Part;
 const ZONE = 'node.labels.zone';
 const MIB = 2 ** 20;
 const LIMITS = { nanoCpus: 1e8, memoryBytes: 64 * MIB };
+const OF_PROJECT = { [PROJECT_LABEL]: 'true' };
 const EXEC = { kind: 'exec', command: ['true'] } as const;
 
 const task = (part: Patch<TaskSpec>): Part => ({ task: part });
@@ -314,14 +318,42 @@ export const serviceSettings = {
       suspended: dice.chance(200),
     },
   }),
+
+  oneShot: () => ({
+    labels: { ...OF_PROJECT, [DEFAULT_RESTART_LABEL]: 'true' },
+    mode: { replicas: 1 },
+    ...task({ restart: { condition: 'on-failure' } }),
+  }),
+  slowStart: () => ({
+    labels: { [SLOW_START_LABEL]: 'true' },
+    ...container({ healthCheck: { test: ['CMD', 'slow'] } }),
+  }),
+  anonymousVolume: () => ({
+    labels: OF_PROJECT,
+    ...task({
+      container: { mounts: [{ type: 'volume', target: ANONYMOUS_PATH }] },
+      placement: { volumeAffinity: 'required' },
+    }),
+  }),
+  projectNetwork: (dice) => ({
+    labels: OF_PROJECT,
+    ...task({
+      networks: [
+        {
+          target: PROJECT_NETWORK,
+          ipv4Address: dice.chance(200) ? `172.31.0.${dice.between(2, 4)}` : undefined,
+        },
+      ],
+    }),
+  }),
 } satisfies Record<string, Setting>;
 
 export type ServiceKind = keyof typeof serviceKinds;
 export type ServiceSetting = keyof typeof serviceSettings;
 
-/** A new version of the program. Some crash, some cannot be pulled, and most jobs end. */
-export function version(dice: Dice, isJob: boolean): Part {
-  const works = isJob && dice.chance(600) ? ['work', '4000'] : ['run'];
+/** A new version of the program. Some crash, some cannot be pulled, and most jobs and one-shots end. */
+export function version(dice: Dice, mayEnd: boolean): Part {
+  const works = mayEnd && dice.chance(600) ? ['work', '4000'] : ['run'];
   const command = dice.chance(80) ? ['exit', '1'] : works;
   const [forceUpdate, number] = [dice.below(2), dice.below(1_000_000)];
   return task({
@@ -340,7 +372,7 @@ export function newRecipe(
   const { name } = subject;
   const labels = {
     app: name,
-    ...(name === `${STACK}_a` && { [PROJECT_LABEL]: 'true' }),
+    ...(name === `${STACK}_a` && OF_PROJECT),
     ...(name.startsWith(`${STACK}_`) && { [STACK_LABEL]: STACK, [SLOW_START_LABEL]: 'true' }),
   };
   const runs = task({
@@ -350,7 +382,7 @@ export function newRecipe(
   const base: Part = { name, labels, ...runs, ...serviceKinds[kind](dice, subject) };
   return new Map<string, Part>([
     ['base', base],
-    ['version', version(dice, base.mode?.kind?.endsWith('job') === true)],
+    ['version', version(dice, base.mode?.kind?.endsWith('job') === true || settings.includes('oneShot'))],
     ...settings.map((setting) => [setting, serviceSettings[setting](dice, subject)] as const),
   ]);
 }

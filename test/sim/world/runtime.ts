@@ -3,6 +3,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { Mount, RuntimeKind } from '../../../src/model/spec.ts';
+import { anonymousPrefix, isOfProject } from '../../../src/model/stack/project.ts';
 import { requireExistingVolumes } from '../../../src/worker/runtime/existing-volumes.ts';
 import type { PodPlace, Runtime, RuntimeTaskState, TaskSetup } from '../../../src/worker/types.ts';
 import { type FakeCall, FakeRuntime } from '../../support/fakes/runtime.ts';
@@ -24,6 +25,8 @@ export interface Container {
   readonly pod: PodPlace | undefined;
   /** It has started, and passed its health check if it has one. */
   isHealthy: boolean;
+  /** Its health check has passed at some time. */
+  hasPassed?: true;
   /** Set at the stop signal; resolves when it exits. */
   stopped?: Promise<void>;
 }
@@ -33,6 +36,8 @@ export interface EngineObserver {
   /** Called before the container writes to its volumes. */
   started(container: Container): void;
   stopping(container: Container): void;
+  /** The managers had the volume deleted. */
+  removed(volume: string): void;
 }
 
 export interface Volume {
@@ -41,12 +46,20 @@ export interface Volume {
   readonly writers: Set<TaskId>;
 }
 
-/** The mounts of volumes that outlive the container. */
-export function namedVolumes({ member }: Container): (Mount & { readonly source: string })[] {
-  return member.spec.container.mounts.flatMap(({ source = '', ...mount }) =>
-    mount.type === 'volume' && source !== '' && mount.volume?.scope !== 'task' ? { ...mount, source } : [],
-  );
+/** The mounts of volumes that outlive the container. Outside pods, a project's anonymous one does too. */
+export function namedVolumes({ member, pod }: Container): (Mount & { readonly source: string })[] {
+  const lasting =
+    isOfProject(member.serviceAnnotations) && pod === undefined ? `${anonymousPrefix(member)}-0` : '';
+  return member.spec.container.mounts.flatMap((mount) => {
+    const source = mount.source || lasting;
+    return mount.type === 'volume' && source !== '' && mount.volume?.scope !== 'task'
+      ? { ...mount, source }
+      : [];
+  });
 }
+
+/** How long a health check with the argument `slow` fails at first. */
+const SLOW_START_MS = 6_000;
 
 const hangable: readonly FakeCall[] = ['prepare', 'create', 'start', 'stop', 'remove', 'inspect', 'list'];
 
@@ -94,14 +107,27 @@ export class Engine {
     for (const { taskId, member } of this.running()) if (taskId === id) this.fake.exit(member.id, 137);
   }
 
-  /** Deletes a local volume, unless a container that has not exited mounts it. */
+  /** Deletes some local volume behind the cluster's back. */
   pruneVolume(): void {
+    const [name = '', volume] = this.#dice.pick([...this.volumes]) ?? [];
+    if (volume?.isLocal === true) this.#deleteVolume(name);
+  }
+
+  /** Serves `volume.remove`. */
+  removeVolume(name: string): boolean {
+    if (this.fake.outage || !this.#deleteVolume(name)) return false;
+    this.observer?.removed(name);
+    return true;
+  }
+
+  /** False if a container that has not exited mounts it. */
+  #deleteVolume(name: string): boolean {
     const live = [...this.fake.held('created'), ...this.fake.held('running')];
     const used = live.flatMap((id) => this.#containers.get(id) ?? []).flatMap(namedVolumes);
-    const [name = '', volume] = this.#dice.pick([...this.volumes]) ?? [];
-    if (volume?.isLocal !== true || used.some(({ source }) => source === name)) return;
+    if (used.some(({ source }) => source === name)) return false;
     this.volumes.delete(name);
     this.pruned.add(name);
+    return true;
   }
 
   /** Makes one kind of call hang. */
@@ -208,8 +234,11 @@ export class Engine {
     if (owner === taskId) this.#onStart(taskId);
     if (container !== undefined) this.#run(container);
     const sick = this.sickness > 0 && this.#dice.chance(this.sickness);
+    const isSlow = container?.member.spec.container.healthCheck?.test.includes('slow') === true;
+    if (isSlow && !sick)
+      this.#time.after(SLOW_START_MS, null, `health ${taskId.slice(0, 5)}`, () => this.#makeHealthy(taskId));
     this.#time.after(this.#dice.between(50, 1_500), null, `health ${taskId.slice(0, 5)}`, () => {
-      if (sick) this.#setHealth(taskId, 'unhealthy');
+      if (sick || isSlow) this.#setHealth(taskId, 'unhealthy');
       else this.#makeHealthy(taskId);
     });
   }
@@ -222,6 +251,7 @@ export class Engine {
     const container = this.running().find(({ member }) => member.id === taskId);
     if (container?.member.spec.container.healthCheck === undefined) return;
     container.isHealthy = health === 'healthy';
+    if (container.isHealthy) container.hasPassed = true;
     this.fake.setHealth(taskId, health);
   }
 

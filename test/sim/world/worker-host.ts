@@ -7,7 +7,8 @@ import { silentLogger } from '../../../src/base/log.ts';
 import type { NodeId, TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription } from '../../../src/model/objects.ts';
 import type { ManagerPeer } from '../../../src/model/session/messages.ts';
-import type { PeerIdentity } from '../../../src/rpc/types.ts';
+import { REMOVE_VOLUME_METHOD } from '../../../src/model/stack/project.ts';
+import type { PeerIdentity, RpcHandlers } from '../../../src/rpc/types.ts';
 import { Agent } from '../../../src/worker/agent.ts';
 import { type StoredTask, type StoredWorker, WorkerStore } from '../../../src/worker/store.ts';
 import { snapshotOf, type StoredRouting } from '../../../src/worker/core/routing-journal.ts';
@@ -213,7 +214,13 @@ export class WorkerHost {
         connect: (address, handlers, signal) =>
           connect(
             world.network,
-            { host: this.name, address: `${this.name}:1`, process, identity, handlers },
+            {
+              host: this.name,
+              address: `${this.name}:1`,
+              process,
+              identity,
+              handlers: this.#withEngineCalls(handlers),
+            },
             address,
             signal,
           ),
@@ -243,6 +250,12 @@ export class WorkerHost {
     );
     this.agent = agent;
     void agent.start();
+  }
+
+  #withEngineCalls(handlers: RpcHandlers): RpcHandlers {
+    const remove = (params: unknown): Promise<boolean> =>
+      Promise.resolve(this.engine.removeVolume((params as { name: string }).name));
+    return { ...handlers, calls: { ...handlers.calls, [REMOVE_VOLUME_METHOD]: remove } };
   }
 
   /** Kills the agent; the engine keeps running. */

@@ -3,7 +3,7 @@ import { NameTable } from '../../../../src/dns/table.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { WorkerHost } from '../../world/worker-host.ts';
 import { describeRun, type Ledger, type Run } from '../ledger.ts';
-import { NETWORK } from '../service-settings.ts';
+import { NETWORK, PROJECT_NETWORK } from '../service-settings.ts';
 import { readyRuns } from './settled.ts';
 
 function namesOf(store: Store, { container: { member } }: Run): string[] {
@@ -15,7 +15,11 @@ function namesOf(store: Store, { container: { member } }: Run): string[] {
 }
 
 export function nameProblems(ledger: Ledger, store: Store, workers: readonly WorkerHost[]): string[] {
-  const networkId = store.byName('network', NETWORK)?.id ?? '';
+  return [NETWORK, PROJECT_NETWORK].flatMap((network) => problemsOn(network, ledger, store, workers));
+}
+
+function problemsOn(network: string, ledger: Ledger, store: Store, workers: readonly WorkerHost[]): string[] {
+  const networkId = store.byName('network', network)?.id ?? '';
   const addressOf = ({ container }: Run): string | undefined =>
     container.member.networks.find((one) => one.networkId === networkId)?.address.split('/')[0];
   const runs = readyRuns(ledger, store).filter((run) => addressOf(run) !== undefined);

@@ -1,7 +1,7 @@
-/** A `required` local volume that has had data starts empty only after the operator has abandoned it. */
+/** A `required` local volume that has had data starts empty only after the operator has abandoned or removed it. */
 import { namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
-import { SLOT_PATH } from '../service-settings.ts';
+import { ANONYMOUS_PATH, SLOT_PATH } from '../service-settings.ts';
 
 /** A global task's slot is its node's id, which gives no affinity. A change of the affinity applies to existing tasks too. */
 function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
@@ -11,10 +11,25 @@ function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
   );
 }
 
+/** Only its node's reports tell of an anonymous volume, and a constraint overrides it. */
+function mayLoseAnonymous(last: Run, next: Run, source: string): boolean {
+  const { constraints, anyOf } = next.record.task.spec.placement;
+  return (
+    last.record.isGivenUp === true ||
+    last.machine.engine.pruned.has(source) ||
+    constraints.length > 0 ||
+    anyOf !== undefined
+  );
+}
+
 export function neverEmpty(ledger: Ledger): PromiseCheck {
   /** The last writer of each slot's data. */
   const written = new Map<string, Run>();
   return {
+    removed(machine, volume) {
+      for (const [key, run] of written)
+        if (run.machine === machine && key.split(' ')[0] === volume) written.delete(key);
+    },
     started(run) {
       for (const { source, target, readOnly } of namedVolumes(run.container)) {
         const volume = run.machine.engine.volumes.get(source);
@@ -27,7 +42,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         }
         if (!readOnly) written.set(key, run);
         if (last === undefined) continue;
-        if (volume.writers.has(last.container.taskId)) ledger.count('check.volumeKept');
+        const isAnonymous = target === ANONYMOUS_PATH;
+        if (isAnonymous && mayLoseAnonymous(last, run, source)) continue;
+        if (volume.writers.has(last.container.taskId))
+          ledger.count(isAnonymous ? 'check.anonymousKept' : 'check.volumeKept');
         else if (ledger.abandoned.has(source)) ledger.count('check.volumeAbandoned');
         else
           ledger.world.violation(

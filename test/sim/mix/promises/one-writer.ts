@@ -7,7 +7,7 @@
 import { containersOf } from '../../../../src/model/pod.ts';
 import { namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
-import { SLOT_PATH } from '../service-settings.ts';
+import { ANONYMOUS_PATH, SLOT_PATH } from '../service-settings.ts';
 
 const isFenced = ({ task }: TaskRecord): boolean => task.spec.whenCutOff === 'stop';
 const hasIdentity = ({ specs }: TaskRecord): boolean => specs.every(({ identity }) => identity !== undefined);
@@ -21,6 +21,7 @@ function bindingVolumes({ task, specs }: TaskRecord): string[] {
   );
   return containersOf(task.spec)
     .flatMap(({ mounts }) => mounts)
+    .filter(({ target }) => target !== ANONYMOUS_PATH)
     .filter(({ target, volume, readOnly }) =>
       target === SLOT_PATH
         ? volume !== undefined || !affinities.includes('preferred')

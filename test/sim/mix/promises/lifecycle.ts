@@ -1,0 +1,81 @@
+/**
+ * The lifecycle of a project:
+ * - A one-off starts at most one task, and is removed after its end.
+ * - A slot that is done starts no task until its service is changed or retried.
+ * - A slow starter does not fail for its health check before that has passed.
+ */
+import type { Store } from '../../../../src/manager/state/store.ts';
+import type { Task } from '../../../../src/model/objects.ts';
+import { isOneOff } from '../../../../src/model/stack/one-off.ts';
+import { isOfProject } from '../../../../src/model/stack/project.ts';
+import { UNHEALTHY_ERROR } from '../../../../src/model/status/texts.ts';
+import { SLOW_START_LABEL } from '../../../../src/model/workload/slow-start.ts';
+import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+
+export function oneOffs(ledger: Ledger): PromiseCheck {
+  const first = new Map<string, string>();
+  return {
+    started(run) {
+      const { id, serviceId, serviceAnnotations } = run.record.task;
+      if (!isOneOff(serviceAnnotations)) return;
+      ledger.count('check.oneOff');
+      if (first.getOrInsert(serviceId, id) !== id)
+        ledger.world.violation(`one-off: ${describeRun(run)} is its second run`);
+    },
+  };
+}
+
+export function leftOneOffs(store: Store): string[] {
+  return [...store.all('service')]
+    .filter(({ id, spec }) => isOneOff(spec) && ![...store.tasksOfService(id)].some(isWanted))
+    .map(({ spec }) => `one-off: ${spec.name} has ended, but is not removed`);
+}
+
+export function staysDone(ledger: Ledger): PromiseCheck {
+  /** The version of the service when each slot was done. */
+  const done = new Map<string, number>();
+  const keyOf = ({ serviceId, slot }: Task): string => `${serviceId}.${slot}`;
+  return {
+    committed(store, changes) {
+      for (const { table, before, after } of changes) {
+        if (table !== 'task' || after === null || ledger.hasLostEntries) continue;
+        const service = store.get('service', after.serviceId);
+        if (service?.spec.mode.kind !== 'replicated' || !isOfProject(service.spec)) continue;
+        const { specVersion, spec } = service;
+        const key = keyOf(after);
+        if (before === null && done.has(key)) {
+          // A data container moves with those that share its volumes.
+          if (done.get(key) === specVersion && after.origin?.kind !== 'group')
+            ledger.world.violation(
+              `done: ${spec.name}.${after.slot} gets the task ${after.id.slice(0, 5)} unasked`,
+            );
+          if (service.dependencyStatus?.restartVersion === specVersion) ledger.count('check.retried');
+          done.delete(key);
+        }
+        const isOver = after.finished === true && ['complete', 'failed'].includes(after.status.state);
+        if (!isOver || before?.finished === true || after.specVersion !== specVersion) continue;
+        // If the leader's clock went back between two attempts, the earlier one counts as the slot's last.
+        const isLater = (one: Task): boolean => isWanted(one) || one.meta.createdAt > after.meta.createdAt;
+        if ([...store.tasksOfService(service.id)].some((one) => one.slot === after.slot && isLater(one)))
+          continue;
+        done.set(key, specVersion);
+        ledger.count(`check.done.${after.status.state}`);
+      }
+    },
+  };
+}
+
+export function slowStarts(ledger: Ledger): PromiseCheck {
+  return {
+    committed(_, changes) {
+      for (const { table, id, after } of changes) {
+        if (table !== 'task' || after?.serviceAnnotations.labels[SLOW_START_LABEL] !== 'true') continue;
+        const { state, error } = after.status;
+        if (!error.includes(UNHEALTHY_ERROR) || ledger.records.get(id)?.main?.hasPassed === true) continue;
+        ledger.count('check.slowStart');
+        if (state === 'failed')
+          ledger.world.violation(`slow start: task ${id.slice(0, 5)} failed with: ${error}`);
+      }
+    },
+  };
+}
