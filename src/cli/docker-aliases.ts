@@ -31,7 +31,7 @@ const COMPOSE_COMMANDS: Readonly<Record<string, string>> = {
   scale: 'up --no-recreate --scale SERVICE=REPLICAS',
   top: 'compose exec SERVICE ps',
   version: '--version',
-  volumes: 'volume ls',
+  volumes: 'compose config --volumes',
 };
 
 const COMMANDS_UNDER: Readonly<Record<string, Readonly<Record<string, string>>>> = {

@@ -228,6 +228,16 @@ test("compose run has the service's volume on its node, all output and the exit 
   assert.equal(await succeeds('compose', 'ps', '-a', '--services'), 'db\nmigrate\nweb\n');
 });
 
+test('compose run -d outlasts its client', async () => {
+  const script = 'trap exit TERM; sleep 600 & wait';
+  assert.equal(
+    await succeeds('compose', 'run', '-d', '--name', 'bg', '--entrypoint', 'sh -c', 'db', script),
+    'teamnotes_bg\n',
+  );
+  assert.equal(await succeeds('compose', 'exec', 'bg', 'cat', '/data/mark'), 'real\n');
+  assert.equal(await succeeds('compose', 'stop', 'bg'), 'Removed teamnotes_bg\n');
+});
+
 test('compose stop and start keep the data', async () => {
   assert.match(await succeeds('compose', 'stop', 'web', 'db'), /Stopped teamnotes_web\nStopped teamnotes_db/);
   assert.equal(await succeeds('compose', 'ps', '-q'), '');

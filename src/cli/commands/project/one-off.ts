@@ -7,7 +7,7 @@ import type { ServiceView } from '../../../model/api.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
-import { foundNoNode, hasEnded, isLive } from '../../../model/task-state.ts';
+import { foundNoNode, hasEnded, isDesired, isLive } from '../../../model/task-state.ts';
 import { withSignal } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
@@ -111,6 +111,27 @@ async function startingTask(cli: CliEnv, api: ApiConnection, { id, spec }: Servi
     shown = note;
     await sleep(cli.clock, POLL_MS, cli.interrupt);
   }
+}
+
+/** The exit code of `run`. A command that the cluster stopped has not done its work, even if it exits with 0. */
+export async function outcomeOf(
+  cli: CliEnv,
+  api: ApiConnection,
+  ref: string,
+  exitCode: number,
+): Promise<number> {
+  // The command's own code stands if the managers cannot say more.
+  const task = await api.call('task.inspect', { ref }).catch(() => null);
+  if (task === null || !wasCutShort(task)) return exitCode;
+  printError(
+    cli,
+    `${task.serviceAnnotations.name} was stopped by the cluster, as in a drain or a removal; it is not run again`,
+  );
+  return exitCode || 1;
+}
+
+export function wasCutShort(task: Task): boolean {
+  return hasEnded(task) ? task.status.state === 'shutdown' : !isDesired(task);
 }
 
 /** Starts the command and leaves it running. Only an attached client can start it, so it still runs at most once. */

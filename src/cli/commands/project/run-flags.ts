@@ -68,6 +68,7 @@ export function overridesOf(
   command: SwarmdCommand,
   { task, endpoint }: ServiceSpec,
   words: readonly string[],
+  variables: readonly string[],
 ): Omit<OneOffOptions, 'constraints'> {
   const flags = command.opts<RunFlags>();
   const { env, tty, interactive, user, workdir } = sessionFlagsOf(cli, command);
@@ -88,10 +89,7 @@ export function overridesOf(
     command: entrypoint?.length === 0 ? [''] : entrypoint,
     args: words.length > 0 || entrypoint !== undefined ? words : undefined,
     clearArgs: words.length > 0 && own.clearArgs === true ? false : undefined,
-    env: lastOfEach(
-      [...own.env, ...flags.envFromFile.flatMap((file) => variablesOf(cli, file)), ...env],
-      (entry) => entry.split('=')[0],
-    ),
+    env: lastOfEach([...own.env, ...variables, ...env], (entry) => entry.split('=')[0]),
     mounts: lastOfEach([...own.mounts, ...binds], ({ target }) => target),
     labels: { ...own.labels, ...keyValues('label', flags.label) },
     tty: tty && interactive,
@@ -104,7 +102,7 @@ export function overridesOf(
   return { container, ports, usesAliases: flags.useAliases === true, ...compact({ alias: flags.name }) };
 }
 
-function variablesOf(cli: CliEnv, file: string): string[] {
+export function variablesOf(cli: CliEnv, file: string): string[] {
   let content: Buffer;
   try {
     content = readFileSync(resolve(cli.cwd, file));

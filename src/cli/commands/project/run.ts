@@ -24,8 +24,8 @@ import { prepareBinds } from '../stack/binds.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { applyStack, reportWarnings } from '../stack/deployment.ts';
 import { hasStarted } from './deployed.ts';
-import { INTERRUPTED, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
-import { overridesOf, type RunFlags, withRunFlags } from './run-flags.ts';
+import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
+import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
 import { loadSelection, partOf } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
@@ -67,8 +67,10 @@ async function runOnce(
   const taken = [...plan.services.map((spec) => spec.name), ...plan.disabledServices];
   if (flags.name !== undefined && taken.includes(`${plan.name}_${flags.name}`))
     throw failedPrecondition(`--name: the project has a service ${flags.name}; choose another name`);
+  // Read once: a file may be a pipe.
+  const variables = flags.envFromFile.flatMap((file) => variablesOf(cli, file));
   // Rejects bad flags before anything is deployed.
-  overridesOf(cli, command, specOf(plan, name), words);
+  overridesOf(cli, command, specOf(plan, name), words, variables);
   reportWarnings(cli, plan, false);
   await requireProjectNodes(api);
   if (flags.rm !== true)
@@ -76,7 +78,7 @@ async function runOnce(
   // Standard output belongs to the command.
   const aside = { ...cli, terminal: { ...cli.terminal, stdout: cli.terminal.stderr, isTty: false } };
   const spec = await prepare(aside, api, command, plan, name);
-  const overrides = overridesOf(cli, command, spec, words);
+  const overrides = overridesOf(cli, command, spec, words, variables);
   const constraints = await nodeConstraints(api, plan.name, spec, flags.volume.length > 0);
   const job = oneOffSpec(flags.deps ? spec : { ...spec, dependsOn: [] }, { ...overrides, constraints });
   if (flags.detach === true)
@@ -86,9 +88,9 @@ async function runOnce(
       return 0;
     });
   const { tty = false, openStdin: stdin = false } = overrides.container;
-  return await withOneOff(cli, api, job, flags, (task) => {
+  return await withOneOff(cli, api, job, flags, async (task) => {
     printWarnings(cli, warningsOf(task.status));
-    return runTerminalSession(
+    const exitCode = await runTerminalSession(
       cli,
       (size) => {
         const channel = api.openChannel(
@@ -101,6 +103,7 @@ async function runOnce(
       },
       { stdin, tty, detachKeys: null },
     );
+    return await outcomeOf(cli, api, task.id, exitCode);
   });
 }
 

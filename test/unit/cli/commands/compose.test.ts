@@ -10,6 +10,7 @@ import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import { stopTimeoutMs, stopTimeoutOf } from '../../../../src/model/stack/stop-timeout.ts';
 import { makeTask } from '../../../support/fixtures/planner.ts';
+import { wasCutShort } from '../../../../src/cli/commands/project/one-off.ts';
 
 const FILE = `services:
   db: {image: postgres}
@@ -169,4 +170,13 @@ test("run makes a job from the service's present files, and removes it after a f
   assert.equal(task.container.configs[0]?.name, 'app_site.v2');
   assert.deepEqual([endpoint.ports, task.networks[0]?.aliases], [[], []]);
   assert.equal(await services(), 'db=1 web=2');
+});
+
+test('run tells a command that the cluster stopped from one that ended', () => {
+  const states = ['running', 'shutdown', 'complete', 'failed'] as const;
+  assert.deepEqual(
+    states.filter((state) => wasCutShort(makeTask('t', { desiredState: 'shutdown', status: { state } }))),
+    ['running', 'shutdown'],
+  );
+  assert.equal(wasCutShort(makeTask('t', { desiredState: 'complete', status: { state: 'running' } })), false);
 });
