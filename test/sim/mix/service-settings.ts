@@ -372,6 +372,7 @@ export function newRecipe(
   const { name } = subject;
   const labels = {
     app: name,
+    ...(name === `${STACK}_a` && { 'swarmd.stop-timeout': '8@999999999999999' }),
     ...(name === `${STACK}_a` && OF_PROJECT),
     ...(name.startsWith(`${STACK}_`) && { [STACK_LABEL]: STACK, [SLOW_START_LABEL]: 'true' }),
   };
