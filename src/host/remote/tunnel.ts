@@ -56,7 +56,19 @@ export class Tunnel {
 
   /** A new connection to the daemon. */
   async dial(): Promise<Duplex> {
-    const { http2 } = await this.#connected();
+    const link = this.#connected();
+    const { http2 } = await link;
+    try {
+      return await this.#request(http2);
+    } catch (error) {
+      if (!http2.destroyed || this.#closed.signal.aborted) throw error;
+      // Nothing has been sent. Ctrl-C also ends ssh, just when a command begins to clean up.
+      if (this.#link === link) this.#link = null;
+      return await this.#request((await this.#connected()).http2);
+    }
+  }
+
+  async #request(http2: ClientHttp2Session): Promise<Duplex> {
     const { name } = this.#options.launcher;
     const lost = new SwarmdError('UNAVAILABLE', `the connection to ${name} was lost`);
     if (http2.destroyed || http2.closed) throw lost;
@@ -112,8 +124,9 @@ export class Tunnel {
     });
     // Every open stream reports the failure to its own caller.
     http2.on('error', () => {});
+    const link = this.#link;
     http2.once('close', () => {
-      this.#link = null;
+      if (this.#link === link) this.#link = null;
       signal.removeEventListener('abort', end);
       shell.kill();
     });

@@ -55,6 +55,9 @@ test('a lost tunnel ends its connections and is opened again', async (t) => {
   await new Promise((resolve) => connection.once('close', resolve));
   await assertEchoes(tunnel, 10);
   assert.equal(starts().length, 2);
+  process.kill(starts()[1] as number, 'SIGKILL');
+  await Promise.all([assertEchoes(tunnel, 10), assertEchoes(tunnel, 10)]);
+  assert.equal(starts().length, 3, 'also before the loss is noticed');
 });
 
 test('a tunnel that ends during a write closes its connections', async (t) => {

@@ -4,6 +4,7 @@ import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import type { Mount } from '../../../model/spec.ts';
 import { tmpfsOptions } from '../../../model/workload/mount-options.ts';
+import { SUBPATHS_ROOT } from './storage/host-mounts.ts';
 
 /** Converts one mount. Fields that the spec omits keep the engine's defaults. */
 export function mountSettings(mount: Mount): Dockerode.MountSettings {
@@ -112,6 +113,8 @@ export function mountPointSettings(
     if (beneath === undefined || targetOf(beneath) === target) return false;
     if (typeof beneath === 'string') {
       const [source, path, options = ''] = beneath.split(':');
+      // A subpath is mounted there only at the start, and the place must be empty until then.
+      if (beneath.startsWith(`${SUBPATHS_ROOT}/`)) return false;
       return options.split(',').includes('ro') && Binds.add(`${source}:${path}`);
     }
     const isStored = beneath.Type === 'bind' || (beneath.Type === 'volume' && beneath.Source !== '');

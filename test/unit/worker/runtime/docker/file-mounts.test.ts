@@ -26,6 +26,7 @@ test('files are read-only, labelled for SELinux, and hide a mount of the same ta
 test('only a file directly in a read-only mount needs its mount point created', () => {
   const config = { Binds: ['/srv/a:/a:ro,rslave'], Mounts: [bind('/ro', true), bind('/ro/rw', false)] };
   assert.equal(mountPointSettings(config, files('/ro/rw/x', '/root/x', '/ro')), null);
+  assert.equal(mountPointSettings({ Binds: ['/run/swarmd-subpaths/n/t/0:/s:ro'] }, files('/s/x')), null);
   assert.deepEqual(mountPointSettings(config, files('/ro/x', '/a/y', '/z')), {
     Binds: ['/srv/a:/a', '/m/0:/ro/x:ro,Z', '/m/1:/a/y:ro,Z'],
     Mounts: [bind('/ro', false)],
