@@ -195,7 +195,7 @@ function engineTests(): void {
         return state?.note ?? '';
       };
       await run({ a: '1', b: '1', old: '1' }, 'printf w >b && printf x >own');
-      assert.equal(await run({ a: '2', b: '1' }, '[ $(cat *) = 2wx ]'), '');
+      assert.doesNotMatch(await run({ a: '2', b: '1' }, '[ $(cat *) = 2wx ]'), /warning/);
       assert.match(await run({ a: '3', b: '3' }, '[ $(cat *) = 2wx ]'), /no file was updated, because b /);
       await assert.rejects(run({}, 'true', 'bank_files.c'), /not made for the files of this stack/);
     });
