@@ -36,8 +36,6 @@ export interface RunFlags {
 }
 
 export function withRunFlags(command: SwarmdCommand): SwarmdCommand {
-  // A tag that has moved must not restart a dependency.
-  command.setOptionValue('resolveImage', 'changed');
   return withSessionFlags(command)
     .flag('--rm', 'remove the container afterwards; it always is')
     .flag('-d, --detach', 'start the command in the background, and print the name of its job')

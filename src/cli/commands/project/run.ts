@@ -21,7 +21,7 @@ import { runTerminalSession } from '../../terminal-session.ts';
 import { buildImages, keepBuiltImages } from '../image/build.ts';
 import { listPushed } from '../image/pushed.ts';
 import { prepareBinds } from '../stack/binds.ts';
-import { deployOptionsOf } from '../stack/deploy-options.ts';
+import { projectOptionsOf } from './moved-tags.ts';
 import { applyStack, reportWarnings } from '../stack/deployment.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
@@ -126,7 +126,7 @@ async function prepare(
 ): Promise<ServiceSpec> {
   const flags = command.opts<RunFlags>();
   const endpoint = endpointOf(command, cli);
-  const options = deployOptionsOf(cli, command);
+  const options = projectOptionsOf(cli, command);
   const needed = flags.deps ? withPrerequisites(whole.services, [name]) : [name];
   const part = partOf(await keepWithData(cli, api, endpoint, whole, options), needed);
   const builds = flags.build === true ? part.builds : await missingBuilds(api, part);
