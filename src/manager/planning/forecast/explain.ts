@@ -25,7 +25,7 @@ import { awaitsDependency } from '../../../model/status/texts.ts';
 import { byCreation, canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
 import { drainHold } from '../replacement/budgets.ts';
 import { startCondition } from '../replacement/holds.ts';
-import { type Filter, requiredOf } from '../scheduler/filters.ts';
+import { type Filter, requiredOf, volumeNames } from '../scheduler/filters.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
@@ -269,9 +269,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
       };
     case 'volumes':
       return {
-        reason: `has no data of volume ${localVolumes(task)
-          .map(({ name }) => name)
-          .join(', ')}`,
+        reason: `has no data of volume ${volumeNames(task)}`,
         help: 'let the task run on the node that has it, or give the data up with "swarmd volume abandon"',
       };
     case 'max-replicas':

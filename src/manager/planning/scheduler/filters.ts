@@ -21,6 +21,7 @@ import { containersOf, earlySidecars, isPod } from '../../../model/pod.ts';
 import { isBound } from '../../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../../model/placement/resource-claims.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
+import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { type FilterName, filterPhrases as phrases } from '../../../model/status/texts.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import type { PreparedTerm } from './affinity.ts';
@@ -306,10 +307,18 @@ const volumeFilter: Filter = {
   name: 'volumes',
   prepare: (_task, { holders } = {}) => (holders === undefined ? null : (info) => holders.has(info)),
   explain(count, task) {
-    const names = localVolumes(task).map(({ name }) => name);
-    return `${phrases.volumes} ${names.join(', ')} on ${nodesText(count)}`;
+    return `${phrases.volumes} ${volumeNames(task)} on ${nodesText(count)}`;
   },
 };
+
+/** A task without named volumes can be bound only by anonymous ones. */
+export function volumeNames(task: Task): string {
+  return (
+    localVolumes(task)
+      .map(({ name }) => name)
+      .join(', ') || `${anonymousPrefix(task)}-*`
+  );
+}
 
 /** Every filter, in the order nodes are checked. */
 export const filters: readonly Filter[] = [

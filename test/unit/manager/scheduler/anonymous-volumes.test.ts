@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import {
   current,
   DAY_MS,
@@ -41,13 +42,14 @@ test('after an update and a stop, and it waits out a drain unless its affinity i
   cluster.setNode('n3', 'ready', 'drain');
   cluster.advance(DAY_MS);
   assert.deepEqual(places(cluster), []);
+  assert.match(current(cluster).status.error, /no data of volume swarmd-anonymous-svc-1-\* on 2 nodes/);
   place(cluster, { volumeAffinity: 'preferred' });
   cluster.advance(DAY_MS);
   assert.deepEqual(places(cluster), ['n1']);
 });
 
 test('a task without any leaves a drained node', () => {
-  const cluster = database(options);
+  const cluster = database({ ...options, task: makeTaskSpec({}) });
   cluster.setNode('n3', 'ready', 'drain');
   cluster.advance(60_000);
   assert.deepEqual(places(cluster), ['n1']);
