@@ -1,5 +1,6 @@
 /** The settings from which the mix draws its services. fields.test.ts checks that they cover the schema. */
 import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
+import { stopTimeoutLabels } from '../../../src/model/stack/stop-timeout.ts';
 import type { ConfigId, NetworkId, SecretId } from '../../../src/model/ids.ts';
 import { STACK_LABEL } from '../../../src/model/meta.ts';
 import type {
@@ -39,6 +40,8 @@ const ZONE = 'node.labels.zone';
 const MIB = 2 ** 20;
 const LIMITS = { nanoCpus: 1e8, memoryBytes: 64 * MIB };
 const OF_PROJECT = { [PROJECT_LABEL]: 'true' };
+/** For all tasks, also later ones. */
+const STOP_TIMEOUT = stopTimeoutLabels(8, [{ meta: { version: 0, createdAt: 1e14, updatedAt: 0 } }]);
 const EXEC = { kind: 'exec', command: ['true'] } as const;
 
 const task = (part: Patch<TaskSpec>): Part => ({ task: part });
@@ -336,7 +339,7 @@ export const serviceSettings = {
     }),
   }),
   projectNetwork: (dice) => ({
-    labels: OF_PROJECT,
+    labels: { ...OF_PROJECT, ...STOP_TIMEOUT },
     ...task({
       networks: [
         {

@@ -11,12 +11,13 @@ function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
   );
 }
 
-/** Only its node's reports tell of an anonymous volume, and a constraint overrides it. */
-function mayLoseAnonymous(last: Run, next: Run, source: string): boolean {
+/** Only its node's reports tell of an anonymous volume, and a constraint or an abandoned volume overrides it. */
+function mayLoseAnonymous({ abandoned }: Ledger, last: Run, next: Run, source: string): boolean {
   const { constraints, anyOf } = next.record.task.spec.placement;
   return (
     last.record.isGivenUp === true ||
     last.machine.engine.pruned.has(source) ||
+    namedVolumes(next.container).some((one) => abandoned.has(one.source)) ||
     constraints.length > 0 ||
     anyOf !== undefined
   );
@@ -43,7 +44,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         if (!readOnly) written.set(key, run);
         if (last === undefined) continue;
         const isAnonymous = target === ANONYMOUS_PATH;
-        if (isAnonymous && mayLoseAnonymous(last, run, source)) continue;
+        if (isAnonymous && mayLoseAnonymous(ledger, last, run, source)) continue;
         if (volume.writers.has(last.container.taskId))
           ledger.count(isAnonymous ? 'check.anonymousKept' : 'check.volumeKept');
         else if (ledger.abandoned.has(source)) ledger.count('check.volumeAbandoned');

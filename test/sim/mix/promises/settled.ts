@@ -101,6 +101,9 @@ function explanation(
   const [health] = service.conditions ?? [];
   if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
   if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
+  const repeats = ({ spec, jobIteration }: TaskView): boolean =>
+    jobIteration === undefined && spec.restart.condition === 'any' && spec.container.command?.[0] === 'work';
+  if (wanted.some(repeats)) return 'Repeating';
   // A rejected task keeps its slot until its restart delay is over.
   const isRejected = ({ desiredState, spec }: TaskView): boolean =>
     desiredState === 'ready' && isUnpullable(spec);
