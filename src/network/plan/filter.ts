@@ -83,13 +83,16 @@ function ingressFilter(
       ],
       exposedSet(family, []),
       ...members,
+      ...(members.length > 0 ? [restrictedSet(family, [])] : []),
     ],
     rules: [
       'ct status dnat accept',
       'iifname != @ingress drop',
       'ether saddr @gateways accept',
       `${family} daddr . meta l4proto . th dport @exposed accept`,
-      ...members.map(([name]) => `${family} saddr @${name} ${family} daddr @${name} accept`),
+      ...members.map(
+        ([name]) => `${family} saddr @${name} ${family} daddr @${name} ${family} daddr != @restricted accept`,
+      ),
       // Name resolution.
       ...['daddr', 'saddr'].map(
         (end) =>
@@ -99,6 +102,11 @@ function ingressFilter(
       'drop',
     ],
   };
+}
+
+/** The tasks whose policy restricts their callers. Their project's members must not get around it on the ingress network. */
+export function restrictedSet(family: 'ip' | 'ip6', addresses: readonly string[]): [string, NftSet] {
+  return ['restricted', plainSet(family === 'ip' ? 'ipv4_addr' : 'ipv6_addr', addresses)];
 }
 
 function memberSet({ family, vni }: FamilyNetwork, addresses: readonly string[]): readonly [string, NftSet] {

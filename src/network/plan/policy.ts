@@ -22,7 +22,7 @@ import {
 import type { RoutingState } from '../../worker/types.ts';
 import { endpointsByService } from './endpoints.ts';
 import { bareAddress, type FamilyNetwork, familyNetworks, taskMac } from './family.ts';
-import { LINK_CONTROL, type TablePart } from './filter.ts';
+import { LINK_CONTROL, restrictedSet, type TablePart } from './filter.ts';
 import { LastResult } from './memo.ts';
 import { type NftChain, type NftSet, type NftTable, plainSet } from './nft.ts';
 
@@ -188,6 +188,8 @@ class FamilyRules {
       `${ip} saddr . ${ip} daddr @policy_itself accept`,
     ];
     if (this.#addDirection('ingress', subjects)) {
+      const restricted = subjects.flatMap(({ policy, tasks }) => (policy.ingress === undefined ? [] : tasks));
+      this.#sets.push(restrictedSet(ip, this.#addresses(restricted)));
       const hostPort = `ct status dnat ct original ${ip} daddr != @policy_networks accept`;
       this.#chains.push([
         'policy_in',

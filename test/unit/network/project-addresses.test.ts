@@ -6,6 +6,7 @@ import { networkNamesOf } from '../../../src/model/network/name-claims.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
 import { addressPairOf } from '../../../src/network/plan/own-address.ts';
+import { planPolicies } from '../../../src/network/plan/policy.ts';
 import { RulePlanner } from '../../../src/network/plan/rule-planner.ts';
 import { taskNetworking } from '../../../src/network/task-networking.ts';
 import { containerCreateOptions } from '../../../src/worker/runtime/docker/container-options.ts';
@@ -18,6 +19,8 @@ const blog = network('blog', 4098, { project: true });
 const stack = network('stack', 4099);
 const networks = [ingress, shop, blog, stack];
 const facts = { overlay: true, gatewayDns: true, mtuOf: () => 1_450 };
+const features = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
+const settings = { nodeId: 'node-a', address: '192.0.2.1', features };
 
 function published(container: object = {}): Task {
   return makeTask({
@@ -76,7 +79,6 @@ test('a host name with capitals is hidden on the ingress network in both spellin
 
 test("the ingress network passes all ports only between current tasks of one project's network", () => {
   const planner = new RulePlanner();
-  const features = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
   const all = [shop, shop, blog, stack].map((own, index) =>
     endpoint(own.name, index, {
       on: [
@@ -86,16 +88,29 @@ test("the ingress network passes all ports only between current tasks of one pro
     }),
   );
   const groupsOf = (endpoints: typeof all): string[][] | undefined => {
-    const [table] = planner.plan(routing({ networks, endpoints }), {
-      nodeId: 'node-a',
-      address: '192.0.2.1',
-      features,
-    }).tables;
+    const [table] = planner.plan(routing({ networks, endpoints }), settings).tables;
     return table?.chains
       .get('to_ingress')
-      ?.rules.flatMap((rule) => /^ip saddr @(\w+) ip daddr @\1 accept$/.exec(rule)?.[1] ?? [])
+      ?.rules.flatMap(
+        (rule) => /^ip saddr @(\w+) ip daddr @\1 ip daddr != @restricted accept$/.exec(rule)?.[1] ?? [],
+      )
       .map((name) => [...(table.sets.get(name)?.elements.keys() ?? [])]);
   };
   assert.deepEqual(groupsOf(all), [['10.16.0.10', '10.16.0.11'], ['10.16.0.12']]);
   assert.deepEqual(groupsOf(all.slice(1)), [['10.16.0.11'], ['10.16.0.12']]);
+});
+
+test('that excludes a task whose policy restricts its callers', () => {
+  const planner = new RulePlanner();
+  const restrictedBy = (networkPolicy: object): string[] => {
+    const db = service('db', { networkPolicy });
+    const { id: taskId, networks: attached } = published();
+    const nodeId = settings.nodeId as ClusterNode['id'];
+    const member = { taskId, serviceId: db.id, service: 'db', nodeId, networks: attached };
+    const state = { ...routing({ networks, services: [db] }), members: new Map([[taskId, member]]) };
+    const [table] = planner.plan(state, settings, planPolicies(state, nodeId)).tables;
+    return [...(table?.sets.get('restricted') ?? assert.fail()).elements.keys()].sort();
+  };
+  assert.deepEqual(restrictedBy({ ingress: [] }), ['10.16.0.5', '10.16.1.5']);
+  assert.deepEqual(restrictedBy({ egress: [] }), []);
 });
