@@ -28,6 +28,11 @@ export interface BundleEntry {
   readonly isSeed: boolean;
 }
 
+/** '', `a` and `a/b` for `a/b/c`. */
+export function parentsOf(name: string): string[] {
+  return name === '' ? [] : ['', ...Array.from(name.matchAll(/\//g), ({ index }) => name.slice(0, index))];
+}
+
 /** How the names of a stack's lasting volumes for bundles start. */
 export function bundlePrefix(stack: string): string {
   return `${stack}_files.`;

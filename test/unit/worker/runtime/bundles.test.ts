@@ -119,3 +119,37 @@ test('a damaged bundle, and a name outside the volume, are refused', async () =>
   for (const bad of [packed('../sent.json'), packed('/a'), packed('a').subarray(0, 30)])
     await assert.rejects(readBundle([bad]), /invalid bundle/);
 });
+
+test("a service's files outlast a copy of them in the project", async () => {
+  const { disk, send, seen } = aVolume();
+  await send({ state: '0' });
+  disk.set('files/state', '7').set('files/photo', 'p');
+  assert.equal(await send({ state: '7', photo: 'p' }), '');
+  // A rollback, or another person's checkout.
+  assert.equal(await send({ state: '0' }), '');
+  assert.deepEqual(seen(), { state: '7', photo: 'p' });
+});
+
+test('nothing is written or removed through a link that a service put in place of a directory', async () => {
+  const { volume, send, seen } = aVolume();
+  const first = { conf: null, 'conf/a': '1' };
+  await send(first);
+  const linked: BundleVolume = {
+    ...volume,
+    read: async (path) =>
+      path === 'files/conf' ? { type: 'symlink', content: Buffer.from('backup') } : await volume.read(path),
+  };
+  const sendLinked = async (files: Files) =>
+    (await unpackBundle(linked, entriesOf({ '': null, ...files }))).join();
+  assert.match(await sendLinked({ ...first, 'conf/a': '2', 'conf/b': 'b' }), /because conf changed/);
+  await sendLinked({ conf: null });
+  assert.deepEqual(seen(), first);
+});
+
+test('the files of an interrupted first copy follow later edits', async () => {
+  const { disk, send, seen } = aVolume();
+  await send({ conf: '1' });
+  disk.delete('sent.json');
+  for (const conf of ['1', '2']) assert.equal(await send({ conf }), '');
+  assert.deepEqual(seen(), { conf: '2' });
+});

@@ -3,6 +3,7 @@
  *
  * Invariants:
  * - A file is replaced or removed only if it still has the content that was sent.
+ * - Nothing is read, written or removed through a link.
  * - If one file cannot be replaced, none is: the files may be a database, of which two copies must not be mixed.
  */
 import { hash } from 'node:crypto';
@@ -16,6 +17,7 @@ import {
   BUNDLE_BYTES_MAX,
   BUNDLE_ROOT,
   type BundleEntry,
+  parentsOf,
   SENT_FILES_MAX,
 } from '../../../../model/stack/bundle.ts';
 import { bundleEntrySchema, type SentFile, sentFilesSchema } from '../../../../model/validation/bundle.ts';
@@ -73,10 +75,6 @@ function archiveEntry({ name, data, isSeed: _isSeed, ...rest }: BundleEntry): En
   };
 }
 
-function parentsOf(name: string): string[] {
-  return name === '' ? [] : ['', ...Array.from(name.matchAll(/\//g), ({ index }) => name.slice(0, index))];
-}
-
 function listed(names: readonly string[]): string {
   const more = names.length > 3 ? ` and ${names.length - 3} more` : '';
   return (names.slice(0, 3).join(', ') || 'the file') + more;
@@ -93,7 +91,8 @@ export async function unpackBundle(volume: BundleVolume, entries: readonly Bundl
   const found = new Map<string, string | null>();
   const digestAt = async (name: string): Promise<string | null> => {
     if (!found.has(name)) {
-      const isBelowNothing = parentsOf(name).some((one) => found.has(one) && found.get(one) !== DIRECTORY);
+      const parent = parentsOf(name).at(-1);
+      const isBelowNothing = parent !== undefined && (await digestAt(parent)) !== DIRECTORY;
       const file = isBelowNothing ? null : await volume.read(join(BUNDLE_ROOT, name));
       found.set(name, file && digestOf(file));
     }
@@ -101,24 +100,29 @@ export async function unpackBundle(volume: BundleVolume, entries: readonly Bundl
   };
   const next = new Map(record);
   const writes: BundleEntry[] = [];
-  const conflicts: string[] = [];
+  const conflicts = new Set<string>();
   const retyped: string[] = [];
   for (const entry of entries) {
     const { name, isSeed } = entry;
     if (isSeed) next.delete(name);
     if (isSeed && stored !== null) continue;
     const [before, wanted] = [record.get(name), sentFile(entry)];
-    if (!isSeed) next.set(name, wanted);
     if (before?.digest === wanted.digest && before.mode === wanted.mode) continue;
     const now = await digestAt(name);
+    // What a service wrote stays its own, also once the project has a copy of it. Without a record, none has run yet.
+    const isOfService =
+      stored !== null && now === wanted.digest && now !== before?.digest && now !== DIRECTORY;
+    if (!isSeed && !isOfService) next.set(name, wanted);
     // A directory keeps the owner and mode that the service gave it.
     if (now === DIRECTORY && wanted.digest === DIRECTORY) continue;
-    if (now === null || now === before?.digest) writes.push(entry);
-    else if (now !== wanted.digest && before?.digest !== wanted.digest) conflicts.push(name);
+    const obstacle = parentsOf(name).find((one) => (found.get(one) ?? DIRECTORY) !== DIRECTORY);
+    if (obstacle !== undefined && !retyped.includes(obstacle)) conflicts.add(obstacle);
+    else if (now === null || now === before?.digest) writes.push(entry);
+    else if (now !== wanted.digest && before?.digest !== wanted.digest) conflicts.add(name);
     if (now !== null && now === before?.digest && [now, wanted.digest].includes(DIRECTORY))
       retyped.push(name);
   }
-  if (conflicts.length > 0) return [conflictText(conflicts)];
+  if (conflicts.size > 0) return [conflictText([...conflicts])];
   // What is outside the bundle's directories may belong to a service of another profile.
   const names = new Set(entries.map(({ name }) => name));
   const gone = [...record.keys()].filter(
