@@ -8,7 +8,12 @@ import { STACK_LABEL } from '../../../../model/objects.ts';
 import { payloadFields } from '../../../../model/payloads.ts';
 import { mapContainers } from '../../../../model/pod.ts';
 import type { ContainerSpec, Mount, SecretSpec } from '../../../../model/spec.ts';
-import { BUNDLE_ROOT, type BundleEntry, SENT_PACKED_BYTES_MAX } from '../../../../model/stack/bundle.ts';
+import {
+  BUNDLE_ROOT,
+  type BundleEntry,
+  parentsOf,
+  SENT_PACKED_BYTES_MAX,
+} from '../../../../model/stack/bundle.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { engineVolumes } from '../../../../stacks/plan/project/ties.ts';
 import { isLent, requireInProject, requireNoEarlierData, writtenOnNode } from './refusals.ts';
@@ -196,9 +201,10 @@ function bundleFor(scene: Scene, root: Root): Bundle {
     omitted.push(...content.omitted.map((name) => join(use.path, name)));
   }
   const seeds = seedsOf(root.path, uses, [...byName.values()]);
+  const ofData = new Set(seeds);
   const entries = Array.from(byName.values(), (one) => ({
     ...one,
-    isSeed: seeds.some((seed) => pathInside(seed, one.name) !== null),
+    isSeed: [...parentsOf(one.name), one.name].some((name) => ofData.has(name)),
   }));
   const secrets = uses[0] === undefined ? [] : bundleSecrets(scene.plan.name, uses[0], root.volume, entries);
   return { secrets, seeds: seeds.map((name) => join('/', root.path, name).slice(1)), omitted };

@@ -1,6 +1,6 @@
 /** Recognizes data, which is sent once: a later copy from a laptop must not change a database on a node. */
 import { dirname } from 'node:path/posix';
-import type { BundleEntry } from '../../../../model/stack/bundle.ts';
+import { type BundleEntry, parentsOf } from '../../../../model/stack/bundle.ts';
 import { type BindUse, pathInside } from './uses.ts';
 
 /** The usual names of what services write. */
@@ -22,6 +22,6 @@ export function seedsOf(root: string, uses: readonly BindUse[], entries: readonl
     return DATABASE_FILE.test(name) || data.startsWith('SQLite format 3\0') ? name : [];
   });
   const bound = uses.filter(looksLikeData).flatMap(({ path }) => pathInside(root, path) ?? []);
-  const all = [...new Set([...bound, ...found])];
-  return all.filter((name) => !all.some((other) => other !== name && pathInside(other, name) !== null));
+  const all = new Set([...bound, ...found]);
+  return [...all].filter((name) => !parentsOf(name).some((one) => all.has(one)));
 }
