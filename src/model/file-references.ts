@@ -1,6 +1,7 @@
 /** Which secrets and configs the containers of a task use. */
 import { containersOf } from './pod.ts';
 import type { TaskSpec } from './spec.ts';
+import { bundleOf } from './stack/bundle.ts';
 
 /** IDs of the configs that are mounted as files or used as credential specs. */
 export function configIdsOf(spec: TaskSpec): readonly string[] {
@@ -13,4 +14,11 @@ export function configIdsOf(spec: TaskSpec): readonly string[] {
 /** IDs of the secrets that the task's containers use. */
 export function secretIdsOf(spec: TaskSpec): readonly string[] {
   return containersOf(spec).flatMap(({ secrets }) => secrets.map(({ id }) => id));
+}
+
+/** Those that a task could quote. The parts of a bundle are megabytes of compressed bytes that it never sees. */
+export function quotableSecretIdsOf(spec: TaskSpec): readonly string[] {
+  return containersOf(spec).flatMap(({ secrets }) =>
+    secrets.flatMap((one) => (spec.runtime === 'docker' && bundleOf(one) !== null ? [] : one.id)),
+  );
 }

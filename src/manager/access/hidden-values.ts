@@ -13,7 +13,7 @@ import {
   withoutFragments,
   withoutValues,
 } from '../../model/access/value-search.ts';
-import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import { configIdsOf, quotableSecretIdsOf } from '../../model/file-references.ts';
 import { type Service, STACK_LABEL, type Task, type TaskStatus } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { AWAITS_PORT_MESSAGE, EXIT_UNCONFIRMED, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
@@ -62,7 +62,7 @@ function indexesOf(view: StateView, spec: TaskSpec): Index[] {
     });
   const networks = spec.networks.flatMap(({ target }) => view.get('network', target)?.spec ?? []);
   const payloads = [
-    ...secretIdsOf(spec).flatMap((id) => view.get('secret', id)?.spec ?? []),
+    ...quotableSecretIdsOf(spec).flatMap((id) => view.get('secret', id)?.spec ?? []),
     ...configIdsOf(spec).flatMap((id) => view.get('config', id)?.spec ?? []),
   ];
   return [

@@ -6,6 +6,7 @@ import { CallerScope } from '../../../src/manager/access/caller-scope.ts';
 import { cleanStatus } from '../../../src/manager/access/hidden-values.ts';
 import { shownEvent } from '../../../src/manager/access/shown.ts';
 import { MASK, maskTaskSpec } from '../../../src/model/access/masks.ts';
+import { partTarget } from '../../../src/model/stack/bundle.ts';
 import { sendSample } from '../../support/access/requests.ts';
 import { isRead, samples } from '../../support/access/samples.ts';
 import { aCaller, assertUnmarked, OWN, plantMarks, VALUE_MARK } from '../../support/access/scene.ts';
@@ -69,6 +70,16 @@ test('an engine that quotes the whole spec tells no hidden setting', () => {
   const status = cleanStatus(store, { ...task, spec: JSON.parse(error) }, { ...task.status, error });
   assert.equal(count, 12);
   assertUnmarked(status.error, ['hush'], 'the error');
+});
+
+test('the compressed parts of a bundle are not searched for', () => {
+  const { container } = task.spec;
+  const cleaned = (name: string): string => {
+    const secrets = container.secrets.map((one) => ({ ...one, file: { ...one.file, name } }));
+    const spec = aTaskSpec({ container: { ...aTaskSpec().container, secrets } });
+    return cleanStatus(store, { ...task, spec }, { ...task.status, error: 'marked-secret' }).error;
+  };
+  assert.deepEqual(['key', partTarget('files', 0)].map(cleaned), [MASK, 'marked-secret']);
 });
 
 test('the files of a task and the options of its networks are found', () => {

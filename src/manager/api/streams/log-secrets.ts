@@ -5,7 +5,7 @@ import { type Caller, includesRole } from '../../../model/access/caller.ts';
 import { isCommonWord } from '../../../model/access/masks.ts';
 import { indexValues, type ValueIndex, withoutValues } from '../../../model/access/value-search.ts';
 import type { ServiceLogBatch } from '../../../model/api.ts';
-import { secretIdsOf } from '../../../model/file-references.ts';
+import { quotableSecretIdsOf } from '../../../model/file-references.ts';
 import type { SecretSpec } from '../../../model/spec.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -14,7 +14,7 @@ const indexes = new WeakMap<SecretSpec, ValueIndex>();
 function secretsOf(view: StateView, taskId: string): ValueIndex[] {
   const task = view.get('task', taskId);
   if (task === undefined) throw failedPrecondition('the task was removed, so its secrets cannot be hidden');
-  return secretIdsOf(task.spec).map((id) => {
+  return quotableSecretIdsOf(task.spec).map((id) => {
     const spec = view.get('secret', id)?.spec;
     if (spec === undefined)
       throw failedPrecondition('a secret of the task was removed, so it cannot be hidden');
