@@ -7,6 +7,7 @@ import type { ResolveMode } from '../model/image-origin.ts';
 import { exactImage } from '../model/images/resolve.ts';
 import type { Service } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import { isOfProject } from '../model/stack/project.ts';
 import { pinServices } from '../registry/pin-images.ts';
 import {
   type QueryEngine,
@@ -65,9 +66,11 @@ export async function pinStack(
   existing: readonly Service[],
   registryAuthOf: (image: string) => string | undefined,
 ): Promise<ServiceSpec[]> {
+  const unresolved: string[] = [];
   const query = async (image: string): Promise<ResolvedImage> => {
     const found = await queryRegistry(cli, command, api, image, registryAuthOf(image));
     if (found !== null) return found;
+    unresolved.push(image);
     const others = 'others pull it by its tag and may get different ones';
     printError(
       cli,
@@ -76,7 +79,14 @@ export async function pinStack(
     return { image };
   };
   const pushed = await listPushed(api);
-  return await pinServices(mode, services, { existing, pushed }, query);
+  const pinned = await pinServices(mode, services, { existing, pushed }, query);
+  // Only an admin may learn which nodes have an image.
+  if (unresolved.length > 0 && services.some(isOfProject) && !(await mayCall(api, 'engine.read')))
+    printError(
+      cli,
+      `warning: ${unresolved.sort().join(', ')}: an image that was built or loaded on a node reaches the others only when an admin runs "swarmd up" or "swarmd image push"`,
+    );
+  return pinned;
 }
 
 /** Resolves `image`. Returns it unchanged if no registry applies, and null if the lookup fails. */

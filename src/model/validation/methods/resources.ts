@@ -22,7 +22,7 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
     parameters: {
       stack,
       volumes: names.describe('Volumes to look for, besides those that were created for the stack.'),
-      images: names.describe('Images to look for. Ignored unless the caller is an admin.'),
+      images: names.describe('Images to look for. A non-admin learns only of digests of the deployed tags.'),
     },
   },
   'volume.remove': {
