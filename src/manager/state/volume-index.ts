@@ -186,8 +186,11 @@ export function engineSuccessor(view: StateView, id: string): ClusterNode | unde
     : [...view.all('volume')].find(({ nodeId, machine }) => nodeId === id && machine !== undefined);
   const engineId = (former?.description.volumes ?? record?.machine)?.engineId ?? '';
   if (engineId === '') return undefined;
+  // Machines from one disk image share an engine id, and none of the data.
+  const hostname = former?.description.hostname ?? record?.removedFrom;
   return [...view.all('node')]
     .filter((node) => isNodeUp(node) && node.description.volumes?.engineId === engineId)
+    .filter(({ description }) => description.hostname === hostname)
     .find((node) =>
       former ? isSameMachine(former, node) : record !== undefined && isRejoined(record, node),
     );

@@ -305,6 +305,14 @@ test("an image that only a worker has is shared without its name, and only by an
   );
 });
 
+test("a non-admin's up says who can share an image that no registry has", async (t) => {
+  const { cli, run, write } = await site(t);
+  write({ a: { image: 'mine' }, b: { image: 'yours' } });
+  const { stderr } = await cli.runAs(aCaller('deployer'), 'up', '--no-wait');
+  assert.match(stderr, /warning: mine, yours: .* an admin runs "swarmd up" or "swarmd image push"/);
+  assert.doesNotMatch(await run(0, 'up', '--no-wait'), /an admin/);
+});
+
 test("a worker's image stays there if a registry has its name, or if no manager can fetch it", async (t) => {
   const { cli, store, vm, far, write, up, homes } = await site(t);
   far.build('x', 'a', 0);
@@ -507,7 +515,7 @@ test('a start-first update never runs two writers on anonymous volumes, and up s
   );
 });
 
-test('a group follows its machine to a new node id, but not a namesake with another engine', async (t) => {
+test('a group follows its machine to a new node id, but neither a namesake nor a clone', async (t) => {
   const { cli, store, write, up, homes, holdAnonymous } = await site(t);
   const { log } = cli.node;
   write({ a: { ...DATA, ...on('far') }, b: DATA });
@@ -516,12 +524,13 @@ test('a group follows its machine to a new node id, but not a namesake with anot
   const node = store.get('node', 'far') ?? assert.fail();
   const object = { ...node, status: { ...node.status, state: 'down' } } as const;
   log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
-  for (const [id, engineId, home] of [
-    ['blank', 'other', 'far'],
-    ['again', 'e', 'again'],
+  for (const [id, hostname, engineId, home] of [
+    ['blank', 'far', 'other', 'far'],
+    ['clone', 'copy', 'e', 'far'],
+    ['again', 'far', 'e', 'again'],
   ] as const) {
     log.nowMs += 1_000;
-    const description = { ...node.description, volumes: { engineId, local: [], other: [] } };
+    const description = { ...node.description, hostname, volumes: { engineId, local: [], other: [] } };
     log.apply([{ kind: 'create', table: 'node', object: { ...aNode(id), description } }]);
     log.apply(followRejoined(store));
     assert.deepEqual(homes(), { a: home, b: home });
