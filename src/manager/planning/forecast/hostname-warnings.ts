@@ -44,10 +44,11 @@ function isReachedOnIngress(view: StateView, service: Service): boolean {
 export function hostnameWarnings(view: StateView, services: readonly Service[]): string[] {
   return services.flatMap((next) => {
     const hostname = ingressHostname(next);
-    if (hostname === '' || isReachedOnIngress(view, next)) return [];
+    if (hostname === '') return [];
     const before = view.get('service', next.id);
     const known = hostname === ingressHostname(before) ? networksOf(before) : new Set<string>();
     const networks = networksOf(next).difference(known);
+    if (networks.size === 0 || isReachedOnIngress(view, next)) return [];
     const { mode } = next.spec;
     const hasSiblings = isTemplate(hostname) && mode.kind === 'replicated' && mode.replicas > 1;
     const isPeer = (other: Service): boolean =>
