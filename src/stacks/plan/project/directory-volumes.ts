@@ -1,5 +1,5 @@
 /** The names of volumes that stand for directories of a project. A name holds the path, so nothing else records it. */
-import { bundlePrefix } from '../../../model/stack/bundle.ts';
+import { bundlePrefix, parentsOf } from '../../../model/stack/bundle.ts';
 import { isPathBelow } from '../../../model/validation/workload/volumes.ts';
 
 const prefixOf = (stack: string): string => `${stack}_bind.`;
@@ -34,9 +34,6 @@ function volumesOf(stack: string, path: string): string[] {
 
 /** The volumes that may hold `path`: its own, and those of its parents. */
 export function volumesAbove(stack: string, path: string): string[] {
-  const parts = isPathBelow(path) ? path.split('/') : [];
-  return [
-    bundleVolume(stack, ''),
-    ...parts.flatMap((_, index) => volumesOf(stack, parts.slice(0, index + 1).join('/'))),
-  ];
+  const paths = isPathBelow(path) ? [...parentsOf(path).slice(1), path] : [];
+  return [bundleVolume(stack, ''), ...paths.flatMap((one) => volumesOf(stack, one))];
 }
