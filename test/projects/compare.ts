@@ -90,6 +90,15 @@ async function runStep(sides: Sides, name: string, step: Step): Promise<StepOutc
   return lines.length === 0 ? { said } : { said, failure: lines.join('; ') };
 }
 
+/** When a container starts a second time, its tmpfs gets the mode 755 of the mount point. swarmd's new one has the file's. */
+function tmpfsFacts({ services }: ProjectModel): string[] {
+  return Object.entries(services).flatMap(([name, { tmpfs = [], user }]) =>
+    (user === undefined ? [] : tmpfs).flatMap((entry) =>
+      ['access', 'content'].map((kind) => `${name} ${kind} ${entry.replace(/:.*/, '')}`),
+    ),
+  );
+}
+
 async function runSteps(
   sides: Sides,
   project: Project,
@@ -110,6 +119,8 @@ async function runSteps(
       if (isFatal) break;
       if (step.isPassive) continue;
       if (step.args[0] === 'up') saidByUp = said;
+      if (['start', 'restart'].includes(step.args[0] ?? ''))
+        for (const fact of tmpfsFacts(model)) reported.add(fact);
       const deadlineMs = performance.now() + settleMs;
       let attempts = 0;
       // Compose returns before its containers are ready, so only a difference that lasts counts.
