@@ -108,20 +108,36 @@ export function holdersOf(name: string, stack: string, scopes: readonly ClaimSco
   return new Set(strongest(claims).map((claim) => claim.stack));
 }
 
-/** The claims under each reading of a name, in order: `NAME`, `tasks.NAME`, `NAME.SLOT`, `….NETWORK`, `HOSTNAME.NAME`. */
-function* readingsOf(name: string, scopes: readonly ClaimScope[], mayQualify = true): Generator<NameClaim[]> {
-  const claims = (base: string): NameClaim[] => scopes.flatMap((scope) => scope.claims(base));
-  yield claims(name);
+/**
+ * The claims under each reading of a name, in order: `NAME`, `tasks.NAME`, `NAME.SLOT`, those with `.NETWORK`,
+ * `HOSTNAME.NAME`, and that with `.NETWORK`.
+ */
+function* readingsOf(name: string, scopes: readonly ClaimScope[]): Generator<NameClaim[]> {
+  yield* serviceReadings(name, scopes);
   if (!name.includes('.')) return;
-  const rest = name.slice(name.indexOf('.') + 1);
-  if (name.startsWith('tasks.')) yield claims(rest);
-  const service = serviceOfTaskName(name);
-  if (service !== undefined) yield claims(service);
-  for (const scope of mayQualify ? scopes : []) {
+  const qualified = scopes.flatMap((scope) => {
     const short = unqualified(name, scope.network);
-    if (short !== null) yield* readingsOf(short, [scope], false);
-  }
-  if (service === undefined) yield claims(rest).filter(({ isSelector }) => isSelector);
+    return short === null ? [] : { short, scope };
+  });
+  for (const { short, scope } of qualified) yield* serviceReadings(short, [scope]);
+  yield memberReading(name, scopes);
+  for (const { short, scope } of qualified) yield memberReading(short, [scope]);
+}
+
+function claimsTo(name: string, scopes: readonly ClaimScope[]): NameClaim[] {
+  return scopes.flatMap((scope) => scope.claims(name));
+}
+
+function* serviceReadings(name: string, scopes: readonly ClaimScope[]): Generator<NameClaim[]> {
+  yield claimsTo(name, scopes);
+  if (name.startsWith('tasks.')) yield claimsTo(name.slice('tasks.'.length), scopes);
+  const service = serviceOfTaskName(name);
+  if (service !== undefined) yield claimsTo(service, scopes);
+}
+
+function memberReading(name: string, scopes: readonly ClaimScope[]): NameClaim[] {
+  if (!name.includes('.') || serviceOfTaskName(name) !== undefined) return [];
+  return claimsTo(name.slice(name.indexOf('.') + 1), scopes).filter(({ isSelector }) => isSelector);
 }
 
 /** `web` for `web.SLOT` and `web.NODE_ID`. No top-level domain looks like either. */

@@ -248,3 +248,12 @@ test("a one-off cannot take the name of another stack's service in network polic
   await assert.rejects(copy(await site.put('shop_eu', 'api')), { message: /a service of another stack/ });
   await copy(await site.put('shop', 'web'));
 });
+
+test("a selector keeps its members' names, although its own name ends in a network's", async () => {
+  const site = await Site.start();
+  await site.put('', 'site', { on: ['back', 'proxy'] });
+  await site.put('blog', 'app', { on: ['back'], hostname: 'web' });
+  await site.put('blog', 'db.proxy', { on: ['back'], kind: 'selector' });
+  await site.put('shop', 'db', { kind: 'selector' });
+  site.means('site', 'web.db.proxy', 'blog_app');
+});
