@@ -8,6 +8,7 @@ import type { Action } from '../../state/actions.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import type { NodeInfo } from './node-info.ts';
+import { effectivePriority } from './queue.ts';
 import type { ClusterUsage } from './usage.ts';
 
 /** Tasks of one spec that no node accepts. */
@@ -46,6 +47,18 @@ export function holdRoom(usage: ClusterUsage, tasks: readonly Task[], how: 'plac
     count++;
   }
   return count;
+}
+
+/**
+ * Takes the room of the tasks that wait for another attempt and rank in (`above`, `upTo`], until the plan ends.
+ * A lower task that started there would be preempted by that attempt.
+ */
+export function holdForRetries(view: StateView, usage: ClusterUsage, above: number, upTo: number): void {
+  if (above === upTo) return;
+  for (const task of usage.retrying.values()) {
+    const [info, priority] = [usage.get(task.nodeId), effectivePriority(view, task.serviceId)];
+    if (info !== undefined && priority > above && priority <= upTo) usage.place(info, task);
+  }
 }
 
 /** The action that nominates the task for the node, unless it is already. */

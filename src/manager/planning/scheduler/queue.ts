@@ -23,14 +23,17 @@ export function effectivePriority(view: StateView, id: ServiceId): number {
   return linked.values().reduce((highest, one) => Math.max(highest, priorityOf(one)), -Infinity);
 }
 
-/** Splits the tasks by priority, the highest first. */
-export function byPriority(view: StateView, tasks: Iterable<Task>): Iterable<Task>[] {
-  if (view.derived(priorityIndex).isUniform) return [tasks];
+/** Splits the tasks by priority, the highest first. If all services have the same, it is given as infinite. */
+export function byPriority(
+  view: StateView,
+  tasks: Iterable<Task>,
+): [priority: number, tasks: Iterable<Task>][] {
+  if (view.derived(priorityIndex).isUniform) return [[Infinity, tasks]];
   const known = new Map<ServiceId, number>();
   const tiers = Map.groupBy(tasks, ({ serviceId }) =>
     known.getOrInsertComputed(serviceId, () => effectivePriority(view, serviceId)),
   );
-  return [...tiers].sort(([a], [b]) => b - a).map(([, tier]) => tier);
+  return [...tiers].sort(([a], [b]) => b - a);
 }
 
 type Groups = ReadonlyMap<string, Task[]>;

@@ -44,6 +44,7 @@ import { isCanary } from '../../../model/canary/status.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 import { gangKey, gangWait, isGangKey, needsFreedCapacity } from './gangs.ts';
 import {
+  holdForRetries,
   holdRoom,
   nomination,
   type Preempt,
@@ -147,7 +148,12 @@ export function planScheduling(
   };
   usage.unschedulable.clear();
   usage.attempt(() => {
-    for (const tier of byPriority(view, pending.values())) planTier(draft, tier, placeSharing);
+    let previous = Infinity;
+    for (const [priority, tier] of byPriority(view, pending.values())) {
+      holdForRetries(view, usage, priority, previous);
+      planTier(draft, tier, placeSharing);
+      previous = priority;
+    }
     for (const group of draft.unplaced) explainGroup(draft, group);
   });
   return { actions: draft.actions, wakeAt: draft.wakeAt, notes: notesOf(draft), arrivals: draft.arrivals };

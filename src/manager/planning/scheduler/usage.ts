@@ -42,6 +42,11 @@ function isFailure(task: Task | null): task is Task {
   return task !== null && hasFailed(task);
 }
 
+/** Whether the task failed before its delayed start, and gets its successor only then. */
+function awaitsRetry(task: Task | null): boolean {
+  return task?.desiredState === 'ready' && hasFailed(task);
+}
+
 function namesOf({ node }: NodeInfo): readonly string[] {
   return [node.id.toLowerCase(), node.description.hostname.toLowerCase()];
 }
@@ -83,6 +88,8 @@ export class ClusterUsage implements Follower {
   readonly unschedulable = new Map<string, UnschedulableResult>();
   /** The keys among them that could preempt once a disruption budget has more ready tasks. */
   readonly heldByBudget = new Set<string>();
+  /** The failed tasks whose room is kept from lower priorities, by id. */
+  readonly retrying = new Map<string, Task>();
   readonly #view: StateView;
   readonly #byId = new Map<string, NodeInfo>();
   /** By id and by host name, in lower case. */
@@ -233,6 +240,9 @@ export class ClusterUsage implements Follower {
       if (info !== undefined) this.#count(info, after as Task, 1);
     }
     if (this.heldByBudget.size > 0 && holds && before?.status !== after.status) this.#readinessChanged(after);
+    if (after !== null && awaitsRetry(after)) this.retrying.set(after.id, after);
+    else if (before !== null && this.retrying.delete(before.id)) this.#changes++;
+    if (before !== null && after !== null && before.spec !== after.spec) this.unschedulable.clear();
     if (isFailure(before)) this.#dropFailure(before);
     if (isFailure(after)) this.#addFailure(after);
   }

@@ -375,3 +375,15 @@ test('an update whose starting task is preempted takes no further slot meanwhile
     assert.equal(cluster.service('web').updateStatus?.state, 'completed', order);
   }
 });
+
+test('a task that cannot be pulled preempts once, and its room is free when it is removed', () => {
+  const cluster = run(clusterOf(1), { low: spec(0, 3) });
+  cluster.fate = ({ serviceId }) => (serviceId === 'top' ? 'rejected' : 'run');
+  run(cluster, { top: spec(10, 3), small: spec(0, 1) });
+  cluster.failOver();
+  cluster.advance(60_000);
+  assert.deepEqual([victims(cluster), running(cluster, 'small')], [['low'], 1]);
+  cluster.scale(0, 'top');
+  cluster.settle();
+  assert.equal(running(cluster, 'low'), 1);
+});
