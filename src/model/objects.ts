@@ -273,6 +273,8 @@ export interface ContainerStatus {
   readonly containerId: string;
   readonly pid: number;
   readonly exitCode?: number;
+  /** It mounts anonymous volumes that the next task of its slot takes over. */
+  readonly hasLastingVolumes?: true;
 }
 
 export interface TaskStatus {

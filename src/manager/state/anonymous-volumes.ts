@@ -1,4 +1,4 @@
-/** Finds the anonymous volumes of a project's task. Images declare some, so only the nodes' reports tell of them. */
+/** Finds the anonymous volumes of a project's task. Images declare some, so only the nodes can tell of them. */
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { barePath, isPod } from '../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
@@ -11,11 +11,14 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
   if (!isOfProject(task.serviceAnnotations)) return [];
   const prefix = anonymousPrefix(task);
   const reporters = view.derived(volumeIndex).reporters.get(prefix);
-  if (reporters.length > 0) return reporters.map((node) => currentHolder(view, node, prefix));
-  // A report takes seconds, but a volume in the spec exists as soon as its container does.
-  const last = declaresLasting(task) ? lastUser(view, task) : undefined;
-  const node = last !== undefined && declaresLasting(last) ? view.get('node', last.nodeId) : undefined;
-  return node === undefined ? [] : [node];
+  // A node's report takes seconds, but the volumes exist as soon as their container does.
+  const last = task.status.container?.hasLastingVolumes ? task : lastUser(view, task);
+  const hasAny =
+    last !== undefined &&
+    (last.status.container?.hasLastingVolumes ??
+      (reporters.length === 0 && declaresLasting(task) && declaresLasting(last)));
+  const node = hasAny ? view.get('node', last.nodeId) : undefined;
+  return [...new Set([...reporters, ...(node ? [node] : [])].map((one) => currentHolder(view, one, prefix)))];
 }
 
 function declaresLasting({ serviceAnnotations, spec }: Task): boolean {

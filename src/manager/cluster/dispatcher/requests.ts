@@ -139,6 +139,7 @@ const containerStatus = openObject<ContainerStatus>({
   containerId: text,
   pid: amount,
   exitCode: ifValid(z.int()),
+  hasLastingVolumes: ifValid(z.literal(true)),
 });
 
 const status = openObject<Omit<TaskStatus, 'nominatedNodeId'>>({

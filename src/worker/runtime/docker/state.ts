@@ -1,7 +1,8 @@
 /** Converts the engine's container inspection to a task's state. */
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
-import type { PortMapping } from '../../../model/objects.ts';
+import type { ContainerStatus, PortMapping } from '../../../model/objects.ts';
+import { parseAnonymous } from '../../../model/stack/project.ts';
 import { parseShape } from '../../core/pod.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import { POD_LABEL, PORTS_LABEL } from './container-options.ts';
@@ -16,7 +17,7 @@ export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
 
 export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo): RuntimeTaskState {
   const { State } = info;
-  const container = { containerId: info.Id, pid: State.Pid };
+  const container = { containerId: info.Id, pid: State.Pid, ...lastingOf(info) };
   const mounts = sharedMounts(info);
   const base = {
     taskId,
@@ -45,6 +46,17 @@ export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo):
     error: State.OOMKilled ? 'out of memory' : State.Error,
     ...(Number.isNaN(finishedAtMs) ? {} : { finishedAtMs }),
   };
+}
+
+/** A sharer also mounts the volumes of other services. */
+function lastingOf({
+  Mounts,
+  Config,
+}: Dockerode.ContainerInspectInfo): Pick<ContainerStatus, 'hasLastingVolumes'> {
+  const own = Config.Labels?.['com.docker.swarm.service.id'] ?? '';
+  return (Mounts as typeof Mounts | null)?.some(({ Name = '' }) => parseAnonymous(Name)?.serviceId === own)
+    ? { hasLastingVolumes: true }
+    : {};
 }
 
 /** The engine ends a long output with dots, possibly within a secret. */

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
+import { taskState } from '../../../../src/worker/runtime/docker/state.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import {
   current,
@@ -60,4 +61,32 @@ test('after an update, although the node reports none, as of a task from before 
   cluster.updateImage('app:2');
   cluster.advance(60_000);
   assert.deepEqual(places(cluster), ['n3']);
+});
+
+test("an image's volume binds before its node reports it, even if another has an older copy; a provider's does not", () => {
+  for (const [owner, copies, expected] of [
+    ['svc', [], 'n3'],
+    ['svc', ['swarmd-anonymous-svc-1-ab'], 'n3'],
+    ['provider', [], 'n1'],
+  ] as const) {
+    const cluster = database({ ...options, task: makeTaskSpec({}) });
+    report(cluster, 'n2', listing([...copies]));
+    const { id, status } = current(cluster);
+    const { container } = taskState(id, {
+      Id: 'c',
+      State: { Running: true, Pid: 1 },
+      Config: { Labels: { 'com.docker.swarm.service.id': 'svc' } },
+      HostConfig: {},
+      NetworkSettings: {},
+      Mounts: [{ Type: 'volume', Name: `swarmd-anonymous-${owner}-1-ab`, Destination: '/data' }],
+    } as never);
+    cluster.apply([
+      { kind: 'report-task', id, nodeId: cluster.node('n3').id, status: { ...status, container } },
+    ]);
+    for (const state of ['down', 'ready'] as const) {
+      cluster.setNode('n3', state);
+      cluster.advance(3_600_000);
+    }
+    assert.deepEqual(places(cluster), [expected]);
+  }
 });
