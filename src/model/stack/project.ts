@@ -22,6 +22,13 @@ export function predatesProjects({ description }: ClusterNode): boolean {
   return (description.featureLevel ?? BASE_FEATURE_LEVEL) < LEVEL_0_3;
 }
 
+/** How the constraint starts that keeps a service on one node. */
+export const PIN = 'node.id==';
+
+export function isPinnedTo({ placement }: ServiceSpec['task'], nodeId: string): boolean {
+  return placement.constraints.includes(PIN + nodeId);
+}
+
 const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;
 
 /** How the names of a slot's anonymous volumes start. A digest of the target follows. */

@@ -26,6 +26,7 @@ import { awaitsDependency } from '../../../src/model/status/texts.ts';
 import { planGlobal } from '../../../src/manager/planning/orchestrator/global.ts';
 import { planJobs } from '../../../src/manager/planning/orchestrator/jobs.ts';
 import { planReaping } from '../../../src/manager/planning/orchestrator/reaper.ts';
+import { planRejoined } from '../../../src/manager/planning/orchestrator/rejoined.ts';
 import { planReplicated } from '../../../src/manager/planning/orchestrator/replicated.ts';
 import { planSchedules, scheduled } from '../../../src/manager/planning/orchestrator/schedules.ts';
 import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
@@ -64,6 +65,7 @@ function planNaiveAllocation(view: StateView, context: PlanContext): Plan {
 
 /** The planners under test, in the order of the control loop. */
 export const orchestratorPlanners: readonly Planner[] = [
+  planRejoined,
   planVolumeRecords,
   planRecovery,
   planReaping,

@@ -15,7 +15,6 @@ import type { Change } from '../../state/actions.ts';
 import { atomicVerdict } from './atomic.ts';
 import { stackAction } from './deployment.ts';
 import { deploy } from './methods.ts';
-import { followRejoined } from './rejoined.ts';
 import { forgetStack } from './removal.ts';
 import { objectsByStack } from '../../records/stacks/snapshot.ts';
 import { collectChunks, commitWhole } from './staging.ts';
@@ -58,7 +57,7 @@ export class StackSupervisor {
   changed(changes: readonly Change[]): void {
     let isRelevant = this.#isWatching;
     for (const { table, after } of changes) {
-      if (table === 'stack' || table === 'chunk' || (table === 'node' && after !== null)) isRelevant = true;
+      if (table === 'stack' || table === 'chunk') isRelevant = true;
       else if (
         table !== 'task' &&
         table !== 'audit' &&
@@ -131,10 +130,6 @@ export class StackSupervisor {
         else steps.push((signal) => this.#conclude(stack, { ...atomic, state: 'succeeded' }, signal));
       }
     }
-    for (const action of followRejoined(view))
-      steps.push(async (signal) => {
-        await commit(withOwnAudit(context, 'swarmd', 'service.update'), [action], signal);
-      });
     return steps;
   }
 

@@ -9,6 +9,7 @@ import { planGlobal } from '../orchestrator/global.ts';
 import { planJobs } from '../orchestrator/jobs.ts';
 import { planReaping } from '../orchestrator/reaper.ts';
 import { planRebalancing } from '../orchestrator/rebalance.ts';
+import { planRejoined } from '../orchestrator/rejoined.ts';
 import { planReplicated } from '../orchestrator/replicated.ts';
 import { planSchedules } from '../orchestrator/schedules.ts';
 import { planRecovery } from '../replacement/recovery.ts';
@@ -46,6 +47,7 @@ const place: Planner = (view, context) => {
 
 /** The planners in the order of one iteration: clean up, orchestrate, allocate, schedule. */
 export const planners: readonly NamedPlanner[] = [
+  { name: 'rejoined', plan: planRejoined },
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },
   { name: 'origins', plan: planVolumeOrigins },

@@ -17,6 +17,7 @@ import { isUpdating } from '../../../model/status/service-status.ts';
 import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isStopped } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
@@ -130,9 +131,9 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
 /** Whether a migration, a project's one-shot or a one-off would run again without this task. */
 function recordsOnlyRun(view: StateView, { finished, slot, status }: Task, service: Service): boolean {
   if (isOneOff(service.spec)) return true;
-  if (finished !== true || slot === 0) return false;
+  if (finished !== true || isGlobal(service)) return false;
   if (isOfProject(service.spec)) return status.state === 'complete' || status.state === 'failed';
-  return status.state === 'complete' && runsOnce(view, service);
+  return slot > 0 && status.state === 'complete' && runsOnce(view, service);
 }
 
 /** Whether the task is kept only as history. */

@@ -7,6 +7,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
+import { isPinnedTo } from '../../../model/stack/project.ts';
 import { predatesRestart, taskEndpoint } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Slot } from '../orchestrator/slots.ts';
@@ -55,7 +56,8 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
     const difference = specDifference(task.spec, taskSpecOf(service.spec));
     if (difference !== 'placement') return difference === 'more';
     const node = task.nodeId === '' ? undefined : view.get('node', task.nodeId);
-    return node === undefined || !fits(node);
+    if (node !== undefined) return !fits(node);
+    return task.finished !== true || !isPinnedTo(service.spec.task, task.nodeId);
   };
 }
 

@@ -8,11 +8,10 @@ import {
   isOfProject,
   type NodeInventory,
   parseAnonymous,
+  PIN,
   type StackInventory,
 } from '../../../model/stack/project.ts';
 import { asksForNodes, type HostPath, hostPaths, hostTies, nodeVolumes, replicasOf } from './ties.ts';
-
-export const PIN = 'node.id==';
 
 export interface ProjectFacts {
   readonly nodes: readonly ClusterNode[];

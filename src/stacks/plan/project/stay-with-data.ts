@@ -6,18 +6,10 @@ import { type ClusterNode, isNodeUp } from '../../../model/objects.ts';
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { barringTaint } from '../../../model/placement/taints.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { PROJECT_LABEL } from '../../../model/stack/project.ts';
+import { isPinnedTo, PIN, PROJECT_LABEL } from '../../../model/stack/project.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { dataFindings, type Findings, hostsOf } from './data-checks.ts';
-import {
-  holdersOf,
-  type Location,
-  type Member,
-  memberOf,
-  PIN,
-  type ProjectFacts,
-  tiesOf,
-} from './members.ts';
+import { holdersOf, type Location, type Member, memberOf, type ProjectFacts, tiesOf } from './members.ts';
 import { groupsOf, hostTies, pathSharers, replicasOf } from './ties.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 
@@ -207,7 +199,7 @@ function placedSpec(spec: ServiceSpec, home: string | undefined): ServiceSpec {
     localVolumeSources(spec.task).length > 0
   )
     placement = { ...placement, volumeAffinity: 'required' };
-  if (home !== undefined && !placement.constraints.includes(PIN + home))
+  if (home !== undefined && !isPinnedTo(spec.task, home))
     placement = { ...placement, constraints: [...placement.constraints, PIN + home] };
   return { ...spec, labels: { ...spec.labels, [PROJECT_LABEL]: 'true' }, task: { ...spec.task, placement } };
 }

@@ -6,12 +6,14 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
-import { followRejoined } from '../../../../src/manager/controllers/stacks/rejoined.ts';
+import { planImages, UNUSED_NAMED_MS } from '../../../../src/manager/controllers/images/plan.ts';
+import { Store } from '../../../../src/manager/state/store.ts';
 import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';
 import { mayOverlap } from '../../../../src/manager/planning/replacement/replace.ts';
 import { OFFER_METHOD, SYNC_METHOD } from '../../../../src/model/images/messages.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
 import { INVENTORY_METHOD, isOfProject } from '../../../../src/model/stack/project.ts';
+import { isDesired } from '../../../../src/model/task-state.ts';
 import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
 import {
   engineInventory,
@@ -313,6 +315,37 @@ test("a non-admin's up says who can share an image that no registry has", async 
   assert.doesNotMatch(await run(0, 'up', '--no-wait'), /an admin/);
 });
 
+test('a shared image outlasts its replacement, a drain of its node and a restore, for a rollback', async (t) => {
+  const { cli, store, far, run, write, up, start } = await site(t);
+  const { log, nodeId } = cli.node;
+  far.build('mine', 'a', 0);
+  for (const image of ['mine', 'other']) {
+    write({ a: { image } });
+    await up();
+  }
+  await run(0, 'node', 'update', '--availability', 'drain', 'far');
+  for (let day = 0; day < 3; day++) {
+    log.nowMs += UNUSED_NAMED_MS;
+    const restored = new Store();
+    restored.load(structuredClone(store.contents()));
+    log.apply(planImages(restored, log.nowMs, () => false).actions);
+  }
+  assert.equal(store.count('image'), 1);
+  const { exitCode, stderr } = await cli.runAs(
+    aCaller('deployer'),
+    'service',
+    'rollback',
+    '--detach',
+    'shop_a',
+  );
+  assert.equal(exitCode, 0, stderr);
+  start();
+  assert.deepEqual(
+    [...store.all('task')].filter(isDesired).map((task) => [task.nodeId, task.spec.container.image]),
+    [[nodeId, `swarmd.internal/mine:latest@sha256:${'a'.repeat(64)}`]],
+  );
+});
+
 test("a worker's image stays there if a registry has its name, or if no manager can fetch it", async (t) => {
   const { cli, store, vm, far, write, up, homes } = await site(t);
   far.build('x', 'a', 0);
@@ -532,10 +565,9 @@ test('a group follows its machine to a new node id, but neither a namesake nor a
     log.nowMs += 1_000;
     const description = { ...node.description, hostname, volumes: { engineId, local: [], other: [] } };
     log.apply([{ kind: 'create', table: 'node', object: { ...aNode(id), description } }]);
-    log.apply(followRejoined(store));
+    cli.node.plan();
     assert.deepEqual(homes(), { a: home, b: home });
   }
-  assert.deepEqual(followRejoined(store), []);
 });
 
 test("a bridge stays while the project's containers occupy the subnet of its overlay", async (t) => {
