@@ -201,9 +201,13 @@ function targetsOf(names: Names, client: QueryClient, name: string): readonly Na
   }
   const found = sharedTargets(names, client, name);
   if (found.length > 0 || !name.startsWith(`${stack}-`)) return found;
-  // Compose calls a container PROJECT-SERVICE-NUMBER.
-  const [, service, slot] = /^(.+)-(\d+)$/.exec(name.slice(stack.length + 1)) ?? [];
-  return service === undefined ? found : sharedTargets(names, client, `${stack}_${service}.${slot}`);
+  // Compose calls a container PROJECT-SERVICE-NUMBER. Its network may follow, and both names may have dots and numbers.
+  const rest = name.slice(stack.length + 1);
+  for (const { index } of rest.matchAll(/-\d+(?=\.|$)/g)) {
+    const task = sharedTargets(names, client, `${stack}_${rest.slice(0, index)}.${rest.slice(index + 1)}`);
+    if (task.length > 0) return task;
+  }
+  return found;
 }
 
 function sharedTargets(names: Names, client: ContainerClient, name: string): readonly NameTarget[] {

@@ -169,6 +169,8 @@ test("a task resolves its own names before it is listed, and others by Compose's
     assert.equal(lookUp(name, [1]), '10.16.1.6', name);
   assert.equal(lookUp('web', [1, 2]), '10.16.1.5,10.16.1.6');
   assert.equal(lookUp('shop-web-1', [1]), '10.16.1.5');
+  assert.equal(lookUp('shop-web-1.back', [1, 2]), '10.16.1.5');
+  assert.equal(lookUp('shop-web-1.example.com', [1]), 'forward');
 });
 
 test("a project's starting task is an endpoint only while its service has no ready one", () => {
