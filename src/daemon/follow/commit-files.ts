@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { normalize } from 'node:path/posix';
 import { systemErrorCode } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
-import type { ReadFile } from '../../stacks/compose/load-context.ts';
+import type { ReadFile, ReadMode } from '../../stacks/compose/load-context.ts';
 
 const VIRTUAL = '/.followed';
 /**
@@ -25,6 +25,23 @@ const HEADER_BYTES = 128;
 export function commitReader(commit: string): ReadFile {
   const files = new Map<string, Result<Uint8Array>>();
   return (path) => files.getOrInsertComputed(path, () => readBlob(commit, normalize(path)));
+}
+
+/** git records only whether a file is executable. A path through a symbolic link has no mode. */
+export function commitModes(commit: string): ReadMode {
+  return (absolute) => {
+    const path = normalize(absolute).slice(ROOT.length + 1);
+    const { stdout } = spawnSync('git', [
+      '--literal-pathspecs',
+      'ls-tree',
+      '--full-tree',
+      commit,
+      '--',
+      path,
+    ]);
+    const [, mode] = /^100([0-7]{3}) /.exec(String(stdout)) ?? [];
+    return mode === undefined ? undefined : Number.parseInt(mode, 8);
+  };
 }
 
 function readBlob(commit: string, absolute: string): Result<Uint8Array> {

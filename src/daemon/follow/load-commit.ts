@@ -7,7 +7,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { decodeText } from '../../base/text-file.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
-import type { ReadFile } from '../../stacks/compose/load-context.ts';
+import type { ReadFile, ReadMode } from '../../stacks/compose/load-context.ts';
 import { type LoadStackInput, loadStack, type StackPlan } from '../../stacks/compose/load-stack.ts';
 import { DEFAULT_FILES } from '../../stacks/compose/paths.ts';
 import { withVariableFiles } from '../../stacks/compose/variables.ts';
@@ -30,9 +30,13 @@ const LINES_MAX = 20;
 const LINE_LENGTH_MAX = 500;
 
 /** The stack that the files describe, or their errors, one to a line. */
-export function loadCommit(request: LoadRequest, readFile: ReadFile): Result<LoadedFiles> {
+export function loadCommit(
+  request: LoadRequest,
+  readFile: ReadFile,
+  readMode?: ReadMode,
+): Result<LoadedFiles> {
   try {
-    const input = inputOf(request, readFile);
+    const input = { ...inputOf(request, readFile), readMode };
     const manifests = readManifests(input.sources);
     const plan = manifests === null ? loadStack(input) : loadManifests(manifests, request.stack);
     const warnings = [

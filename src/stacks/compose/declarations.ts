@@ -233,8 +233,10 @@ export function readPayloads(
     const labels = { ...(optional(node, path, 'labels', textMap) ?? {}), [STACK_LABEL]: context.stack };
     const data = Buffer.from(content).toString('base64');
     const templating = optional(node, path, 'template_driver', choice(['golang']));
+    const file = context.isProject === true ? optional(node, path, 'file', text) : undefined;
     return {
       ...naming,
+      ...(file !== undefined && compact({ sourceMode: context.readMode?.(absolutePath(context, file)) })),
       spec: { name: naming.name, labels, ...payloadFields(data), ...compact({ templating }) },
     };
   });

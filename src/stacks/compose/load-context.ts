@@ -21,10 +21,15 @@ export interface StackVolume {
 export interface NamedObject {
   readonly name: string;
   readonly external: boolean;
+  /** The mode of the `file` of a project's secret or config. */
+  readonly sourceMode?: number;
 }
 
 /** Reads a file named by a compose file; the path is absolute. */
 export type ReadFile = (path: string) => Result<Uint8Array>;
+
+/** The permission bits of a file that {@link ReadFile} has read; undefined unless it is a regular file. */
+export type ReadMode = (path: string) => number | undefined;
 
 /** A bind mount of a service. */
 export interface StackBind {
@@ -57,6 +62,7 @@ export interface LoadContext {
   /** The variables as 0.1.0 read them. */
   readonly formerEnvironment: Lookup;
   readonly readFile: ReadFile;
+  readonly readMode?: ReadMode | undefined;
   /** Absolute directory of the first compose file; the base of relative paths. */
   readonly directory: string;
   readonly home: string | undefined;

@@ -29,7 +29,7 @@ import {
   placeOf,
 } from './declarations.ts';
 import { readCollectingErrors, type CollectedErrors } from './collect-errors.ts';
-import type { Declared, LoadContext, NamedObject, ReadFile, StackBind } from './load-context.ts';
+import type { Declared, LoadContext, NamedObject, ReadFile, ReadMode, StackBind } from './load-context.ts';
 import { dropUnset } from './merge-files.ts';
 import { parseDocuments, resolveDocuments } from './includes.ts';
 import { formerPayloadsOf, formerValuesOf } from '../../compat/compose/values.ts';
@@ -82,6 +82,7 @@ export interface LoadStackInput {
   /** Whether the files have Compose's meaning, as for `up`, and not Swarm's. */
   readonly isProject?: boolean;
   readonly readFile: ReadFile;
+  readonly readMode?: ReadMode | undefined;
   /** Absolute directory of the first file; the base of relative paths. */
   readonly directory: string;
   readonly home: string | undefined;
@@ -151,6 +152,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
     environment,
     formerEnvironment: input.formerEnvironment ?? input.environment,
     readFile: input.readFile,
+    readMode: input.readMode,
     directory: input.directory,
     home: input.home,
   };

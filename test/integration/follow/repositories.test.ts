@@ -71,6 +71,24 @@ test("files come from the commit, through its own links; variables never from th
   assert.deepEqual(readdirSync(directory), []);
 });
 
+test("a project's config is executable if its file is", async () => {
+  const repository = newRepository();
+  writeFileSync(join(repository.path, 'a *'), 'true', { mode: 0o755 });
+  const compose = `${WEB}    configs: [a, b]\nconfigs: {a: {file: "a *"}, b: {file: b}}`;
+  repository.commit('First', { 'compose.yaml': compose, b: 'text' });
+  const loaded = await (await open()).load(
+    { ...remote(repository.path), isProject: true },
+    'shop',
+    null,
+    signal,
+  );
+  assert.ok(loaded.ok, JSON.stringify(loaded));
+  assert.deepEqual(
+    loaded.value.definition.services[0]?.task.container.configs.map(({ file }) => file.mode),
+    [0o555, 0o444],
+  );
+});
+
 test('no path and no link leads to a file of the host', async () => {
   const repository = newRepository();
   const outside = join(root, 'outside');

@@ -54,10 +54,16 @@ export async function findProject(cli: CliEnv, flags: ProjectFlags): Promise<Pro
       ...(flags.projectDirectory === undefined ? {} : { directory }),
       stack,
       isProject: true,
+      readMode,
       fallbackName: nameOfDirectory(directory),
     },
     files,
   };
+}
+
+function readMode(path: string): number | undefined {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  return stats?.isFile() === true ? stats.mode & 0o777 : undefined;
 }
 
 /** Reads no more than the name, so that a project whose variables are missing can still be operated and removed. */

@@ -3,7 +3,7 @@ import { sleep } from '../../../base/clock.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
-import { isPod } from '../../../model/pod.ts';
+import { containersOf, isPod } from '../../../model/pod.ts';
 import type { Labels } from '../../../model/meta.ts';
 import { prerequisitesOf, withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
@@ -231,6 +231,14 @@ async function startAgain(
   { labels, waitMs }: { readonly labels?: Labels; readonly waitMs?: number },
 ): Promise<number> {
   if (services.length === 0) return 0;
+  const withFiles = services.filter(({ spec }) =>
+    containersOf(spec.task).some(({ secrets, configs }) => secrets.length + configs.length > 0),
+  );
+  if (withFiles.length > 0)
+    printError(
+      cli,
+      `warning: unlike under Compose, ${namesOf(withFiles).join(', ')} will keep the secrets, configs and sent files of the last "up"; after an edit, run "swarmd compose up"`,
+    );
   for (const { id } of services) await changeService(cli, api, id, (spec) => restarted(spec, labels));
   const names = namesOf(services);
   const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));

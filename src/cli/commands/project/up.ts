@@ -10,6 +10,7 @@ import { prepareBinds } from '../stack/binds.ts';
 import { PROFILE } from '../stack/compose-files.ts';
 import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
 import { deployStack, reportWarnings } from '../stack/deployment.ts';
+import { warnOfUnshared } from './binds/unshared.ts';
 import { nameOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { type ProjectFlags, withProjectFlags } from './find-project.ts';
 import { withOtherFlags } from './other-flags.ts';
@@ -108,6 +109,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     const placed = flags.deps
       ? partOf(whole, withPrerequisites(whole.services, names))
       : await withoutAbsentDependencies(api, partOf(whole, names));
+    await warnOfUnshared(cli, api, whole, placed);
     const plan = flags.build
       ? await buildImages(cli, command, api, placed, {
           ...options,

@@ -11,6 +11,7 @@ import { readPullPolicy } from './engine.ts';
 import { readEnvironment, readLabels } from './environment.ts';
 import { readMounts } from './mounts.ts';
 import { absolutePath } from '../paths.ts';
+import { noteFileMode } from '../project/differences.ts';
 import { readArtifacts, readHooks, readProbes } from './probes.ts';
 import {
   bool,
@@ -39,6 +40,7 @@ import { compact } from '../../../base/compact.ts';
 
 /** Mode of a secret or config file when none is given. */
 const FILE_MODE = 0o444;
+const EXECUTABLE_MODE = 0o555;
 
 export function readContainer(
   service: MappingNode,
@@ -210,6 +212,9 @@ function readReferences<Id extends SecretId | ConfigId>(
         item.mark,
         `${at}: a variable has no \`target\`; list "${source}" again to get a file too`,
       );
+    const mode = read('mode', fileMode);
+    const sourceMode = variable === undefined ? declared[key].get(source)?.sourceMode : undefined;
+    if (sourceMode !== undefined) noteFileMode(context.warnings, item.mark, at, sourceMode, mode);
     return {
       ...(variable === undefined ? {} : { variable: true }),
       id: '' as Id,
@@ -218,7 +223,7 @@ function readReferences<Id extends SecretId | ConfigId>(
         name: variable ?? read('target', text) ?? source,
         uid: read('uid', text) ?? '0',
         gid: read('gid', text) ?? '0',
-        mode: read('mode', fileMode) ?? FILE_MODE,
+        mode: mode ?? ((sourceMode ?? 0) & 0o111 ? EXECUTABLE_MODE : FILE_MODE),
       },
       ...compact({ directory: read('x-directory', text) }),
     };

@@ -46,6 +46,7 @@ import { readExposed, readSelector } from './selector.ts';
 import { serviceEntries } from '../../../model/settings/entries.ts';
 import { readSettings } from './settings.ts';
 import { compact } from '../../../base/compact.ts';
+import { noteTemplates } from '../project/differences.ts';
 import { withProjectLifecycle } from '../project/lifecycle.ts';
 
 export function readService(
@@ -120,7 +121,9 @@ export function readService(
       routes: readRoutes(service, path, context, declared),
     }),
   };
-  return context.isProject === true ? withProjectLifecycle(spec, service, deploy) : spec;
+  if (context.isProject !== true) return spec;
+  noteTemplates(context.warnings, service.mark, path, task.container);
+  return withProjectLifecycle(spec, service, deploy);
 }
 
 function readLogging(

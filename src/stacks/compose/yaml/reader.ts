@@ -24,7 +24,7 @@ export interface StackWarning {
   readonly message: string;
   /** The variable that the warning reports as not set. */
   readonly unsetVariable?: string;
-  /** The setting has no meaning in swarmd, and nothing that it promises is missing. */
+  /** Only a note, which `--strict` accepts: nothing that the setting promises is missing. */
   readonly isNotApplicable?: true;
 }
 

@@ -1,10 +1,11 @@
 /** Fits a project to the nodes and deployments of earlier versions, and says what differs meanwhile. */
+import { deepEqual } from '../../../base/deep-equal.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { EXPOSE_LABEL } from '../../../model/network/expose.ts';
 import { containersOf, mapContainers } from '../../../model/pod.ts';
 import { hasShortOptions, withoutShortOptions } from '../../../model/workload/mount-options.ts';
 import { hasDefaultRestart } from '../../../model/workload/one-shot.ts';
-import type { TaskSpec } from '../../../model/spec.ts';
+import type { ContainerSpec, TaskSpec } from '../../../model/spec.ts';
 import type { Network } from '../../../model/objects.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
@@ -53,6 +54,10 @@ export function fitEarlierVersions<T extends Pick<StackDefinition, 'services' | 
     containers.some(({ mounts }) => mounts.some(hasShortOptions)) &&
       'z, Z and tmpfs options such as exec are ignored',
     containers.some(({ labels }) => EXPOSE_LABEL in labels) && 'expose may be ignored',
+    plan.services.some(({ name, task }) => {
+      const before = running.get(name)?.container;
+      return before !== undefined && !deepEqual(withFormerModes(task.container, before), task.container);
+    }) && 'the secrets and configs of running services do not become executable',
     'a task that is unhealthy while it starts may be replaced, and unreachable by name',
     hasOlderManagers &&
       nodes.length > 1 &&
@@ -70,12 +75,32 @@ export function fitEarlierVersions<T extends Pick<StackDefinition, 'services' | 
 function fitted(wanted: TaskSpec, running: TaskSpec | undefined): TaskSpec {
   const task = mapContainers(wanted, (one) => ({ ...one, mounts: one.mounts.map(withoutShortOptions) }));
   if (running === undefined) return task;
-  const { container, restart } = task;
+  const { restart } = task;
+  const container = withFormerModes(task.container, running.container);
   const { [EXPOSE_LABEL]: _expose, ...labels } = container.labels;
   const isCorrected = restart.condition === 'on-failure' && running.restart.condition === 'any';
   return {
     ...task,
     container: EXPOSE_LABEL in running.container.labels ? container : { ...container, labels },
     restart: isCorrected ? { ...restart, condition: 'any' } : restart,
+  };
+}
+
+/** Earlier versions ignored that the file of a secret or config is executable. */
+function withFormerModes(wanted: ContainerSpec, running: ContainerSpec): ContainerSpec {
+  const kept = <T extends ContainerSpec['secrets' | 'configs'][number]>(
+    uses: readonly T[],
+    before: readonly T[],
+  ): T[] =>
+    uses.map((use) => {
+      const file = { ...use.file, mode: 0o444 };
+      return use.file.mode === 0o555 && before.some((one) => deepEqual(one.file, file))
+        ? { ...use, file }
+        : use;
+    });
+  return {
+    ...wanted,
+    secrets: kept(wanted.secrets, running.secrets),
+    configs: kept(wanted.configs, running.configs),
   };
 }

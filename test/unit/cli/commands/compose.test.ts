@@ -1,6 +1,6 @@
 /** `swarmd compose`, against managers that store stacks. No task runs. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -179,4 +179,91 @@ test('run tells a command that the cluster stopped from one that ended', () => {
     ['running', 'shutdown'],
   );
   assert.equal(wasCutShort(makeTask('t', { desiredState: 'complete', status: { state: 'running' } })), false);
+});
+
+test('an executable file stays so, and up names the modes and templates that differ from Compose', async (t) => {
+  const { cli } = await project(
+    t,
+    `services:
+  a:
+    image: a
+    environment: {A: "hunter2{{.Node.ID}}", B: "{{ year }}"}
+    hostname: "a{{.Task.Slot}}"
+    secrets: [key, {source: key, target: own, mode: 0400}]
+    configs: [run, {source: run, target: /text, mode: 0444}]
+secrets: {key: {file: key}}
+configs: {run: {file: run}}`,
+  );
+  for (const [name, mode] of Object.entries({ key: 0o600, run: 0o755 })) {
+    writeFileSync(join(cli.cwd, name), 'x');
+    chmodSync(join(cli.cwd, name), mode);
+  }
+  const modes = async (): Promise<string> => {
+    const { secrets, configs } = (await specOf(cli, 'a')).task.container;
+    return [...secrets, ...configs].map(({ file }) => file.mode.toString(8)).join();
+  };
+  const { stderr } = await cli.run('up', '-f', 'app.yml', '-p', 'app', '--no-wait', '--strict');
+  assert.equal(await modes(), '444,400,555,444');
+  assert.match(stderr, /a.secrets\[0\]: the file is private, .* restrict it\n/);
+  assert.match(stderr, /a.configs\[1\]: `mode` restricts .* ignores it\n/);
+  assert.match(stderr, /a.environment.A: .* as a template.*\(also: services.a.hostname\)\n/);
+  assert.doesNotMatch(stderr, /hunter2/);
+  assert.doesNotMatch((await cli.run('stack', 'deploy', '-c', 'app.yml', 'app')).stderr, /note: app.yml/);
+  assert.equal(await modes(), '444,400,444,444');
+  const isPlain = ({ spec }: Task): boolean => spec.container.configs[0]?.file.mode === 0o444;
+  editList<Task>(cli, 'task.list', (tasks) =>
+    tasks.filter(isPlain).map((task) => ({ ...task, nodeId: cli.node.nodeId })),
+  );
+  editList<ClusterNode>(cli, 'node.list', (nodes) =>
+    nodes.map((node) => ({
+      ...node,
+      status: { ...node.status, state: 'ready' },
+      description: { ...node.description, featureLevel: 7 },
+    })),
+  );
+  // An older node would delete the anonymous volumes of the replaced task.
+  assert.match(
+    (await cli.run('up', '-f', 'app.yml', '-p', 'app', '--no-wait')).stderr,
+    /do not become executable/,
+  );
+  assert.equal(await modes(), '444,400,444,444');
+});
+
+test('restart names the services whose files it does not read again', async (t) => {
+  const { cli, compose } = await project(t);
+  await compose('up --no-wait');
+  cli.interceptors.set('service.update', () =>
+    Promise.reject(new SwarmdError('UNAVAILABLE', 'no task runs')),
+  );
+  assert.match(
+    await compose('restart --force', 1),
+    /Compose, app_web will keep the secrets, configs and sent files/,
+  );
+});
+
+test('a command for some services names the others that keep a copy of what they write', async (t) => {
+  const { cli } = await project(t, 'services: {web: {image: a, volumes: ["./src:/src:ro"]}}');
+  const up = async (...keys: string[]): Promise<string> => {
+    const result = await cli.run(
+      'up',
+      '-f',
+      'app.yml',
+      '-p',
+      'app',
+      '--no-wait',
+      '-H',
+      'ssh://server',
+      ...keys,
+    );
+    assert.equal(result.exitCode, 0, result.stderr);
+    return result.stderr;
+  };
+  await up();
+  writeFileSync(
+    join(cli.cwd, 'app.yml'),
+    'services: {web: {image: a, volumes: ["./src:/src:ro"]}, tool: {image: a, profiles: [t], volumes: ["./src:/src"]}}',
+  );
+  assert.match(await up('tool'), /app_web \(.\/src\) will not see what other services write/);
+  await up();
+  assert.doesNotMatch(await up('tool'), /will not see/);
 });
