@@ -190,7 +190,8 @@ function engineTests(): void {
         );
         await runtime.start(task.id, signal());
         await waitFor('its exit', async () => (await runtime.inspect(task.id, signal()))?.phase === 'exited');
-        const state = await runtime.inspect(task.id, signal());
+        const restarted = openRuntime();
+        const state = await restarted.inspect(task.id, signal()).finally(() => restarted.close());
         assert.equal(state?.container.exitCode, 0);
         return state?.note ?? '';
       };

@@ -33,6 +33,7 @@ import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR } from '../../model/
 import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
 import { isPod } from '../../model/pod.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
+import { sharedBundles } from '../../model/stack/sent-files.ts';
 
 /** The next step of a task. */
 export type Advance =
@@ -162,8 +163,10 @@ function createWhenDue(local: LocalTask, context: StepContext): Advance | null {
   const { tasks, nowMs } = context;
   const provider = awaitedProvider(local.task, tasks);
   if (provider === undefined) {
-    // A disk may fit only one node at a time, and the predecessor still has it. A rebuild creates the released task.
-    if (local.task?.desiredState === 'ready' && attachesAtCreate(local.task.spec))
+    // The predecessor still has the disk, which may fit only one node at a time, or writes the files that a bundle
+    // replaces. A rebuild creates the released task.
+    const { task } = local;
+    if (task?.desiredState === 'ready' && (attachesAtCreate(task.spec) || sharedBundles(task.spec).size > 0))
       return withStatus({ ...local, neverRan: true }, context, 'ready', { message: 'prepared', error: '' });
     return { kind: 'run', operation: 'create' };
   }
@@ -306,10 +309,13 @@ function withStatus(
 ): Change {
   const observed = local.observed === 'unknown' ? null : local.observed;
   const facts = observed === null ? {} : withFacts(observed, state);
-  // `up` reports the warnings of one-shots too.
-  const isDone = state === 'complete' && local.task !== null && isOfProject(local.task.serviceAnnotations);
+  // `up` reports the warnings of one-shots too, and those that may explain a failure.
+  const keepsNote =
+    (state === 'complete' || state === 'failed') &&
+    local.task !== null &&
+    isOfProject(local.task.serviceAnnotations);
   const note =
-    observed?.note === undefined || (isTerminalState(state) && !isDone) ? '' : ` (${observed.note})`;
+    observed?.note === undefined || (isTerminalState(state) && !keepsNote) ? '' : ` (${observed.note})`;
   const { healthy: _, ...kept } = local.status;
   const status: TaskStatus = {
     ...(isTerminalState(state) ? kept : local.status),

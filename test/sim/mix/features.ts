@@ -62,7 +62,7 @@ const themes: readonly (readonly Feature[])[] = [
   [],
   ['oneShot', 'dependency', 'slowStart', 'up', 'stackRollback', 'drain', 'removeNode'],
   ['oneOff', 'projectNetwork', 'priority', 'volume', 'drain', 'stopDaemon'],
-  ['anonymousVolume', 'volume', 'removeVolume', 'up', 'rollback', 'drain'],
+  ['anonymousVolume', 'bundle', 'volume', 'removeVolume', 'up', 'rollback', 'drain'],
 ];
 
 /** For a recovery from an old state: exclusive tasks that start and move in the time that is lost. */

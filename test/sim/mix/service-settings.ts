@@ -16,6 +16,7 @@ import type { Dice } from '../draws.ts';
 import { maybe, type Patch, type Recipe } from './recipe.ts';
 import { DEFAULT_RESTART_LABEL } from '../../../src/model/workload/one-shot.ts';
 import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
+import { partTarget } from '../../../src/model/stack/bundle.ts';
 
 export const STACK = 'shop';
 export const NETWORK = 'net' as NetworkId;
@@ -174,6 +175,11 @@ export const serviceSettings = {
     const source = `${dice.oneOf(name, name, 'common')}-${kind}-{{.Task.${dice.oneOf('Slot', 'Slot', 'Ordinal')}}}`;
     return volume({ source, target: SLOT_PATH, volume: options });
   },
+  bundle: (dice, { name }) =>
+    container({
+      mounts: [{ type: 'volume', source: `${name}-files`, target: '/files' }],
+      secrets: [{ ...file<SecretId>(dice), file: { name: partTarget(`${name}-files`, 0) } }],
+    }),
   taskVolume: () => volume({ source: 'scratch', target: '/scratch', volume: { scope: 'task' } }),
   volumeAffinity: (dice) => placement({ volumeAffinity: dice.oneOf('required', 'required', 'preferred') }),
 

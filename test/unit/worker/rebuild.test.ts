@@ -7,6 +7,9 @@ import type { Observation, Operation, WorkerEvent } from '../../../src/worker/co
 import { failureCode, REBUILDS_MAX } from '../../../src/worker/core/rebuild.ts';
 import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
 import { makeTask } from '../../support/fixtures/worker.ts';
+import type { SecretId } from '../../../src/model/ids.ts';
+import { partTarget } from '../../../src/model/stack/bundle.ts';
+import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
 
 /** One task in the reconciler; delays elapse at once. */
 class Worker {
@@ -100,6 +103,34 @@ test("a waiting task does not attach a plugin's volume, which its predecessor ma
   assert.deepEqual([worker.status?.state, worker.pending], ['ready', null]);
   worker.want('running');
   worker.rebuildsAndRuns();
+});
+
+test('a waiting task does not unpack files into a volume that its predecessor still writes', () => {
+  const prepared = (volume: { scope?: 'task' }): Worker => {
+    const worker = new Worker();
+    const { spec } = worker.task;
+    const mounts = [{ type: 'volume', source: 'v', target: '/d', readOnly: false, volume } as const];
+    const file = { name: partTarget('v', 0), uid: '0', gid: '0', mode: 0o400 };
+    const secrets = [{ id: 's' as SecretId, name: 's', file }];
+    worker.task = { ...worker.task, spec: { ...spec, container: { ...spec.container, mounts, secrets } } };
+    worker.want('ready');
+    worker.done('prepare');
+    return worker;
+  };
+  assert.equal(prepared({ scope: 'task' }).pending, 'create');
+  const worker = prepared({});
+  assert.deepEqual([worker.status?.state, worker.pending], ['ready', null]);
+  worker.want('running');
+  worker.rebuildsAndRuns();
+});
+
+test("a project's task keeps its warning when it fails", () => {
+  const worker = new Worker();
+  worker.task = makeTask({ serviceAnnotations: { name: 'web', labels: { [PROJECT_LABEL]: 'true' } } });
+  worker.want('running');
+  worker.builds();
+  worker.done('start', { phase: 'exited', error: 'killed', note: 'warning: old files' });
+  assert.equal(worker.status?.message, 'failed (warning: old files)');
 });
 
 test('a start that finds its container or network gone is retried on a new container', () => {

@@ -94,6 +94,10 @@ const REMOVAL_POLL_MS = 100;
 const ignoredActions =
   /^(create|start$|exec_|attach|detach|resize|top|rename|archive-path|extract-to-dir|export|commit|copy)/;
 
+/** Warnings that must outlast this process. An image can carry the label too, hence the limit. */
+const NOTE_LABEL = 'swarmd.note';
+const NOTE_LENGTH_MAX = 2_000;
+
 export class DockerRuntime implements Runtime {
   readonly kind = 'docker';
   readonly #options: DockerRuntimeOptions;
@@ -230,6 +234,8 @@ export class DockerRuntime implements Runtime {
     const nanoCpus = this.#engine.factsNow?.resources?.nanoCpus;
     const bare = containerCreateOptions(storage.task, setup, this.#options, nanoCpus);
     Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
+    if (storage.warnings.length > 0)
+      bare.body.Labels = { ...bare.body.Labels, [NOTE_LABEL]: storage.warnings.map(warningNote).join('; ') };
     if (isOfProject(task.serviceAnnotations) && setup.pod === undefined)
       await this.#keepAnonymousVolumes(task, bare.body, signal);
     const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
@@ -395,7 +401,8 @@ export class DockerRuntime implements Runtime {
   ): Promise<RuntimeTaskState> {
     this.#fence.observe(taskId, info);
     if (awaitsClient(info)) this.#gates.add(taskId);
-    const note = [...(this.#notes.get(taskId) ?? [])].join('; ');
+    const stored = info.Config.Labels?.[NOTE_LABEL]?.slice(0, NOTE_LENGTH_MAX) ?? [];
+    const note = [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
     const state = { ...taskState(taskId, info), ...(note === '' ? {} : { note }) };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
     const error = this.#apiMounts?.stopReason(info.Id, state.finishedAtMs);

@@ -67,6 +67,8 @@ export interface StoragePlan {
   /** The task with the mounts that the engine understands. */
   readonly task: Task;
   readonly hostConfig: Dockerode.HostConfig;
+  /** About the files of bundles that were not updated. */
+  readonly warnings: readonly string[];
   /** Sets owners and writes artifacts once the container exists, and returns warnings. Null if there is nothing to do. */
   readonly fill: (() => Promise<string[]>) | null;
 }
@@ -111,7 +113,7 @@ export class TaskStorage {
     const { container } = task.spec;
     const isUsed = container.mounts.some((one) => isTaskVolume(one) || setsOwner(one) || hasSubpath(one));
     this.#created.set(task.id, isUsed);
-    if (!isUsed) return { task, hostConfig: {}, fill: null };
+    if (!isUsed) return { task, hostConfig: {}, warnings: [], fill: null };
     const { pod } = setup;
     const owner = pod === undefined ? task.id : memberId(pod.shape, holderOf(pod.shape));
     if (this.#created.has(owner)) this.#created.set(owner, true);
@@ -127,9 +129,9 @@ export class TaskStorage {
     }
     const warnings = await this.#unpackBundles(job, task, mounts, setup);
     const secrets = container.secrets.filter((one) => bundleOf(one) === null);
-    const fill = async (): Promise<string[]> => {
+    const fill = (): Promise<string[]> => {
       const sources = { downloads, taskId: task.id, container, configs: setup.configs };
-      return [...warnings, ...(await this.#fill(job, mounts, sandbox && { sandbox, sources }))];
+      return this.#fill(job, mounts, sandbox && { sandbox, sources });
     };
     const version = this.#engine.factsNow?.engineVersion ?? '';
     const isBound =
@@ -139,7 +141,8 @@ export class TaskStorage {
     return {
       task: { ...task, spec: { ...task.spec, container: { ...container, mounts: final, secrets } } },
       hostConfig: isBound ? { MaskedPaths: await this.#maskedPaths(job, container.privileged === true) } : {},
-      fill: mounts.some(setsOwner) || warnings.length > 0 ? fill : null,
+      warnings,
+      fill: mounts.some(setsOwner) ? fill : null,
     };
   }
 

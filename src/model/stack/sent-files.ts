@@ -1,0 +1,49 @@
+/** What the cluster knows of the files that a remote `up` has sent (ADR 100). */
+import { type Secret, type Service, STACK_LABEL, type Task } from '../objects.ts';
+import { containersOf } from '../pod.ts';
+import type { TaskSpec } from '../spec.ts';
+import { isTaskVolume } from '../workload/volumes.ts';
+import { bundleOf, SENT_PACKED_BYTES_MAX } from './bundle.ts';
+
+/** On the secrets that hold them. */
+export const SENT_LABEL = 'swarmd.sent';
+/** Of all earlier revisions of a stack. Any two fit. */
+export const SENT_HISTORY_BYTES_MAX = 2 * SENT_PACKED_BYTES_MAX;
+
+export function isSentTo(stack: string, { labels }: Secret['spec']): boolean {
+  return labels[STACK_LABEL] === stack && Object.hasOwn(labels, SENT_LABEL);
+}
+
+/** The shared volumes that change when a task is created, each with a text that identifies its bundle. */
+export function sharedBundles(spec: TaskSpec): Map<string, string> {
+  const bundles = new Map<string, string>();
+  for (const { secrets, mounts } of containersOf(spec))
+    for (const [volume, parts] of Map.groupBy(secrets, bundleOf))
+      if (volume !== null && mounts.some((one) => one.source === volume && !isTaskVolume(one)))
+        bundles.set(volume, parts.map(({ id }) => id).join());
+  return bundles;
+}
+
+/** The services whose running tasks may see the files of a deployment that was undone. `tasks` has the oldest first. */
+export function onUndoneFiles(services: readonly Service[], tasks: readonly Task[]): Set<string> {
+  const uses = tasks
+    .filter(({ status }) => status.container !== undefined)
+    .flatMap((task) =>
+      Array.from(sharedBundles(task.spec), ([volume, bundle]) => ({ task, volume, bundle })),
+    );
+  const latest = new Map(uses.map((use) => [`${use.task.nodeId}/${use.volume}`, use]));
+  const affected = uses.filter((use) => {
+    if (use.task.status.state !== 'running' || use.task.desiredState !== 'running') return false;
+    const { task, volume, bundle } = latest.get(`${use.task.nodeId}/${use.volume}`) ?? use;
+    const users = services.filter(({ spec }) => sharedBundles(spec.task).get(volume) === bundle);
+    if (users.length === 0) return bundle !== use.bundle;
+    // The task has outlived other files, and whichever task unpacked them may be deleted by now.
+    return users.some(
+      ({ id, spec, previousSpec = spec, previousSpecVersion = 0 }) =>
+        id === task.serviceId &&
+        task.specVersion < previousSpecVersion &&
+        (sharedBundles(previousSpec.task).get(volume) ?? bundle) !== bundle,
+    );
+  });
+  return new Set(affected.map(({ task }) => task.serviceAnnotations.name));
+}
