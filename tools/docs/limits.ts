@@ -197,6 +197,7 @@ import { PLACEMENT_LIMITS_MAX } from '../../src/model/placement/spread.ts';
 import { GANG_SIZE_MAX } from '../../src/model/workload/jobs.ts';
 import { RESTART_PERIODS_MAX, HEARTBEAT_PERIODS_MAX } from '../../src/model/session/lease.ts';
 import { table } from './markdown.ts';
+import { SENT_HISTORY_BYTES_MAX } from '../../src/model/stack/sent-files.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -357,6 +358,11 @@ const blocks: readonly string[] = [
     ['a stack as JSON, with its secrets and configs in base64', size(STACK_REQUEST_BYTES_MAX), 'rejected'],
     ['a package', size(PACKAGE_BYTES_MAX), 'rejected'],
     ['packages in a git repository', count(REPOSITORY_PACKAGES_MAX), 'rejected'],
+    [
+      'sent files in the earlier revisions of a stack',
+      `${size(SENT_HISTORY_BYTES_MAX)} compressed`,
+      'the oldest revision is deleted',
+    ],
     ['revisions of a stack or an installed package', count(REVISIONS_MAX), 'the oldest is deleted'],
     ['name of an installed package', `${STACK_NAME_MAX} characters`, 'rejected'],
   ]),

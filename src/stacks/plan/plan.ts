@@ -15,6 +15,7 @@ import { chooseVersions, type StackFile, unusedFiles } from './file-versions.ts'
 import { formerPayloadsIn, keepFormerPayloads, keepFormerValues } from '../../compat/stacks/former-values.ts';
 import type { IdsByName } from './resolve.ts';
 import { replaceBridges } from './project/bridges.ts';
+import { isSentTo } from '../../model/stack/sent-files.ts';
 
 export interface PlanOptions {
   readonly prune: boolean;
@@ -92,6 +93,13 @@ export function planDeployment(
   );
   if (services.problems.length > 0) return refuse(services.problems);
   const kept = isRevision ? { changes: services.changes, warnings: [] } : keepAutoUpdates(services.changes);
+  // Only along with new files: a removal alone would make a revision of an unchanged project.
+  const sent = needed.secrets.some((spec) => isSentTo(definition.name, spec))
+    ? formerSentFiles(definition, existing)
+    : [];
+  const outdated = new Map(
+    [...(prune ? [...others.values()].flat() : []), ...sent].map((one) => [one.object.id, one]),
+  );
   return ok({
     definition,
     ...created,
@@ -99,7 +107,7 @@ export function planDeployment(
     services: kept.changes,
     removed,
     otherVersions: others,
-    superseded: prune ? unusedFiles([...others.values()].flat(), existing.services, []) : [],
+    superseded: unusedFiles([...outdated.values()], existing.services, []),
     warnings: [
       ...spanning.warnings,
       ...former.warnings,
@@ -108,6 +116,17 @@ export function planDeployment(
       ...kept.warnings,
     ],
   });
+}
+
+/** The sent files that the definition no longer has, under any name. */
+function formerSentFiles(
+  { name, secrets, external }: StackDefinition,
+  existing: ExistingObjects,
+): StackFile[] {
+  const declared = new Set([...secrets.map((spec) => spec.name), ...external.secrets]);
+  return existing.secrets
+    .filter(({ spec }) => isSentTo(name, spec) && !declared.has(spec.name))
+    .map((object) => ({ kind: 'secret', object }));
 }
 
 /** The stack's services that a revision does not have, or has in another mode: a mode cannot be updated. */

@@ -156,7 +156,9 @@ async function prepare(
   return mapServiceFiles(
     { ...(networkPolicy && { networkPolicy }), ...specOf(definition, name) },
     (kind, reference) => {
-      const names = changes.filter((one) => one.kind === kind).map((one) => one.name);
+      const names = changes
+        .filter((one) => one.kind === kind && one.action !== 'remove')
+        .map((one) => one.name);
       const version = names.find((one) => splitVersion(one).stem === reference.name);
       return version === undefined || names.includes(reference.name) ? reference : { id: '', name: version };
     },

@@ -1,7 +1,7 @@
 /** `service update`, `service promote`, `service rollback` and `service scale`. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { warnOfSelection } from '../../output/selector.ts';
-import type { Service } from '../../../model/objects.ts';
+import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { pinsDigest } from '../../../model/workload/pull-policy.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
@@ -22,6 +22,8 @@ import { inspectService } from './list.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
 import { withCompletions } from '../../../model/workload/jobs.ts';
+import { sharedBundles } from '../../../model/stack/sent-files.ts';
+import { reportTaskWarnings } from '../stack/task-warnings.ts';
 
 export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -135,11 +137,19 @@ async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promi
       printWarnings(cli, (await api.call('service.rollback', params)).warnings);
     });
     printLine(cli, ref);
-    if (flags.bool('detach') === true) return 0;
     const quiet = flags.bool('quiet') === true;
     const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, isRollback: true };
-    const outcome = await waitForService(cli, api, service.id, wait);
-    return reportOutcome(cli, outcome, false, ref);
+    const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service.id, wait);
+    const { name, labels, task } = service.spec;
+    const stack = labels[STACK_LABEL];
+    if (stack !== undefined && sharedBundles(task).size > 0)
+      await reportTaskWarnings(
+        cli,
+        api,
+        { stack, services: [name] },
+        new Set(outcome === null ? [name] : []),
+      );
+    return outcome === null ? 0 : reportOutcome(cli, outcome, false, ref);
   });
 }
 

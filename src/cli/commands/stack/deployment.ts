@@ -24,6 +24,7 @@ import { prepareRetry } from './retry.ts';
 import type { DeployOptions } from './deploy-options.ts';
 import { requireStacks, storesStacks } from './managers.ts';
 import { type Deployed, waitForStack } from './wait.ts';
+import { sharedBundles } from '../../../model/stack/sent-files.ts';
 
 /** Prints the notes and warnings about the files; with `strict`, throws if there are warnings. */
 export function reportWarnings(cli: CliEnv, plan: StackPlan, strict: boolean): void {
@@ -128,6 +129,9 @@ export async function applyTarget(
     changed: new Set(changed.map(({ name }) => name)),
     before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
     revision: revision === plan.revision ? null : revision,
+    hasSharedBundles: [...services, ...existing.map(({ spec }) => spec)].some(
+      ({ task }) => sharedBundles(task).size > 0,
+    ),
     hasRoutes: services.some(({ routes }) => routes !== undefined),
   };
 }

@@ -4,8 +4,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { UpdateStatus } from '../../../model/objects.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError, printLine, printWarnings } from '../../output/format.ts';
-import { taskWarnings } from '../../output/rows.ts';
+import { printError, printLine } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
 import {
   POLL_MS,
@@ -18,6 +17,7 @@ import type { DeployOptions } from './deploy-options.ts';
 import { withSignal } from '../../connection/host.ts';
 import { FailureOutput } from '../../failure-output.ts';
 import { hasEnded, hasFailed } from '../../../model/task-state.ts';
+import { reportTaskWarnings } from './task-warnings.ts';
 
 /** How long an unchanged service is monitored, so that a crash loop is noticed. */
 const STEADY_MS = 5_000;
@@ -34,6 +34,7 @@ export interface Deployed {
   readonly revision: number | null;
   /** Whether a service of the stack has a route. */
   readonly hasRoutes?: boolean;
+  readonly hasSharedBundles?: boolean;
 }
 
 /** Waits unless the options say not to, or nothing was deployed. Resolves to the exit code. */
@@ -45,23 +46,10 @@ export async function waitForStack(
 ): Promise<number> {
   if (deployed === null) return 0;
   const exitCode = options.detach ? 0 : await waitForOutcome(cli, api, deployed, options);
-  if (!options.detach && options.retry === true && !cli.interrupt.aborted)
-    await reportTaskWarnings(cli, api, deployed);
+  if (deployed.hasSharedBundles === true || (!options.detach && options.retry === true))
+    await reportTaskWarnings(cli, api, deployed, options.detach ? deployed.changed : undefined);
   if (deployed.hasRoutes === true) await reportRoutes(cli, api, { stack: deployed.stack }, options.quiet);
   return exitCode;
-}
-
-/** What only the nodes can tell, such as files that they did not update. */
-async function reportTaskWarnings(
-  cli: CliEnv,
-  api: ApiConnection,
-  { stack, services }: Deployed,
-): Promise<void> {
-  const tasks = (await api.call('task.list', { service: null, node: null, stack }))
-    .filter(({ serviceAnnotations }) => services.includes(serviceAnnotations.name))
-    .sort((a, b) => a.meta.createdAt - b.meta.createdAt);
-  const latest = new Map(tasks.map((task) => [`${task.serviceId}/${task.slot || task.nodeId}`, task]));
-  printWarnings(cli, new Set(latest.values().flatMap(taskWarnings)));
 }
 
 async function waitForOutcome(

@@ -16,6 +16,7 @@ import type { RevisionPart, StoredRevision } from '../../../model/stack/objects.
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { isSameService, type StackSnapshot } from './snapshot.ts';
+import { isSentTo, SENT_HISTORY_BYTES_MAX } from '../../../model/stack/sent-files.ts';
 
 export function revisionOf(view: StateView, stack: string, number: number): StoredRevision | undefined {
   return view.get('revision', `${stack}/${number}`);
@@ -91,6 +92,23 @@ export function deleteRevisions(
   ];
 }
 
+/** How many of the newest `revisions` stay within the limit for sent files; at least one. */
+function countThatFits(view: StateView, stack: string, revisions: readonly StoredRevision[]): number {
+  // A watched deployment may return to any of them.
+  if (view.get('stack', stack)?.atomic?.state === 'watching') return revisions.length;
+  const counted = new Set<string>();
+  let bytes = 0;
+  for (const [index, { secrets }] of revisions.toReversed().entries()) {
+    for (const id of new Set(secrets).difference(counted)) {
+      const spec = specOf(view, id) as SecretSpec;
+      if (isSentTo(stack, spec)) bytes += (spec.data.length * 3) / 4;
+      counted.add(id);
+    }
+    if (index > 0 && bytes > SENT_HISTORY_BYTES_MAX) return index;
+  }
+  return revisions.length;
+}
+
 /** A revision to add. */
 export interface NewRevision extends Pick<StoredRevision, 'number' | 'cause' | 'note' | 'credentials'> {
   readonly snapshot: StackSnapshot;
@@ -140,11 +158,12 @@ export function addRevisions(
     }),
   );
   const all = [...existing, ...revisions];
-  const needed = new Set(all.slice(-REVISIONS_MAX).flatMap(idsIn));
+  const count = Math.min(REVISIONS_MAX, revisions.length + countThatFits(view, stack, existing));
+  const needed = new Set(all.slice(-count).flatMap(idsIn));
   return [
     ...actions,
     ...revisions.map((object) => ({ kind: 'create', table: 'revision', object }) as const),
     ...removed.filter(({ id }) => needed.has(id)).map(retention),
-    ...deleteRevisions(view, all.slice(0, -REVISIONS_MAX), needed),
+    ...deleteRevisions(view, all.slice(0, -count), needed),
   ];
 }

@@ -29,6 +29,10 @@ import { bundleOf } from '../../../../src/model/stack/bundle.ts';
 import { readBundle } from '../../../../src/worker/runtime/docker/storage/bundles.ts';
 import { aCaller } from '../../../support/access/scene.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+import { makeTask } from '../../../support/fixtures/worker.ts';
+import type { Task } from '../../../../src/model/objects.ts';
+import { addRevisions } from '../../../../src/manager/records/stacks/revisions.ts';
+import type { StateView } from '../../../../src/manager/state/view.ts';
 
 async function project(t: TestContext, initial: Record<string, string> = {}, featureLevel = LEVEL_0_3) {
   const cli = await ManagedCli.start(t);
@@ -113,6 +117,91 @@ test('files travel as secrets, follow edits and roll back', async (t) => {
   assert.deepEqual(spec('other'), other);
   await cli.run('stack', 'rollback', '--detach', 'shop');
   assert.deepEqual(seen('web'), first);
+});
+
+/** A deployed project with a writable bind, and a way to say what its node reports. */
+async function writable(t: TestContext) {
+  const scene = await project(t, { 'app/main': 'one' });
+  const { cli, store } = scene;
+  const up = () => scene.up({ app: ['./app:/app'] });
+  const started = (state: 'running' | 'failed', message = ''): Task => {
+    const { id: serviceId, spec, specVersion } = store.byName('service', 'shop_app') ?? assert.fail();
+    const task = makeTask({
+      serviceId,
+      specVersion,
+      serviceAnnotations: spec,
+      spec: spec.task,
+      container: spec.task.container,
+      desiredState: 'running',
+    });
+    const status = { ...task.status, state, message, container: { containerId: 'c', pid: 1 } };
+    return { ...task, status };
+  };
+  const report = (...tasks: Task[]): void =>
+    void cli.interceptors.set('task.list', () => {
+      report(...tasks);
+      return Promise.resolve(tasks);
+    });
+  return { ...scene, first: await up(), up, started, report };
+}
+
+test('up repeats a conflict, also without waiting, or says that it cannot know yet', async (t) => {
+  const { first, up, started, report } = await writable(t);
+  assert.match(first, /To check: swarmd stack ps/);
+  report(started('running', 'started (warning: no file was updated)'));
+  const again = await up();
+  assert.match(again, /warning: no file was updated/i);
+  assert.doesNotMatch(again, /To check/);
+});
+
+for (const command of ['stack rollback --detach shop', 'service rollback --detach shop_app'])
+  test(`${command} names a service that stays on the undone files`, async (t) => {
+    const { cli, write, up, started, report } = await writable(t);
+    const stays = /shop_app kept running.*service update --force shop_app/;
+    const old = started('running');
+    write({ 'app/main': 'two' });
+    await up();
+    report(old, started('failed'));
+    assert.doesNotMatch(await up(), stays);
+    assert.match((await cli.run(...command.split(' '))).stderr, stays);
+    write({ 'app/main': 'one' });
+    report(old);
+    assert.match(await up(), stays);
+    report(old, started('running'));
+    assert.doesNotMatch(await up(), stays);
+  });
+
+test('edited and renamed files do not pile up, and the kept revisions still restore theirs', async (t) => {
+  const { cli, store, write, at, seen, up } = await project(t);
+  const binds = { web: { volumes: ['./html:/www:ro'], deploy: { replicas: 0 } } };
+  for (let number = 1; number <= 13; number++) {
+    rmSync(at('html'), { recursive: true, force: true });
+    write({ 'html/index': `${number}`, [`html/${number}`]: 'x' });
+    await up(binds);
+  }
+  assert.match(await up(binds), /is up to date/);
+  const retained = [...store.all('part')].filter(({ spec }) => 'data' in spec);
+  assert.deepEqual([[...store.all('secret')].length, retained.length], [2 * 3, 2 * 7]);
+  await cli.run('stack', 'rollback', '--detach', '--to', '4', 'shop');
+  assert.deepEqual(seen('web'), { '/www/index': '4', '/www/4': 'x' });
+});
+
+test('large files shorten the history', async (t) => {
+  const { store, write, up } = await project(t);
+  for (const big of '1234') {
+    write({ big });
+    await up({ web: ['./big:/big:ro'] });
+  }
+  // Sending 30 MiB each time would take seconds.
+  const data = 'A'.repeat(40 * 2 ** 20);
+  const get = (table: 'secret', id: string): unknown => {
+    const object = store.get(table, id);
+    return object?.spec?.data === undefined ? object : { ...object, spec: { ...object.spec, data } };
+  };
+  const deleted = addRevisions({ get } as StateView, 'shop', [], [], () => '').flatMap((action) =>
+    action.kind === 'delete' && action.table === 'revision' ? action.id : [],
+  );
+  assert.deepEqual(deleted, ['shop/1', 'shop/2']);
 });
 
 test('what may be written is sent into one volume, wherever up runs, and rolls back', async (t) => {

@@ -29,6 +29,7 @@ import {
   pathInside,
   shownPath,
 } from './uses.ts';
+import { SENT_LABEL } from '../../../../model/stack/sent-files.ts';
 
 interface Scene extends BindFacts {
   readonly plan: StackPlan;
@@ -285,7 +286,7 @@ function asCopy(scene: Scene, use: BindUse, inner: readonly Mount[], onNode: str
 
 function treated(plan: StackPlan, treatments: readonly Treatment[]): StackPlan {
   const secrets = new Map<string, SecretSpec>();
-  const labels = { [STACK_LABEL]: plan.name };
+  const labels = { [STACK_LABEL]: plan.name, [SENT_LABEL]: 'true' };
   let totalBytes = 0;
   for (const { use, secrets: sent } of treatments) {
     for (const { reference, content } of sent.filter((one) => !secrets.has(one.reference.name))) {

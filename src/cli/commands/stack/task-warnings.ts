@@ -1,0 +1,39 @@
+/** What only the tasks of a stack can tell, such as files that their nodes did not update. */
+import { onUndoneFiles, sharedBundles } from '../../../model/stack/sent-files.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError, printWarnings } from '../../output/format.ts';
+import { taskWarnings } from '../../output/rows.ts';
+
+/** `pending`: those of `services` that have changed, and that the command has not waited for. */
+export async function reportTaskWarnings(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack, services }: { readonly stack: string; readonly services: readonly string[] },
+  pending: ReadonlySet<string> = new Set(),
+): Promise<void> {
+  if (cli.interrupt.aborted) return;
+  const all = (await api.call('task.list', { service: null, node: null, stack })).toSorted(
+    (a, b) => a.meta.createdAt - b.meta.createdAt,
+  );
+  const tasks = all.filter(
+    ({ serviceAnnotations: { name } }) => services.includes(name) && !pending.has(name),
+  );
+  const latest = new Map(tasks.map((task) => [`${task.serviceId}/${task.slot || task.nodeId}`, task]));
+  const running = tasks.filter((task) => task.desiredState === 'running' && task.status.state === 'running');
+  printWarnings(cli, new Set([...latest.values(), ...running].flatMap(taskWarnings)));
+  if (pending.size === 0 && all.every(({ spec }) => sharedBundles(spec).size === 0)) return;
+  const deployed = (await api.call('service.list', { stack })).filter(({ pendingDelete }) => !pendingDelete);
+  if (deployed.some(({ spec }) => pending.has(spec.name) && sharedBundles(spec.task).size > 0))
+    printError(
+      cli,
+      `note: a node updates no sent file if a service has changed one of the edited files. To check: swarmd stack ps --no-trunc ${stack}`,
+    );
+  printWarnings(
+    cli,
+    Array.from(
+      onUndoneFiles(deployed, all),
+      (name) =>
+        `${name} kept running, so it may still have the files of the deployment that was undone. To restore its own: swarmd service update --force ${name}`,
+    ),
+  );
+}
