@@ -12,13 +12,17 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
   const prefix = anonymousPrefix(task);
   const reporters = view.derived(volumeIndex).reporters.get(prefix);
   // A node's report takes seconds, but the volumes exist as soon as their container does.
-  const last = task.status.container?.hasLastingVolumes ? task : lastUser(view, task);
+  const last = hadContainer(task) ? task : lastUser(view, task);
   const hasAny =
     last !== undefined &&
     (last.status.container?.hasLastingVolumes ??
       (reporters.length === 0 && declaresLasting(task) && declaresLasting(last)));
   const node = hasAny ? view.get('node', last.nodeId) : undefined;
   return [...new Set([...reporters, ...(node ? [node] : [])].map((one) => currentHolder(view, one, prefix)))];
+}
+
+function hadContainer({ status }: Task): boolean {
+  return status.state === 'running' || status.container !== undefined;
 }
 
 function declaresLasting({ serviceAnnotations, spec }: Task): boolean {
@@ -40,9 +44,7 @@ export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task
 export function lastUser(view: StateView, task: Task): Task | undefined {
   let last: Task | undefined;
   for (const other of view.tasksOfService(task.serviceId)) {
-    const { state, container } = other.status;
-    if (other.slot !== task.slot || other.id === task.id || (state !== 'running' && container === undefined))
-      continue;
+    if (other.slot !== task.slot || other.id === task.id || !hadContainer(other)) continue;
     if (last === undefined || other.meta.createdAt > last.meta.createdAt) last = other;
   }
   return last;

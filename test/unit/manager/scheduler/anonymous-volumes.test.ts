@@ -1,6 +1,7 @@
 /** A project's task returns to the anonymous volumes of its slot. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { hasHome } from '../../../../src/manager/planning/scheduler/volume-affinity.ts';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
 import { taskState } from '../../../../src/worker/runtime/docker/state.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
@@ -89,4 +90,12 @@ test("an image's volume binds before its node reports it, even if another has an
     }
     assert.deepEqual(places(cluster), [expected]);
   }
+});
+
+test("rebalancing spares a slot's first task, before the node has reported them", () => {
+  const clusters = [database(options), database({ ...options, task: makeTaskSpec({}) })];
+  assert.deepEqual(
+    clusters.map((cluster) => hasHome(cluster.store, current(cluster))),
+    [true, false],
+  );
 });
