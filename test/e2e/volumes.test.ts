@@ -175,6 +175,8 @@ test('up keeps anonymous volumes, also those from before it, and after down -v i
   assert.doesNotMatch(await worker.engine.call({ method: 'GET', path: '/volumes' }), /p_data|anonymous/);
   await up();
   await expectFiles('2\n');
+  const [task] = await manager.waitForRunning('p_db', 1);
+  assert.equal(task?.status.container?.hasLastingVolumes, true);
   await manager.run('down', '-f', file);
 });
 
