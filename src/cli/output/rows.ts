@@ -125,7 +125,7 @@ function taskError(task: Task, full: boolean): string {
   return full || text.length <= 60 ? text : `${text.slice(0, 58)}…"`;
 }
 
-function taskPorts(task: Task): string {
+export function taskPorts(task: Task): string {
   const ports = task.spec.runtime === 'process' ? [] : (task.status.ports ?? []);
   const isPublished = (mapping: PortMapping): boolean => {
     const own = task.endpointPorts.filter(

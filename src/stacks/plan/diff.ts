@@ -9,11 +9,13 @@ import { escapeValue } from '../../base/control-characters.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
+import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
 import { isPredefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { Config, Network, Secret, Service } from '../../model/objects.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
+import { isOfProject } from '../../model/stack/project.ts';
 import { keepEquivalent } from './equivalent.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
@@ -78,6 +80,11 @@ export function planPrerequisites(definition: StackDefinition, existing: Existin
         ),
       );
     } else if (!sameNetwork(found.spec, spec)) {
+      const address = isOfProject(spec) ? addressOutside(found, definition.services) : undefined;
+      if (address !== undefined) {
+        const problem = `network ${spec.name} exists with a subnet that lacks the fixed address ${address}, and cannot be changed; give it another name, or run "swarmd down" first, after which anonymous volumes start empty`;
+        problems.push(located(definition, 'network', spec.name, problem));
+      }
       notes.push(
         `network ${spec.name} has different options than in the file; remove the stack and deploy it again to change them`,
       );
@@ -92,6 +99,22 @@ export function planPrerequisites(definition: StackDefinition, existing: Existin
   const secrets = definition.secrets.filter(isNew(existing.secrets));
   const configs = definition.configs.filter(isNew(existing.configs));
   return { networks, secrets, configs, problems, notes };
+}
+
+/** A fixed address that no task could get, after the task that it replaces has stopped. */
+function addressOutside(
+  { spec, subnet, subnet6 = '' }: Network,
+  services: readonly ServiceSpec[],
+): string | undefined {
+  if (subnet === '') return undefined;
+  const prefixes = [subnet, subnet6].flatMap((text) => parseIpPrefix(text) ?? []);
+  return services
+    .flatMap(({ task }) => task.networks.filter(({ target }) => target === spec.name))
+    .flatMap(({ ipv4Address = '', ipv6Address = '' }) => [ipv4Address, ipv6Address])
+    .find((text) => {
+      const address = parseIpAddress(text);
+      return address !== null && !prefixes.some((prefix) => prefixContains(prefix, address));
+    });
 }
 
 function sameNetwork(found: NetworkSpec, desired: NetworkSpec): boolean {

@@ -243,3 +243,13 @@ test('a node says how to free a subnet that the engine gave to a bridge', () => 
   );
   assert.equal(bridgeConflict({ name: 'new', subnet: '172.19.0.0/24' }, bridges), null);
 });
+
+test('a changed subnet is refused before it stops the tasks with fixed addresses', async () => {
+  const cluster = await deployed(project(BRIDGE));
+  await assert.rejects(
+    cluster.apply(project(BRIDGE.replaceAll('172.28', '172.29'))),
+    /lacks the fixed address 172.29.0.2,/,
+  );
+  await cluster.run(2);
+  assert.deepEqual(addresses(cluster, 'shop_low'), ['172.28.0.2/24']);
+});

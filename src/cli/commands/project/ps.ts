@@ -7,7 +7,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import { matchesFilter, parseFilters } from '../../flags/filters.ts';
 import { columnsOf, type ListOptions, printList, type Row } from '../../output/format.ts';
-import { serviceRow, taskName } from '../../output/rows.ts';
+import { serviceRow, taskName, taskPorts } from '../../output/rows.ts';
 import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 
 interface PsFlags extends ListOptions {
@@ -92,10 +92,21 @@ function replicaRows(service: ServiceView, { stack, tasks, nodes, nowMs, full }:
       ID: shortId(task.id, full),
       Name,
       ...common,
+      Ports: [Ports, onHost(task)].filter((text) => text !== '').join(', '),
       Node,
       ...stateOf(task, history.some(hasEnded), nowMs),
     };
   });
+}
+
+/** The ports in host mode, which the service's row lacks. */
+function onHost(task: Task): string {
+  const ports = (hasStarted(task) ? (task.status.ports ?? []) : []).filter(({ targetPort, protocol }) =>
+    task.endpointPorts.some(
+      (one) => one.publishMode === 'host' && one.targetPort === targetPort && one.protocol === protocol,
+    ),
+  );
+  return taskPorts({ ...task, status: { ...task.status, ports } });
 }
 
 function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {

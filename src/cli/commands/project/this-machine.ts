@@ -9,6 +9,7 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { composeRunsText, inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { volumesAbove } from '../../../stacks/plan/project/directory-volumes.ts';
 import { fitEarlierVersions } from '../../../stacks/plan/project/earlier-versions.ts';
+import { fitReachability } from '../../../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
 import { isRemote } from '../../connection/host.ts';
 import { mayCall } from '../../connection/permitted.ts';
@@ -84,8 +85,10 @@ export async function keepWithData(
   for (const note of notes) printError(cli, `note: ${note}`);
   await forgetDeleted(cli, api, found, dryRun);
   const exact = [...shared.values()].filter((image) => image !== null);
-  const fitted = fitEarlierVersions({ ...plan, services }, { ...facts, networks, level });
-  printWarnings(cli, fitted.warnings);
+  const all = plan.external.networks.length > 0 ? await api.call('network.list', { stack: null }) : networks;
+  const reachable = fitReachability({ ...plan, services }, facts, all);
+  const fitted = fitEarlierVersions({ ...plan, services: reachable.services }, { ...facts, networks, level });
+  printWarnings(cli, [...reachable.warnings, ...fitted.warnings]);
   return { ...fitted.plan, services: fitted.plan.services.map((spec) => withExactImages(spec, exact)) };
 }
 

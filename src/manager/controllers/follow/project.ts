@@ -6,6 +6,7 @@ import { isOfProject } from '../../../model/stack/project.ts';
 import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { fitEarlierVersions } from '../../../stacks/plan/project/earlier-versions.ts';
 import { pinsOf } from '../../../stacks/plan/project/members.ts';
+import { fitReachability } from '../../../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import type { LoadedFiles } from '../../calls/repositories.ts';
@@ -45,9 +46,13 @@ export async function placeProject(
   const facts = { nodes, inventory, deployed, tasks, here, bound: new Set<string>() };
   const { services, errors, warnings } = stayWithData(definition.name, definition.services, facts);
   if (errors.length > 0) throw failedPrecondition(errors.join('\n'));
+  const reachable = fitReachability({ ...definition, services }, facts, [...view.all('network')]);
   const fitted = fitEarlierVersions(
-    { ...definition, services },
+    { ...definition, services: reachable.services },
     { ...facts, networks, level: clusterLevel(view) },
   );
-  return { definition: fitted.plan, warnings: [...files.warnings, ...warnings, ...fitted.warnings] };
+  return {
+    definition: fitted.plan,
+    warnings: [...files.warnings, ...warnings, ...reachable.warnings, ...fitted.warnings],
+  };
 }

@@ -59,13 +59,22 @@ export function hostPaths(spec: ServiceSpec): HostPath[] {
   return [...mounted, ...devices.map(({ source }) => ({ path: source, isWritten: false }))];
 }
 
+export function usesHostNetwork({ task }: ServiceSpec): boolean {
+  return task.networks.some(({ target }) => target === 'host');
+}
+
+export function usesHostGateway({ task }: ServiceSpec): boolean {
+  return (task.container.hosts ?? []).some((line) => line.startsWith('host-gateway '));
+}
+
 /** All that the service uses of its machine but volumes, in words. */
 export function hostTies(spec: ServiceSpec): string[] {
   const hasRequests = containersOf(spec.task).some(({ deviceRequests = [] }) => deviceRequests.length > 0);
   return [
     ...new Set(hostPaths(spec).map(({ path }) => path)),
     ...(hasRequests ? ['devices'] : []),
-    ...(spec.task.networks.some(({ target }) => target === 'host') ? ["the host's network"] : []),
+    ...(usesHostNetwork(spec) ? ["the host's network"] : []),
+    ...(usesHostGateway(spec) ? ['host-gateway'] : []),
   ];
 }
 

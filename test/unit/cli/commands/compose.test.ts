@@ -267,3 +267,19 @@ test('a command for some services names the others that keep a copy of what they
   await up();
   assert.doesNotMatch(await up('tool'), /will not see/);
 });
+
+test('ps shows ports in host mode too', async (t) => {
+  const { cli, compose } = await project(
+    t,
+    'services: {a: {image: a, ports: ["81:81", {target: 80, published: 8096, mode: host}]}}',
+  );
+  await compose('up --no-wait');
+  const ports = [
+    { targetPort: 80, hostPort: 8096, protocol: 'tcp' },
+    { targetPort: 81, hostPort: 40_000, protocol: 'tcp' },
+  ] as const;
+  editList<Task>(cli, 'task.list', (tasks) =>
+    tasks.map((task) => ({ ...task, status: { ...task.status, state: 'running', ports } })),
+  );
+  assert.equal(await compose('ps --format {{.Ports}}'), '*:81->81/tcp, *:8096->80/tcp\n');
+});

@@ -654,3 +654,31 @@ test('a tag that has moved upgrades a service only after a pull, on request, or 
   await up('5', 'compose', 'up');
   assert.equal(versions(), '45');
 });
+
+test('ports are not published from internal networks, unless they were deployed so', async (t) => {
+  const { store, write, up, deploy } = await site(t);
+  const networks = { int: { internal: true } };
+  const at = (port: number, ...more: string[]) => ({ ports: [`${port}:80`], networks: ['int', ...more] });
+  write({ old: at(81), moved: at(82, 'default') }, {}, networks);
+  await deploy();
+  const services = { old: at(81), moved: at(82), added: at(83), edge: at(84, 'default') };
+  write(services, {}, networks);
+  const output = await up();
+  assert.match(output, /warning: shop_added, shop_moved: as under Compose, ports are not published/);
+  assert.match(output, /warning: shop_old: unlike under Compose, ports stay published/);
+  const counts = Object.keys(services).map(
+    (key) => store.byName('service', `shop_${key}`)?.spec.endpoint.ports.length,
+  );
+  assert.deepEqual(counts, [1, 0, 0, 1]);
+});
+
+test('host-gateway keeps a service on this node, and up names what may be on another', async (t) => {
+  const { write, up, homes } = await site(t);
+  const client = { extra_hosts: ['host.docker.internal:host-gateway'] };
+  const ports = [{ target: 80, published: 80, mode: 'host' }];
+  write({ near: client, away: { ...client, ports, ...on('far') } });
+  const output = await up();
+  assert.deepEqual(homes(), { near: 'vm', away: 'far' });
+  assert.match(output, /warning: shop_away: host-gateway is the node of the task/);
+  assert.match(output, /warning: shop_away: ports in host mode answer only/);
+});
