@@ -23,6 +23,7 @@ import { listPushed } from '../image/pushed.ts';
 import { prepareBinds } from '../stack/binds.ts';
 import { projectOptionsOf } from './moved-tags.ts';
 import { applyStack, reportWarnings } from '../stack/deployment.ts';
+import { warnOfUnshared } from './binds/unshared.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
@@ -128,7 +129,9 @@ async function prepare(
   const endpoint = endpointOf(command, cli);
   const options = projectOptionsOf(cli, command);
   const needed = flags.deps ? withPrerequisites(whole.services, [name]) : [name];
-  const part = partOf(await keepWithData(cli, api, endpoint, whole, options), needed);
+  const placed = await keepWithData(cli, api, endpoint, whole, options);
+  const part = partOf(placed, needed);
+  await warnOfUnshared(cli, api, placed, part);
   const builds = flags.build === true ? part.builds : await missingBuilds(api, part);
   const plan = builds.length > 0 ? await buildImages(cli, command, api, part, options) : part;
   await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: false });
