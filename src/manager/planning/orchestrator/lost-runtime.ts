@@ -6,6 +6,8 @@
  */
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { barePath } from '../../../model/pod.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isUp } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
@@ -92,6 +94,8 @@ function isBound(view: StateView, task: Task): boolean {
     !mayRestart(task, 'eviction') ||
     isExclusive(view, task) ||
     overlapObstacle(service.spec) !== null ||
-    hasHome(view, task)
+    hasHome(view, task) ||
+    // A pod's anonymous volumes end with its task, and under Compose they outlast an outage of the engine.
+    (isOfProject(service.spec) && task.spec.container.mounts.some((one) => barePath(one) !== null))
   );
 }
