@@ -1,7 +1,6 @@
 /**
- * The leader's upkeep of stacks: it concludes atomic deployments, follows machines that rejoin, and collects abandoned
- * chunks and the revisions of stacks that other commands removed. It holds no state, so a new leader continues where the
- * last one stopped.
+ * The leader's upkeep of stacks: it concludes atomic deployments, and collects abandoned chunks and the revisions of
+ * stacks that other commands removed. It holds no state, so a new leader continues where the last one stopped.
  */
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { type ErrorCode, errorMessage, SwarmdError } from '../../../base/errors.ts';
