@@ -3,6 +3,7 @@ import type { ClusterNode, Task } from '../../model/objects.ts';
 import { barePath, isPod } from '../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, isOfProject } from '../../model/stack/project.ts';
+import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
 
@@ -40,11 +41,14 @@ export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task
   );
 }
 
+const slotIndex = reverseIndex('task', (task) => [anonymousPrefix(task)], ['serviceId', 'slot']);
+
 /** The newest other task of the slot that has had a container. */
 export function lastUser(view: StateView, task: Task): Task | undefined {
   let last: Task | undefined;
-  for (const other of view.tasksOfService(task.serviceId)) {
-    if (other.slot !== task.slot || other.id === task.id || !hadContainer(other)) continue;
+  for (const id of view.derived(slotIndex).ids.get(anonymousPrefix(task))) {
+    const other = view.get('task', id);
+    if (other === undefined || id === task.id || !hadContainer(other)) continue;
     if (last === undefined || other.meta.createdAt > last.meta.createdAt) last = other;
   }
   return last;
