@@ -27,7 +27,7 @@ import { warnOfUnshared } from './binds/unshared.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
-import { loadSelection, partOf } from './selection.ts';
+import { loadSelection, partOf, type ProjectPlan } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
@@ -122,7 +122,7 @@ async function prepare(
   cli: CliEnv,
   api: ApiConnection,
   command: SwarmdCommand,
-  whole: StackPlan,
+  whole: ProjectPlan,
   name: string,
 ): Promise<ServiceSpec> {
   const flags = command.opts<RunFlags>();

@@ -1,14 +1,20 @@
 /** Loads a project for a command that names some of its services. */
-import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { hasCode } from '../../../base/errors.ts';
+import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { loadAnyFormat } from '../stack/manifests.ts';
 import { nameOf } from './deployed.ts';
 import { findProject, type Project, type ProjectFlags } from './find-project.ts';
 
+export interface ProjectPlan extends StackPlan {
+  /** The services of inactive profiles, which may share data with the others later. Absent if they do not load. */
+  readonly inactive?: StackPlan;
+}
+
 export interface Selection extends Project {
   /** The whole project. */
-  readonly plan: StackPlan;
+  readonly plan: ProjectPlan;
   /** The full names of the services that the command names, or else of all. */
   readonly names: readonly string[];
 }
@@ -24,10 +30,23 @@ export async function loadSelection(
   const enabled = plan.services.map(({ name }) => name);
   const known = [...enabled, ...plan.disabledServices];
   const names = keys.length === 0 ? enabled : keys.map((key) => nameOf(plan.name, known, key));
-  if (names.every((name) => enabled.includes(name))) return { input, files, plan, names };
+  if (names.every((name) => enabled.includes(name)))
+    return { input, files, plan: await withInactive(plan, input), names };
   const { profilesFor } = await import('../../../stacks/compose/render.ts');
   const wider = { ...input, profiles: profilesFor(input, keys) };
-  return { input: wider, files, plan: await loadAnyFormat(cli, command, wider, files), names };
+  const widened = await loadAnyFormat(cli, command, wider, files);
+  return { input: wider, files, plan: await withInactive(widened, input), names };
+}
+
+async function withInactive(plan: StackPlan, input: LoadStackInput): Promise<ProjectPlan> {
+  if (plan.disabledServices.length === 0) return plan;
+  const { loadStack } = await import('../../../stacks/compose/load-stack.ts');
+  try {
+    return { ...plan, inactive: partOf(loadStack({ ...input, profiles: ['*'] }), plan.disabledServices) };
+  } catch (error) {
+    if (hasCode(error, 'COMPOSE')) return plan;
+    throw error;
+  }
 }
 
 /** The part of the plan that deploys `names`, and leaves the other services as they are. */

@@ -11,6 +11,7 @@ import { volumesAbove } from '../../../stacks/plan/project/directory-volumes.ts'
 import { fitEarlierVersions } from '../../../stacks/plan/project/earlier-versions.ts';
 import { fitReachability } from '../../../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
+import { nodeVolumes } from '../../../stacks/plan/project/ties.ts';
 import { isRemote } from '../../connection/host.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
@@ -22,6 +23,7 @@ import { replaceBinds } from './binds/replace.ts';
 import { bindUses } from './binds/uses.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
 import { shareImages, withoutImages } from './local-images.ts';
+import type { ProjectPlan } from './selection.ts';
 
 /**
  * Keeps the plan's services with their data, and shares the images that only one node has. Throws, before it changes
@@ -32,7 +34,7 @@ export async function keepWithData(
   cli: CliEnv,
   api: ApiConnection,
   endpoint: Endpoint,
-  loaded: StackPlan,
+  { inactive, ...loaded }: ProjectPlan,
   { dryRun }: { readonly dryRun: boolean },
 ): Promise<StackPlan> {
   const { name: stack } = loaded;
@@ -52,6 +54,7 @@ export async function keepWithData(
   const { plan, lines } = replaceBinds(loaded, {
     deployed: deployed.map(({ spec }) => spec),
     inventory: withoutStaleRecords(found),
+    inactive: inactive === undefined ? [] : bindUses(inactive),
     reader: bindReader(),
     isRemote: isRemote(endpoint),
     hasBundles:
@@ -70,7 +73,8 @@ export async function keepWithData(
   );
   const inventory = withoutImages(held, [...shared.keys(), ...pushed.flatMap(({ names }) => names)]);
   const bound = new Set(relativeBinds.map(({ service }) => service));
-  const facts = { nodes, inventory, deployed, tasks, here, bound };
+  const sharedLater = new Set(inactive?.services.flatMap(nodeVolumes));
+  const facts = { nodes, inventory, deployed, tasks, here, bound, sharedLater };
   const { services, errors, warnings, notes } = stayWithData(stack, plan.services, facts);
   const hasAnswered = found.nodes.some(({ nodeId, isCurrent }) => nodeId === here && isCurrent);
   if (!dryRun && !hasAnswered && (await mayCall(api, 'engine.read')))

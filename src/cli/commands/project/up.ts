@@ -18,7 +18,7 @@ import { deployMissing, recreate, withTimeout } from './recreate.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { projectOptionsOf } from './moved-tags.ts';
 import { INTERRUPTED } from './one-off.ts';
-import { loadSelection, partOf } from './selection.ts';
+import { loadSelection, partOf, type ProjectPlan } from './selection.ts';
 import { keepWithData } from './this-machine.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 
@@ -125,7 +125,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   });
 }
 
-function scaled(command: SwarmdCommand, plan: StackPlan, text: string): StackPlan {
+function scaled(command: SwarmdCommand, plan: ProjectPlan, text: string): ProjectPlan {
   const [, key, count] = /^(.+)=(\d{1,9})$/.exec(text) ?? [];
   if (key === undefined)
     throw new UsageError(`--scale takes SERVICE=NUMBER, not "${text}"`, fullName(command));

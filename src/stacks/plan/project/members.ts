@@ -23,12 +23,16 @@ export interface ProjectFacts {
   readonly here: string;
   /** The services that mount files of the project's directory, which is on that node. */
   readonly bound: ReadonlySet<string>;
+  /** The volumes that services of inactive profiles mount. */
+  readonly sharedLater?: ReadonlySet<string>;
 }
 
 /** Something that only some nodes have. */
 export interface Location {
   readonly what: string;
   readonly nodeIds: readonly string[];
+  /** Whether it is data that the service is known to have used there. */
+  readonly isUsed?: boolean;
 }
 
 export interface Member {
@@ -114,6 +118,7 @@ function keptData(
     ...written.map(({ path }) => ({ what: `the files in ${path}`, nodeIds: last })),
     {
       what: 'its anonymous volumes',
+      isUsed: true,
       nodeIds: left.length > 0 ? left : holders(false).filter((id) => last.length === 0 || last.includes(id)),
     },
     { what: 'any anonymous volumes', nodeIds: unasked },
@@ -142,7 +147,12 @@ export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
   const copies = volumes.map((name) => {
     const isMounted = before !== undefined && nodeVolumes(before.spec).includes(name);
     const used = usedCopies(facts, spec, name, isMounted ? current : []);
-    return { what: `volume ${name}`, used, nodeIds: used.length > 0 ? used : holdersOf(inventory, name) };
+    return {
+      what: `volume ${name}`,
+      used,
+      isUsed: used.length > 0,
+      nodeIds: used.length > 0 ? used : holdersOf(inventory, name),
+    };
   });
   const allowed = nodes.filter(placementCheck(spec.task.placement)).map(({ id }) => id);
   const keeps = before === undefined ? [] : keptData(facts, spec, before, current);

@@ -1,9 +1,11 @@
 /**
  * Keeps services with their data and with each other, as they are under Compose, where there is one machine (ADR 97).
- * Invariant: no service is sent away from a named volume that has its data, and none from other data without a warning.
+ * Invariant: no service is sent away from a volume with its data unless its placement says so, and none from other data
+ * without a warning.
  */
 import { type ClusterNode, isNodeUp } from '../../../model/objects.ts';
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
+import { placementCheck } from '../../../model/placement/requirements.ts';
 import { barringTaint } from '../../../model/placement/taints.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isPinnedTo, PIN, PROJECT_LABEL } from '../../../model/stack/project.ts';
@@ -17,6 +19,8 @@ export interface PlacedProject extends Findings {
   readonly services: readonly ServiceSpec[];
   readonly notes: readonly string[];
 }
+
+const START_EMPTY = 'to start on an empty volume, set "x-volume-affinity: preferred" under deploy.placement';
 
 type Homes = ReadonlyMap<Member, string>;
 
@@ -43,6 +47,7 @@ export function stayWithData(
       if (home !== undefined) warnings.push(...part.flatMap((member) => moveWarnings(facts, member, home)));
     }
   }
+  for (const [member, home] of homes) errors.push(...strandingErrors(facts, member, home));
   if (facts.nodes.length > 1) warnings.push(...splitWarnings(facts, members, homes));
   return {
     services: members.map((member) => placedSpec(member.spec, homes.get(member))),
@@ -74,11 +79,12 @@ function nodesWithAll({ nodes }: ProjectFacts, locations: readonly Location[]): 
 }
 
 /** Volume affinity is enough for a single task whose volumes are new or recorded, and it follows a node that rejoins. */
-function needsConstraint({ inventory, bound }: ProjectFacts, group: readonly Member[]): boolean {
+function needsConstraint({ inventory, bound, sharedLater }: ProjectFacts, group: readonly Member[]): boolean {
   const isUnrecorded = (volume: string): boolean =>
     holdersOf(inventory, volume).length > 0 && !inventory.records.some(({ name }) => name === volume);
   return group.some(({ spec, volumes, images, pins }) => {
     if (bound.has(spec.name) || hostTies(spec).length > 0 || images.length > 0) return true;
+    if (volumes.some((name) => sharedLater?.has(name))) return true;
     return (
       volumes.length > 0 &&
       (group.length > 1 || replicasOf(spec) > 1 || pins.length > 0 || volumes.some(isUnrecorded))
@@ -135,7 +141,32 @@ function conflictText(facts: ProjectFacts, part: readonly Member[]): string {
   const needs = part.flatMap((member) =>
     member.needs.map(({ what, nodeIds }) => `${what} (${hostsOf(facts, nodeIds)})`),
   );
-  return `no node has all that ${namesOf(part)} needs: ${[...new Set(needs)].join(', ')}. Move the data or change the placement; to start on an empty volume, set "x-volume-affinity: preferred" under deploy.placement`;
+  return `no node has all that ${namesOf(part)} needs: ${[...new Set(needs)].join(', ')}. Move the data or change the placement; ${START_EMPTY}`;
+}
+
+/** The part of the data that tasks on `current` lose when all of them run on `home`. */
+function leftBehind(data: Location, current: readonly string[], home: string): Location[] {
+  const others = data.nodeIds.filter((id) => id !== home);
+  const nodeIds = data.nodeIds.includes(home) ? others.filter((id) => current.includes(id)) : others;
+  return nodeIds.length === 0 ? [] : [{ ...data, nodeIds }];
+}
+
+/** Refuses a move that the file does not ask for, such as one to a new relative bind. */
+function strandingErrors(
+  facts: ProjectFacts,
+  { spec, needs, keeps, current }: Member,
+  home: string,
+): string[] {
+  const { placement } = spec.task;
+  if (placement.volumeAffinity === 'preferred') return [];
+  const allowed = facts.nodes.filter(placementCheck(placement));
+  return [...needs, ...keeps]
+    .flatMap((one) => (one.isUsed === true ? leftBehind(one, current, home) : []))
+    .filter(({ nodeIds }) => allowed.some(({ id }) => nodeIds.includes(id)))
+    .map(
+      ({ what, nodeIds }) =>
+        `${spec.name} would move to ${hostsOf(facts, [home])} and leave ${what} on ${hostsOf(facts, nodeIds)}. Use configs in place of relative binds, or save the files with "swarmd compose cp"; ${START_EMPTY}`,
+    );
 }
 
 function moveWarnings(
@@ -144,7 +175,7 @@ function moveWarnings(
   home: string,
 ): string[] {
   const host = hostsOf(facts, [home]);
-  const left = keeps.filter(({ nodeIds }) => !nodeIds.includes(home));
+  const left = keeps.flatMap((one) => leftBehind(one, current, home));
   const ambiguous = volumes.filter(
     (name) => current.length === 0 && holdersOf(facts.inventory, name).length > 1,
   );

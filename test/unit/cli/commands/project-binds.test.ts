@@ -204,6 +204,12 @@ test('large files shorten the history', async (t) => {
   assert.deepEqual(deleted, ['shop/1', 'shop/2']);
 });
 
+test('files that only a service of an inactive profile writes are in a volume from the start', async (t) => {
+  const { seen, up } = await project(t, { 'src/a': 'a' });
+  await up({ web: ['./src:/src:ro'], tool: { profiles: ['tools'], volumes: ['./src:/src'] } });
+  assert.deepEqual(seen('web'), { '/src': 'shop_files.src/files' });
+});
+
 test('what may be written is sent into one volume, wherever up runs, and rolls back', async (t) => {
   const { cli, write, spec, seen, bundle, up, upLocally } = await project(t, {
     'app/main': 'one',

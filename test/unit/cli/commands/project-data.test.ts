@@ -627,6 +627,35 @@ test('services are joined through a directory only if one of the two writes it',
   assert.deepEqual(homes(), { writer: 'far', parent: 'far', sibling: 'vm', namesake: 'vm' });
 });
 
+for (const scale of [1, 2])
+  test(`a new relative bind does not take one of ${scale} tasks from its anonymous volumes`, async (t) => {
+    const { store, vm, write, up, start, homes, holdAnonymous } = await site(t);
+    write({ db: { scale, ...(scale === 1 && on('far')) } });
+    await up();
+    start();
+    assert.equal(new Set(Array.from(store.all('task'), ({ nodeId }) => nodeId)).size, scale);
+    const name = holdAnonymous('shop_db');
+    if (scale === 2) vm.volumes.set(name.replace('-1-', '-2-'), OWN);
+    const db = { scale, volumes: ['./conf:/conf'] };
+    write({ db });
+    assert.match(await up(1), /shop_db would move to vm and leave its anonymous volumes on far/);
+    assert.deepEqual(homes(), { db: '' });
+    write({ db: { ...db, deploy: { placement: { 'x-volume-affinity': 'preferred' } } } });
+    assert.match(await up(), /its anonymous volumes stay on far/);
+  });
+
+test('volumes that a service of an inactive profile shares start on one node', async (t) => {
+  const { write, up, homes } = await site(t);
+  const backup = { profiles: ['tools'], volumes: ['va:/a:ro', 'vb:/b:ro'] };
+  const users = Object.fromEntries(['a', 'b', 'c'].map((name) => [name, { volumes: [`v${name}:/data`] }]));
+  write({ ...users, backup }, { va: {}, vb: {}, vc: {} });
+  await up();
+  assert.deepEqual(homes(), { a: 'vm', b: 'vm', c: '' });
+  write({ ...users, backup: { ...backup, env_file: 'missing' } }, { va: {}, vb: {}, vc: {} });
+  await up();
+  assert.deepEqual(homes(), { a: 'vm', b: 'vm', c: '' });
+});
+
 test('a tag that has moved upgrades a service only after a pull, on request, or through the shortcut', async (t) => {
   const { cli, store, far, write, run } = await site(t);
   const digestOf = (version: string) => `sha256:${version.repeat(64)}`;

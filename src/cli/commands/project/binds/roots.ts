@@ -14,6 +14,8 @@ import { type BindReader, type BindUse, isBlank, isOutside, overlaps, pathInside
 export interface BindFacts {
   readonly deployed: readonly ServiceSpec[];
   readonly inventory: StackInventory;
+  /** The binds of services whose profiles are inactive. */
+  readonly inactive: readonly BindUse[];
   readonly reader: BindReader;
   /** On the daemon's machine, only paths that already have a volume are replaced. */
   readonly isRemote: boolean;
@@ -51,8 +53,10 @@ export function rootOf(roots: readonly Root[], use: BindUse): Root | undefined {
 /** Parents come first. */
 export function chooseRoots(plan: StackPlan, uses: readonly BindUse[], facts: BindFacts): Root[] {
   const { reader } = facts;
-  const writers = uses.filter(({ mount }) => !mount.readOnly);
-  // A service of an inactive profile may be the writer.
+  const writers = [...uses, ...facts.inactive.filter((use) => !isOutside(use))].filter(
+    ({ mount }) => !mount.readOnly,
+  );
+  // A service of an inactive profile may be the writer, even if it does not load now.
   const mayBeWritten = (path: string): boolean =>
     plan.disabledServices.length > 0 || writers.some((one) => overlaps(path, one.path));
   const roots = heldRoots(plan.name, facts).filter(({ isSent, path }) => !isSent || mayBeWritten(path));
