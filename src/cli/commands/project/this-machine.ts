@@ -11,7 +11,6 @@ import { volumesAbove } from '../../../stacks/plan/project/directory-volumes.ts'
 import { fitEarlierVersions } from '../../../stacks/plan/project/earlier-versions.ts';
 import { fitReachability } from '../../../stacks/plan/project/reachability.ts';
 import { stayWithData } from '../../../stacks/plan/project/stay-with-data.ts';
-import { nodeVolumes } from '../../../stacks/plan/project/ties.ts';
 import { isRemote } from '../../connection/host.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
@@ -73,8 +72,7 @@ export async function keepWithData(
   );
   const inventory = withoutImages(held, [...shared.keys(), ...pushed.flatMap(({ names }) => names)]);
   const bound = new Set(relativeBinds.map(({ service }) => service));
-  const sharedLater = new Set(inactive?.services.flatMap(nodeVolumes));
-  const facts = { nodes, inventory, deployed, tasks, here, bound, sharedLater };
+  const facts = { nodes, inventory, deployed, tasks, here, bound, inactive: inactive?.services ?? [] };
   const { services, errors, warnings, notes } = stayWithData(stack, plan.services, facts);
   const hasAnswered = found.nodes.some(({ nodeId, isCurrent }) => nodeId === here && isCurrent);
   if (!dryRun && !hasAnswered && (await mayCall(api, 'engine.read')))

@@ -23,8 +23,8 @@ export interface ProjectFacts {
   readonly here: string;
   /** The services that mount files of the project's directory, which is on that node. */
   readonly bound: ReadonlySet<string>;
-  /** The volumes that services of inactive profiles mount. */
-  readonly sharedLater?: ReadonlySet<string>;
+  /** The services of inactive profiles. */
+  readonly inactive?: readonly ServiceSpec[];
 }
 
 /** Something that only some nodes have. */

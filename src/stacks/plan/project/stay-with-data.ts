@@ -12,7 +12,7 @@ import { isPinnedTo, PIN, PROJECT_LABEL } from '../../../model/stack/project.ts'
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { dataFindings, type Findings, hostsOf } from './data-checks.ts';
 import { holdersOf, type Location, type Member, memberOf, type ProjectFacts, tiesOf } from './members.ts';
-import { groupsOf, hostTies, pathSharers, replicasOf } from './ties.ts';
+import { groupsOf, hostTies, nodeVolumes, pathSharers, replicasOf } from './ties.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 
 export interface PlacedProject extends Findings {
@@ -33,6 +33,7 @@ export function stayWithData(
   const members = services.map((spec) => memberOf(facts, spec));
   const { errors, warnings } = dataFindings(stack, services, facts);
   const homes = new Map<Member, string>();
+  const isSharedLater = sharesWith(facts.inactive ?? []);
   const placed = members.filter(({ isSpread }) => !isSpread);
   for (const group of groupsOf(placed, [...containerLinks(placed), ...sharedData(placed).values()])) {
     const isUnitable =
@@ -43,7 +44,8 @@ export function stayWithData(
     for (const part of isUnitable ? [group] : groupsOf(group, containerLinks(group))) {
       const home = chooseNode(facts, part);
       if (home === undefined) errors.push(conflictText(facts, part));
-      else if (needsConstraint(facts, group)) for (const member of part) homes.set(member, home);
+      else if (group.some(isSharedLater) || needsConstraint(facts, group))
+        for (const member of part) homes.set(member, home);
       if (home !== undefined) warnings.push(...part.flatMap((member) => moveWarnings(facts, member, home)));
     }
   }
@@ -66,6 +68,13 @@ function containerLinks(members: readonly Member[]): Member[][] {
   ]);
 }
 
+/** Tells whether one of `others` would need the member's node. */
+function sharesWith(others: readonly ServiceSpec[]): (member: Member) => boolean {
+  const mounted = new Set(others.flatMap(nodeVolumes));
+  const providers = new Set(others.flatMap(({ task }) => providerNames(task)));
+  return ({ spec, volumes }) => providers.has(spec.name) || volumes.some((name) => mounted.has(name));
+}
+
 /** The users of each volume and written directory. */
 function sharedData(members: readonly Member[]): Map<string, Member[]> {
   const users = new Map(pathSharers(members));
@@ -79,12 +88,11 @@ function nodesWithAll({ nodes }: ProjectFacts, locations: readonly Location[]): 
 }
 
 /** Volume affinity is enough for a single task whose volumes are new or recorded, and it follows a node that rejoins. */
-function needsConstraint({ inventory, bound, sharedLater }: ProjectFacts, group: readonly Member[]): boolean {
+function needsConstraint({ inventory, bound }: ProjectFacts, group: readonly Member[]): boolean {
   const isUnrecorded = (volume: string): boolean =>
     holdersOf(inventory, volume).length > 0 && !inventory.records.some(({ name }) => name === volume);
   return group.some(({ spec, volumes, images, pins }) => {
     if (bound.has(spec.name) || hostTies(spec).length > 0 || images.length > 0) return true;
-    if (volumes.some((name) => sharedLater?.has(name))) return true;
     return (
       volumes.length > 0 &&
       (group.length > 1 || replicasOf(spec) > 1 || pins.length > 0 || volumes.some(isUnrecorded))

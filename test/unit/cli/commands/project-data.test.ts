@@ -646,7 +646,7 @@ for (const scale of [1, 2])
 
 test('volumes that a service of an inactive profile shares start on one node', async (t) => {
   const { write, up, homes } = await site(t);
-  const backup = { profiles: ['tools'], volumes: ['va:/a:ro', 'vb:/b:ro'] };
+  const backup = { profiles: ['tools'], volumes: ['va:/a:ro'], volumes_from: ['b'] };
   const users = Object.fromEntries(['a', 'b', 'c'].map((name) => [name, { volumes: [`v${name}:/data`] }]));
   write({ ...users, backup }, { va: {}, vb: {}, vc: {} });
   await up();
