@@ -3,6 +3,7 @@
  * the state (token, certificate) are not simulated.
  */
 import { newId, type NodeId, type TaskId } from '../../src/model/ids.ts';
+import { parseAnonymous } from '../../src/model/stack/project.ts';
 import { encodeBatch } from '../../src/manager/state/codec.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import { forcedStart } from '../../src/raft/force-new-cluster.ts';
@@ -159,6 +160,9 @@ export class ClusterMachines implements Machines {
     old.isRetired = true;
     this.workers.splice(this.workers.indexOf(old), 1);
     const host = this.#addWorker(old.name, newId<NodeId>(this.#world.dice.random));
+    // The reinstallation has deleted the machine's named volumes.
+    for (const name of [...old.engine.pruned, ...old.engine.volumes.keys()])
+      if (parseAnonymous(name) === null) host.engine.pruned.add(name);
     await this.#propose([createNode(host.nodeId, host.name, null)]);
     host.start();
   }
