@@ -116,6 +116,7 @@ export async function copyIn(
   source: string,
   ref: string,
   path: string,
+  { keepsOwners = false } = {},
 ): Promise<void> {
   const localPath = source === '-' ? null : resolve(cli.cwd, source);
   if (localPath !== null && (await isDirectory(localPath)) === null)
@@ -132,8 +133,8 @@ export async function copyIn(
       ? (cli.openKeyboard().input as AsyncIterable<Uint8Array>)
       : pack(dirname(localPath), {
           entries: [basename(localPath)],
-          // Local user ids mean nothing inside the task, so ownership is reset.
-          map: (header) => Object.assign(renamed(header, target.name), { uid: 0, gid: 0 }),
+          // Local user ids mean nothing inside the task, but Compose keeps them.
+          map: (header) => Object.assign(renamed(header, target.name), keepsOwners ? {} : { uid: 0, gid: 0 }),
         });
   const sending = async (): Promise<void> => {
     for await (const bytes of archive) await channel.write({ kind: 'data', bytes: bytes as Uint8Array });

@@ -4,7 +4,7 @@
  * @needs hosts postgres
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { waitFor } from '../../support/wait.ts';
@@ -211,6 +211,14 @@ test('a rollback returns to the first image', async () => {
   await succeeds('stack', 'rollback', '--detach=false', '--to', '1', 'teamnotes');
   await expectNotes('milk\nbread\n');
   assert.deepEqual(await runningIds('teamnotes_db', 1), database);
+});
+
+test("compose cp keeps a file's owner", async () => {
+  const file = join(project, 'private');
+  writeFileSync(file, 'mine', { mode: 0o600 });
+  chownSync(file, 1234, 1234);
+  await succeeds('compose', 'cp', file, 'db:/private');
+  assert.equal(await succeeds('compose', 'exec', '-u', '1234', 'db', 'cat', '/private'), 'mine');
 });
 
 test("compose run has the service's volume on its node, all output and the exit code", async () => {

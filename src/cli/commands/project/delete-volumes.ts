@@ -3,7 +3,7 @@ import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { type VolumeFate, volumeFates } from '../../../stacks/plan/project/deletion.ts';
 import { mayCall } from '../../connection/permitted.ts';
@@ -19,13 +19,13 @@ const ATTEMPTS_MAX = 30;
 
 /**
  * Prints what will be deleted and what stays, and returns the former. Throws if the caller may not delete volumes.
- * @param declared the services of the files; null to go by the deployed ones.
+ * @param plan that of the files; null to go by the deployed services.
  */
 export async function announceVolumes(
   cli: CliEnv,
   api: ApiConnection,
   stack: string,
-  declared: readonly ServiceSpec[] | null,
+  plan: StackPlan | null,
 ): Promise<VolumeFate[]> {
   const advice = 'nothing was removed. Without -v, the volumes stay';
   if (!(await mayCall(api, 'volume.remove')))
@@ -34,12 +34,14 @@ export async function announceVolumes(
     throw failedPrecondition(
       `deleting volumes needs feature level ${LEVEL_0_3}, so upgrade the managers first; ${advice}`,
     );
-  const deployed = (await api.call('service.list', { stack })).map(({ spec }) => spec);
+  const services = await api.call('service.list', { stack });
+  const [declared, deployed] = [plan?.services ?? null, services.map(({ spec }) => spec)];
+  const inactive = services.flatMap(({ id, spec }) => (plan?.disabledServices.includes(spec.name) ? id : []));
   const inventory = await api.call('volume.inventory', {
     ...inventoryQuery(stack, declared ?? deployed),
     images: [],
   });
-  const fates = volumeFates(stack, declared, deployed, inventory);
+  const fates = volumeFates(stack, declared, deployed, inventory, inactive);
   for (const { name, hostname, keptBecause } of fates) {
     const copy = `volume ${name} on ${hostname}`;
     printLine(

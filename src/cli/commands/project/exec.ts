@@ -74,6 +74,8 @@ export function registerProjectCopy(compose: SwarmdCommand, run: Run): void {
     if (source === '-' && tasks.length > 1)
       throw usage('standard input can go to one replica only; name it with --index');
     if (from.ref !== null) await copyOut(cli, api, tasks[0].id, from.path, to.path);
-    else for (const { id } of tasks) await copyIn(cli, api, from.path, id, to.path);
+    else
+      for (const { id, spec } of tasks)
+        await copyIn(cli, api, from.path, id, to.path, { keepsOwners: spec.runtime === 'docker' });
   });
 }

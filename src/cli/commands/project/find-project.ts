@@ -67,10 +67,14 @@ function readMode(path: string): number | undefined {
 }
 
 /** Reads no more than the name, so that a project whose variables are missing can still be operated and removed. */
-export async function projectName(cli: CliEnv, flags: ProjectFlags): Promise<string> {
+export async function projectName(
+  cli: CliEnv,
+  flags: ProjectFlags,
+  found: Project | null = null,
+): Promise<string> {
   if (flags.projectName !== undefined) return flags.projectName;
   const { readStackName } = await import('../../../stacks/compose/load-stack.ts');
-  return readStackName((await findProject(cli, flags)).input);
+  return readStackName((found ?? (await findProject(cli, flags))).input);
 }
 
 /** The files that COMPOSE_FILE lists, or else the nearest compose file and its override. */

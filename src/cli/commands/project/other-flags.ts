@@ -64,7 +64,7 @@ const REFUSED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   cp: {
     '--all': 'name the job of "run", as "swarmd compose ps" shows it',
-    '-a, --archive': 'to keep owners, pass a tar archive with -',
+    '-a, --archive': 'files keep their numeric owners; for others, pass a tar archive with -',
     '-L, --follow-link': "name the link's target",
   },
 };

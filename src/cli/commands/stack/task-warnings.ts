@@ -1,4 +1,4 @@
-/** What only the tasks of a stack can tell, such as files that their nodes did not update. */
+/** What only the nodes can tell of a stack, such as files that they did not update and ports that they cannot open. */
 import { onUndoneFiles, sharedBundles } from '../../../model/stack/sent-files.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
@@ -21,8 +21,12 @@ export async function reportTaskWarnings(
   const latest = new Map(tasks.map((task) => [`${task.serviceId}/${task.slot || task.nodeId}`, task]));
   const running = tasks.filter((task) => task.desiredState === 'running' && task.status.state === 'running');
   printWarnings(cli, new Set([...latest.values(), ...running].flatMap(taskWarnings)));
-  if (pending.size === 0 && all.every(({ spec }) => sharedBundles(spec).size === 0)) return;
   const deployed = (await api.call('service.list', { stack })).filter(({ pendingDelete }) => !pendingDelete);
+  const blocked = deployed
+    .filter(({ spec }) => services.includes(spec.name))
+    .flatMap(({ conditions }) => conditions?.filter(({ type }) => type === 'PortUnavailable') ?? []);
+  if (blocked.length > 0)
+    printWarnings(cli, [[...new Set(blocked.map(({ message }) => message))].join('. ')]);
   if (deployed.some(({ spec }) => pending.has(spec.name) && sharedBundles(spec.task).size > 0))
     printError(
       cli,

@@ -10,6 +10,7 @@ import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import { stopTimeoutMs, stopTimeoutOf } from '../../../../src/model/stack/stop-timeout.ts';
 import { makeTask } from '../../../support/fixtures/planner.ts';
+import { publishedPortName } from '../../../../src/model/validation/names.ts';
 import { wasCutShort } from '../../../../src/cli/commands/project/one-off.ts';
 
 const FILE = `services:
@@ -282,4 +283,15 @@ test('ps shows ports in host mode too', async (t) => {
     tasks.map((task) => ({ ...task, status: { ...task.status, state: 'running', ports } })),
   );
   assert.equal(await compose('ps --format {{.Ports}}'), '*:81->81/tcp, *:8096->80/tcp\n');
+});
+
+test('up warns of a port that a node cannot open, even with --quiet', async (t) => {
+  const { cli, compose } = await project(t, 'services: {a: {image: a, scale: 0, ports: ["8100:80"]}}');
+  await compose('up --no-wait');
+  const node = cli.node.log.store.get('node', cli.node.nodeId) ?? assert.fail();
+  const warning = `${publishedPortName('tcp', 8100, 'app_a')} is in use`;
+  const object = { ...node, description: { ...node.description, warnings: [warning] } };
+  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  const { stderr } = await cli.run('up', '-f', 'app.yml', '-p', 'app', '-q');
+  assert.ok(stderr.includes(`warning: ${node.description.hostname}: ${warning}\n`), stderr);
 });

@@ -711,3 +711,19 @@ test('host-gateway keeps a service on this node, and up names what may be on ano
   assert.match(output, /warning: shop_away: host-gateway is the node of the task/);
   assert.match(output, /warning: shop_away: ports in host mode answer only/);
 });
+
+test('down names the services of inactive profiles that it removes, and -v keeps their volumes', async (t) => {
+  const { store, far, write, up, down } = await site(t);
+  for (const flags of [[], ['-v']]) {
+    write({ web: {}, db: {} });
+    await up();
+    const id = store.byName('service', 'shop_db')?.id ?? assert.fail();
+    const name = `swarmd-anonymous-${id}-1-ab`;
+    far.volumes.set(name, OWN);
+    write({ web: {}, db: { profiles: ['t'] } });
+    const output = await down(0, ...flags);
+    assert.match(output, /inactive profiles are removed too: shop_db\n/);
+    assert.equal(output.includes(`${name} on far: its service has no active profile`), flags.length > 0);
+    assert.ok(far.volumes.has(name));
+  }
+});
