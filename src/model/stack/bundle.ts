@@ -24,7 +24,7 @@ export interface BundleEntry {
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
-  /** It is written only into a new volume, and never removed. */
+  /** It is written only into a new volume or a new mount, and never removed. */
   readonly isSeed: boolean;
 }
 
@@ -38,11 +38,18 @@ export function bundlePrefix(stack: string): string {
   return `${stack}_files.`;
 }
 
-export function partTarget(volume: string, index: number): string {
-  return `/run/swarmd-bundles/${volume}/${index}`;
+export function partTarget(volume: string, index: number, count = 1): string {
+  return `/run/swarmd-bundles/${volume}/${index}-of-${count}`;
 }
 
 /** The volume whose bundle the secret is a part of; null for any other secret. */
 export function bundleOf({ file }: ContainerSpec['secrets'][number]): string | null {
-  return /^\/run\/swarmd-bundles\/([^/]+)\/\d+$/.exec(file.name)?.[1] ?? null;
+  return /^\/run\/swarmd-bundles\/([^/]+)\/\d+-of-\d+$/.exec(file.name)?.[1] ?? null;
+}
+
+/** The volumes whose bundles lack a part. The rest would read as a bundle with fewer files. */
+export function incompleteBundles({ secrets }: ContainerSpec): string[] {
+  return [...Map.groupBy(secrets, bundleOf)].flatMap(([volume, parts]) =>
+    volume === null || parts.every(({ file }) => file.name.endsWith(`-of-${parts.length}`)) ? [] : volume,
+  );
 }

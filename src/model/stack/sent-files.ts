@@ -15,12 +15,12 @@ export function isSentTo(stack: string, { labels }: Secret['spec']): boolean {
 }
 
 /** The shared volumes that change when a task is created, each with a text that identifies its bundle. */
-export function sharedBundles(spec: TaskSpec): Map<string, string> {
+export function sharedBundles(spec: TaskSpec, key: 'id' | 'name' = 'id'): Map<string, string> {
   const bundles = new Map<string, string>();
   for (const { secrets, mounts } of containersOf(spec))
     for (const [volume, parts] of Map.groupBy(secrets, bundleOf))
       if (volume !== null && mounts.some((one) => one.source === volume && !isTaskVolume(one)))
-        bundles.set(volume, parts.map(({ id }) => id).join());
+        bundles.set(volume, parts.map((part) => part[key]).join());
   return bundles;
 }
 

@@ -2,6 +2,7 @@
  * Validation rules that span fields of a task spec: runtime, image, environment, files, mounts, resources and
  * placement.
  */
+import { incompleteBundles } from '../stack/bundle.ts';
 import { parseConstraint, spreadKeyProblem } from '../placement/constraint.ts';
 import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from '../defaults.ts';
 import type { Problems } from './schema.ts';
@@ -151,6 +152,10 @@ function checkContainer(spec: ContainerSpec, runtime: RuntimeKind, path: string,
   if (spec.hooks !== undefined) checkHooks(spec.hooks, `${path}.hooks`, problems);
   checkAddresses(spec, path, problems);
   checkMounts(spec.mounts, runtime, `${path}.mounts`, problems);
+  for (const volume of incompleteBundles(spec))
+    problems.push(
+      `${path}.secrets: a part of the files for volume ${volume} is missing; change them with "swarmd up"`,
+    );
   checkFiles(spec.secrets, `${path}.secrets`, problems);
   checkFiles(spec.configs, `${path}.configs`, problems);
   for (const [index, { name, soft, hard }] of (spec.ulimits ?? []).entries()) {

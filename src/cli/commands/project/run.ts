@@ -23,6 +23,7 @@ import { listPushed } from '../image/pushed.ts';
 import { prepareBinds } from '../stack/binds.ts';
 import { projectOptionsOf } from './moved-tags.ts';
 import { applyStack, reportWarnings } from '../stack/deployment.ts';
+import { warnOfOtherFiles } from '../stack/other-files.ts';
 import { warnOfUnshared } from './binds/unshared.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
@@ -156,7 +157,7 @@ async function prepare(
   const { definition } = replaceBridges({ ...plan, services }, { networks, services: existing });
   // A policy that was added to the deployed service restricts the job too.
   const networkPolicy = existing.find(({ spec }) => spec.name === name)?.spec.networkPolicy;
-  return mapServiceFiles(
+  const prepared = mapServiceFiles(
     { ...(networkPolicy && { networkPolicy }), ...specOf(definition, name) },
     (kind, reference) => {
       const names = changes
@@ -166,6 +167,9 @@ async function prepare(
       return version === undefined || names.includes(reference.name) ? reference : { id: '', name: version };
     },
   );
+  const deployed = existing.map(({ spec }) => spec);
+  warnOfOtherFiles(cli, [prepared], deployed);
+  return prepared;
 }
 
 async function missingBuilds(api: ApiConnection, { builds }: StackPlan): Promise<StackPlan['builds']> {

@@ -17,6 +17,7 @@ import type { DeployOptions } from './deploy-options.ts';
 import { withSignal } from '../../connection/host.ts';
 import { FailureOutput } from '../../failure-output.ts';
 import { hasEnded, hasFailed } from '../../../model/task-state.ts';
+import { warnOfOtherFiles } from './other-files.ts';
 import { reportTaskWarnings } from './task-warnings.ts';
 
 /** How long an unchanged service is monitored, so that a crash loop is noticed. */
@@ -48,6 +49,12 @@ export async function waitForStack(
   const exitCode = options.detach ? 0 : await waitForOutcome(cli, api, deployed, options);
   if (deployed.hasSharedBundles === true || (!options.detach && options.retry === true))
     await reportTaskWarnings(cli, api, deployed, options.detach ? deployed.changed : undefined);
+  if (deployed.hasSharedBundles === true && !cli.interrupt.aborted) {
+    const services = await api.call('service.list', { stack: deployed.stack });
+    const specs = services.flatMap(({ spec, pendingDelete }) => (pendingDelete ? [] : spec));
+    const updated = specs.filter(({ name }) => deployed.services.includes(name));
+    warnOfOtherFiles(cli, updated, specs);
+  }
   if (deployed.hasRoutes === true) await reportRoutes(cli, api, { stack: deployed.stack }, options.quiet);
   return exitCode;
 }

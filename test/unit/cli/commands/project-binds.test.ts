@@ -399,6 +399,7 @@ test('what cannot be sent is refused, and nothing is stored', async (t) => {
     ['./out/key:/x', /is a link to .*, outside/],
     ['./out/missing:/x', /is a link to .*, outside/],
     ['./www:/x', /www\/link is a link to .*, outside/],
+    [`./${'я'.repeat(50)}:/x`, /too long for the name of a volume/],
     ['./loop:/x', /ELOOP/],
     [{ type: 'bind', source: './none', target: '/x' }, /does not exist/],
   ];
@@ -435,4 +436,32 @@ test("a volume's name gives its directory back", () => {
   }
   for (const name of ['shop_data', 'bank_bind.a', 'shop_bind.'])
     assert.equal(directoryOf('shop', name), null);
+});
+
+for (const verb of ['up --no-wait --resolve-image never', 'run'])
+  test(`compose ${verb} names the services whose restart would undo an edit`, async (t) => {
+    const { cli, write, up } = await project(t, { 'app/main': 'one', 'own/a': 'a' });
+    const binds = { web: ['./app:/app'], queue: ['./app:/app'], other: ['./own:/own'] };
+    const onlyWeb = async (): Promise<string> => {
+      cli.interceptors.set('service.create', () => Promise.reject(failedPrecondition('no task runs here')));
+      return (await cli.run('compose', ...verb.split(' '), '-H', 'ssh://server', 'web')).stderr;
+    };
+    await up(binds);
+    assert.doesNotMatch(await onlyWeb(), /a restart of/);
+    write({ 'app/main': 'two', 'own/a': 'b' });
+    const names = /a restart of (.*) puts/.exec(await onlyWeb())?.[1];
+    assert.equal(names, verb === 'run' ? 'shop_queue, shop_web' : 'shop_queue');
+    assert.doesNotMatch(await up(binds), /a restart of/);
+  });
+
+test('a service cannot lose a part of its bundle', async (t) => {
+  const { cli, spec, up } = await project(t, { 'app/a': 'a'.repeat(2 ** 20), 'app/d': 'd' });
+  await up({ web: ['./app:/app'] });
+  const { secrets } = spec('web').task.container;
+  assert.equal(secrets.length, 2);
+  for (const { name } of secrets) {
+    const { stderr } = await cli.run('service', 'update', '--detach', '--secret-rm', name, 'shop_web');
+    assert.match(stderr, /a part of the files/);
+  }
+  assert.deepEqual(spec('web').task.container.secrets, secrets);
 });

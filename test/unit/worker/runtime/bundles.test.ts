@@ -153,3 +153,47 @@ test('the files of an interrupted first copy follow later edits', async () => {
   for (const conf of ['1', '2']) assert.equal(await send({ conf }), '');
   assert.deepEqual(seen(), { conf: '2' });
 });
+
+test('data that is newly mounted is copied, but none joins what the node has', async () => {
+  const { volume, send, seen } = aVolume();
+  await send({ db: '1' }, true);
+  const mounted = ['files', 'files/db', 'files/new.db', 'files/data/a'];
+  const added = { 'new.db': 'n', data: null, 'data/a': 'a', 'data/b': 'b' };
+  for (const more of [
+    { db: '2', 'db-wal': 'w' },
+    { 'new.db': '2', 'data/c': 'c' },
+  ] as Files[]) {
+    assert.deepEqual(await unpackBundle(volume, entriesOf({ ...added, ...more }, true), mounted), []);
+    assert.deepEqual(seen(), { db: '1', ...added });
+  }
+});
+
+test('a conflict fails the task that would get an empty directory in place of its files', async () => {
+  const { disk, volume, send } = aVolume();
+  await send({ conf: '1' });
+  disk.set('files/conf', 'node');
+  const entries = entriesOf({ conf: '2', new: 'n' });
+  await assert.rejects(unpackBundle(volume, entries, ['files/new']), /because conf changed/);
+  assert.match((await unpackBundle(volume, entries, ['files/blank'])).join(), /because conf changed/);
+});
+
+test('an interrupted update is named, also after a rollback, and its advice repairs it', async () => {
+  const { disk, volume, send, seen } = aVolume();
+  await send({ conf: '1' });
+  const write: BundleVolume['write'] = async (entries) => {
+    await volume.write(
+      entries.slice(
+        0,
+        entries.findIndex(({ name }) => name === 'files/conf'),
+      ),
+    );
+    disk.set('files/conf', 'ha');
+    throw new Error('disk full');
+  };
+  await assert.rejects(unpackBundle({ ...volume, write }, entriesOf({ conf: 'half' })), /disk full/);
+  for (const conf of ['half', '1']) assert.match(await send({ conf }), /conf may be incomplete/);
+  disk.delete('files/conf');
+  assert.equal(await send({ conf: '1' }), '');
+  assert.deepEqual(seen(), { conf: '1' });
+  assert.equal(await send({ conf: '1' }), '');
+});

@@ -31,6 +31,9 @@ import {
 } from './uses.ts';
 import { SENT_LABEL } from '../../../../model/stack/sent-files.ts';
 
+/** The engine names a directory after it. */
+const VOLUME_NAME_MAX = 255;
+
 interface Scene extends BindFacts {
   readonly plan: StackPlan;
   readonly uses: readonly BindUse[];
@@ -90,6 +93,8 @@ function treat(scene: Scene, use: BindUse): Treatment | null {
   const absolute = absoluteSources(plan);
   const onNode = writtenOnNode(use, deployed, absolute);
   if (root !== undefined) {
+    if (root.volume.length > VOLUME_NAME_MAX)
+      throw bindError(use, 'is too long for the name of a volume', 'Shorten the path, or use a named volume');
     if (onNode === undefined && root.isNew) requireNoEarlierData(use, scene.inventory, absolute);
     if (onNode === undefined || engineVolumes(deployed).some(({ name }) => name === root.volume))
       return (root.isSent ? asSentVolume : asVolume)(scene, use, root, inner);

@@ -67,18 +67,19 @@ export function bundleSecrets(
   const size = lines.reduce((sum, { bytes }) => sum + bytes.length, 0);
   if (size > BUNDLE_BYTES_MAX) throw bindError(use, 'is too large to send');
   const count = 2 ** Math.ceil(Math.log2(Math.max(1, size / GROUP_BYTES)));
-  const secrets: SentSecret[] = [];
+  const parts: { name: string; content: Buffer }[] = [];
   for (const [group, members] of Map.groupBy(lines, ({ name }) => crc32(name) % count)) {
     const packed = gzipSync(Buffer.concat(members.map(({ bytes }) => bytes)));
     packed[GZIP_SYSTEM_OFFSET] = 0xff;
     for (let start = 0; start < packed.length; start += PART_BYTES) {
       const name = secretName(stack, use.path, `/${volume}/${group}/${start}`);
-      const file = { name: partTarget(volume, secrets.length), uid: '0', gid: '0', mode: 0o400 };
-      const content = packed.subarray(start, start + PART_BYTES);
-      secrets.push({ reference: { id: '' as SecretId, name, file }, content });
+      parts.push({ name, content: packed.subarray(start, start + PART_BYTES) });
     }
   }
-  return secrets;
+  return parts.map(({ name, content }, index) => {
+    const file = { name: partTarget(volume, index, parts.length), uid: '0', gid: '0', mode: 0o400 };
+    return { reference: { id: '' as SecretId, name, file }, content };
+  });
 }
 
 /** The name of the task volume for a read-only bundle. Binds of one source may leave out different files. */

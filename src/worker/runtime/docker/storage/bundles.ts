@@ -11,7 +11,7 @@ import { join } from 'node:path/posix';
 import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
-import { errorMessage, invalidArgument } from '../../../../base/errors.ts';
+import { errorMessage, failedPrecondition, invalidArgument } from '../../../../base/errors.ts';
 import { tryParseJson } from '../../../../base/json.ts';
 import {
   BUNDLE_BYTES_MAX,
@@ -25,6 +25,8 @@ import type { Entry } from '../../artifacts/entries.ts';
 
 /** Beside the root, where no container sees it. */
 const RECORD = 'sent.json';
+/** What an update is about to write. It is emptied at the end. */
+const JOURNAL = 'writing.json';
 const DIRECTORY = 'directory';
 
 export interface StoredFile {
@@ -84,10 +86,27 @@ function conflictText(names: readonly string[]): string {
   return `no file was updated, because ${listed(names)} changed both on the node and in the project. Undo the edit, or delete one of the two copies, then run "swarmd up --force-recreate"`;
 }
 
-/** `entries` has parents first. Resolves to warnings. */
-export async function unpackBundle(volume: BundleVolume, entries: readonly BundleEntry[]): Promise<string[]> {
+function interruptionText(names: readonly string[]): string {
+  return `no file was updated, because ${listed(names)} may be incomplete after an interrupted update. Move the node's copy away, then run "swarmd up --force-recreate"`;
+}
+
+function recordIn(file: StoredFile | null): Map<string, SentFile> {
+  return new Map(sentFilesSchema.safeParse(tryParseJson(file?.content.toString() ?? '')).data);
+}
+
+function recordEntry(name: string, files: Iterable<[string, SentFile]>): Entry {
+  return { name, type: 'file', mode: 0o600, content: fileContent(Buffer.from(JSON.stringify([...files]))) };
+}
+
+/** `entries` has parents first. `mounted` are the task's subpaths of the volume. Resolves to warnings. */
+export async function unpackBundle(
+  volume: BundleVolume,
+  entries: readonly BundleEntry[],
+  mounted: readonly string[] = [],
+): Promise<string[]> {
   const stored = await volume.read(RECORD);
-  const record = new Map(sentFilesSchema.safeParse(tryParseJson(stored?.content.toString() ?? '')).data);
+  const record = recordIn(stored);
+  const unfinished = recordIn(await volume.read(JOURNAL));
   const found = new Map<string, string | null>();
   const digestAt = async (name: string): Promise<string | null> => {
     if (!found.has(name)) {
@@ -98,6 +117,17 @@ export async function unpackBundle(volume: BundleVolume, entries: readonly Bundl
     }
     return found.get(name) ?? null;
   };
+  // What is mounted and absent would become an empty directory.
+  const needed = new Set(mounted.flatMap((path) => [...parentsOf(path), path]));
+  const absent = new Set<string>();
+  for (const { name } of entries)
+    if (needed.has(join(BUNDLE_ROOT, name)) && (await digestAt(name)) === null) absent.add(name);
+  const refuse = (names: readonly string[]): string[] => {
+    const cut = names.filter((name) => unfinished.has(name));
+    const text = cut.length > 0 ? interruptionText(cut) : conflictText(names);
+    if (absent.size > 0) throw failedPrecondition(text);
+    return [text];
+  };
   const next = new Map(record);
   const writes: BundleEntry[] = [];
   const conflicts = new Set<string>();
@@ -105,37 +135,40 @@ export async function unpackBundle(volume: BundleVolume, entries: readonly Bundl
   for (const entry of entries) {
     const { name, isSeed } = entry;
     if (isSeed) next.delete(name);
-    if (isSeed && stored !== null) continue;
+    const isSettled = stored !== null && !unfinished.has(name);
+    if (isSeed && isSettled && ![...parentsOf(name), name].some((one) => absent.has(one))) continue;
     const [before, wanted] = [record.get(name), sentFile(entry)];
-    if (before?.digest === wanted.digest && before.mode === wanted.mode) continue;
+    const isUnedited = isSettled && before?.digest === wanted.digest;
+    if (isUnedited && before.mode === wanted.mode) continue;
     const now = await digestAt(name);
     // What a service wrote stays its own, also once the project has a copy of it. Without a record, none has run yet.
-    const isOfService =
-      stored !== null && now === wanted.digest && now !== before?.digest && now !== DIRECTORY;
+    const isOfService = isSettled && now === wanted.digest && now !== before?.digest && now !== DIRECTORY;
     if (!isSeed && !isOfService) next.set(name, wanted);
     // A directory keeps the owner and mode that the service gave it.
     if (now === DIRECTORY && wanted.digest === DIRECTORY) continue;
     const obstacle = parentsOf(name).find((one) => (found.get(one) ?? DIRECTORY) !== DIRECTORY);
     if (obstacle !== undefined && !retyped.includes(obstacle)) conflicts.add(obstacle);
     else if (now === null || now === before?.digest) writes.push(entry);
-    else if (now !== wanted.digest && before?.digest !== wanted.digest) conflicts.add(name);
+    else if (now !== wanted.digest && !isUnedited) conflicts.add(name);
     if (now !== null && now === before?.digest && [now, wanted.digest].includes(DIRECTORY))
       retyped.push(name);
   }
-  if (conflicts.size > 0) return [conflictText([...conflicts])];
+  if (conflicts.size > 0) return refuse([...conflicts]);
   // What is outside the bundle's directories may belong to a service of another profile.
   const names = new Set(entries.map(({ name }) => name));
   const gone = [...record.keys()].filter(
     (name) => !names.has(name) && parentsOf(name).some((parent) => names.has(parent)),
   );
   const kept = await removeUnchanged(volume, [...gone, ...retyped], record, digestAt);
-  if (retyped.some((name) => kept.includes(name))) return [conflictText(retyped)];
+  if (retyped.some((name) => kept.includes(name))) return refuse(retyped);
   for (const name of gone) next.delete(name);
-  const text = Buffer.from(JSON.stringify([...next]));
-  if (stored?.content.equals(text) !== true)
+  const journal = writes.map((one): [string, SentFile] => [one.name, sentFile(one)]);
+  if (writes.length + unfinished.size > 0 || stored?.content.toString() !== JSON.stringify([...next]))
     await volume.write([
+      recordEntry(JOURNAL, new Map([...unfinished, ...journal])),
       ...writes.map(archiveEntry),
-      { name: RECORD, type: 'file', mode: 0o600, content: fileContent(text) },
+      recordEntry(RECORD, next),
+      recordEntry(JOURNAL, []),
     ]);
   return kept.length === 0 ? [] : [`the node keeps ${listed(kept)}, which the project no longer has`];
 }

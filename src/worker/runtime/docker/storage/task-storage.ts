@@ -259,7 +259,8 @@ export class TaskStorage {
       const found = await this.#engine.post<Volume>(`create volume ${Name}`, job.signal, request);
       if (!isPlain(found)) throw refusal;
       const contents = parts.flatMap(({ id }) => setup.secrets.get(id) ?? []);
-      const texts = await this.#unpacking.run(job.signal, () => this.#unpack(job, found, contents));
+      const mounted = mounts.flatMap((one) => (one.source === Name ? (one.volume?.subpath ?? []) : []));
+      const texts = await this.#unpacking.run(job.signal, () => this.#unpack(job, found, contents, mounted));
       warnings.push(...texts.map((text) => `volume ${Name}: ${text}`));
     }
     return warnings;
@@ -269,6 +270,7 @@ export class TaskStorage {
     job: HelperJob,
     { Name, Mountpoint }: Volume,
     parts: readonly Uint8Array[],
+    mounted: readonly string[],
   ): Promise<string[]> {
     const entries = await readBundle(parts);
     // Half of a file would look like a service's change, so only the reads before it can be cancelled.
@@ -283,7 +285,7 @@ export class TaskStorage {
         remove: async (path) =>
           this.#engine.host.startsWith('unix:') && (await removeBeneath(Mountpoint, path)),
       };
-      return unpackBundle(volume, entries);
+      return unpackBundle(volume, entries, mounted);
     });
   }
 
