@@ -1,5 +1,6 @@
 /** Keeps the ports of a project as reachable as they are on Compose's one machine, or says where they are not. */
 import type { Network } from '../../../model/objects.ts';
+import { isPod } from '../../../model/pod.ts';
 import { isPinnedTo } from '../../../model/stack/project.ts';
 import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
@@ -54,9 +55,23 @@ export function fitReachability(
       services.filter((spec) => isOnlyOn(names, spec) && spec.endpoint.ports.length > 0),
       'unlike under Compose, ports stay published from internal networks, which opens a way in and out; to close it, remove the ports',
     ),
+    ...about(
+      services.filter(hasUnpairedPorts),
+      'a published port of UDP, or of a pod, answers only if the program listens on all addresses',
+    ),
     ...(facts.nodes.length > 1 ? hostWarnings(services, facts.here) : []),
   ];
   return { services, warnings };
+}
+
+/** Only the TCP connections of a single container pass from its ingress address to its own (ADR 96). */
+function hasUnpairedPorts({ task, endpoint }: ServiceSpec): boolean {
+  return (
+    task.runtime === 'docker' &&
+    endpoint.ports.some(
+      ({ publishMode, protocol }) => publishMode === 'ingress' && (protocol === 'udp' || isPod(task)),
+    )
+  );
 }
 
 function hostWarnings(services: readonly ServiceSpec[], here: string): string[] {

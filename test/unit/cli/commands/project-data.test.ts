@@ -701,6 +701,12 @@ test('ports are not published from internal networks, unless they were deployed 
   assert.deepEqual(counts, [1, 0, 0, 1]);
 });
 
+test('up names the services that must listen on all addresses', async (t) => {
+  const { write, up } = await site(t);
+  write({ web: { ports: ['80:80'] }, dns: { ports: ['53:53/udp'] } });
+  assert.match(await up(), /warning: shop_dns: a published port of UDP/);
+});
+
 test('host-gateway keeps a service on this node, and up names what may be on another', async (t) => {
   const { write, up, homes } = await site(t);
   const client = { extra_hosts: ['host.docker.internal:host-gateway'] };
