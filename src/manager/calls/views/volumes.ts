@@ -2,6 +2,7 @@
 import type { RemovedNode } from '../../../model/api.ts';
 import { isRequiredData, localVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../../model/objects.ts';
+import { parseAnonymous } from '../../../model/stack/project.ts';
 import { warningNote } from '../../../model/status/texts.ts';
 import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
 import { volumeWarnings } from '../../planning/scheduler/volume-records.ts';
@@ -37,6 +38,10 @@ export function dataLeftOn(
       if (reportsVolume(node, name) && currentHolder(view, node, name) === node)
         add(name, task.serviceAnnotations.name);
     }
+  }
+  for (const name of node.description.volumes?.local ?? []) {
+    const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
+    if (service !== undefined && currentHolder(view, node, name) === node) add(name, service.spec.name);
   }
   const required = new Set(records.filter(isRequiredData).map(volumeName));
   const volumes = [...users.keys()].toSorted().map((name) => ({

@@ -86,6 +86,14 @@ export function volumeBinding(view: StateView, task: Task, time: PlanTime): Volu
   const volumes = localVolumes(task);
   const search = { view, task, time, isRequired: spec.placement.volumeAffinity === 'required' };
   const required = volumes.flatMap((volume) => requiredCopies(view, task, volume));
+  const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
+  const anonymous = isGivenUp ? null : bindToAnonymous(search, spec.placement.volumeAffinity !== 'preferred');
+  // They count as required, so another service's volume, once it is mounted too, does not draw the task away.
+  if (
+    anonymous?.untilMs === null &&
+    required.every(({ user }) => user?.service !== task.serviceAnnotations.name)
+  )
+    return required.length === 0 ? anonymous : bindBoth(bindRequired(search, required), anonymous);
   if (required.length > 0) return bindRequired(search, required);
   // A job, such as a backup, follows the data of the service it works on.
   const shared = mode?.kind === 'replicated-job' ? bindToOtherServices(search, true) : null;
@@ -94,13 +102,8 @@ export function volumeBinding(view: StateView, task: Task, time: PlanTime): Volu
   const [home] = homes;
   if (home !== undefined) return bindPreferred(search, home, homes) ?? bindToOtherServices(search, false);
   // Further replicas that share a volume name are expected to get their own copies.
-  const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
   const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
-  return (
-    bindToOtherServices(search, mayWait) ??
-    bindToReporters(search, mayWait) ??
-    (isGivenUp ? null : bindToAnonymous(search, spec.placement.volumeAffinity !== 'preferred'))
-  );
+  return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait) ?? anonymous;
 }
 
 interface Search {
@@ -118,6 +121,20 @@ function bindRequired(search: Search, records: readonly VolumeLocation[]): Volum
   // Giving up data is no advice for a node that is merely full.
   if (loss === undefined && [...nodes].some(({ takesTasks }) => takesTasks)) return binding;
   return { ...binding, reason: loss ?? `${describeWait(binding)}; ${abandonAdvice(binding.names)}` };
+}
+
+function bindBoth(named: VolumeBinding, anonymous: VolumeBinding): VolumeBinding {
+  if (named.nodes.isSubsetOf(anonymous.nodes)) return named;
+  const binding = {
+    names: [...named.names, ...anonymous.names],
+    holders: [...named.holders, ...anonymous.holders],
+    nodes: new Set<NodeInfo>(),
+    untilMs: null,
+  };
+  return {
+    ...binding,
+    reason: `${describeWait(binding)}; to choose, constrain the service to one of these nodes`,
+  };
 }
 
 /** Why no node of the cluster has the record's data; null if one has. */

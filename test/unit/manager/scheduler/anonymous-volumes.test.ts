@@ -12,7 +12,9 @@ import {
   listing,
   place,
   places,
+  removeNode,
   report,
+  specWith,
 } from '../../../support/fixtures/volumes.ts';
 
 const options = { source: '', labels: { [PROJECT_LABEL]: 'true' } };
@@ -98,4 +100,35 @@ test("rebalancing spares a slot's first task, before the node has reported them"
     clusters.map((cluster) => hasHome(cluster.store, current(cluster))),
     [true, false],
   );
+});
+
+test('a newly mounted volume of another node does not draw the task away from them', () => {
+  const cluster = database(options);
+  report(cluster, 'n3', listing([`${anonymousPrefix(current(cluster))}-ab`]));
+  const other = specWith({ name: 'other', placement: { volumeAffinity: 'required' } });
+  cluster.create(other, 'other');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster, 'other'), ['n1']);
+  cluster.update((spec) => ({ ...spec, task: other.task ?? spec.task }));
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+  assert.match(
+    cluster
+      .active()
+      .map(({ status }) => status.error)
+      .join(),
+    /must be on one node, but are on host-n1 and host-n3/,
+  );
+  place(cluster, { constraints: ['node.id==n1'] });
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n1']);
+});
+
+test('the removal of their node names them', () => {
+  const cluster = database(options);
+  const name = `${anonymousPrefix(current(cluster))}-ab`;
+  report(cluster, 'n3', listing([name, 'swarmd-anonymous-gone-1-ab']));
+  assert.deepEqual(removeNode(cluster, 'n3'), {
+    volumes: [{ name, services: [cluster.service().spec.name] }],
+  });
 });
