@@ -238,10 +238,18 @@ test("compose run has the service's volume on its node, all output and the exit 
 
 test('compose run -d outlasts its client', async () => {
   const script = 'trap exit TERM; sleep 600 & wait';
-  assert.equal(
-    await succeeds('compose', 'run', '-d', '--name', 'bg', '--entrypoint', 'sh -c', 'db', script),
-    'teamnotes_bg\n',
+  const { code, stdout } = await swarmd(
+    'compose',
+    'run',
+    '-d',
+    '--name',
+    'bg',
+    '--entrypoint',
+    'sh -c',
+    'db',
+    script,
   );
+  assert.deepEqual([code, stdout], [0, 'teamnotes_bg\n']);
   assert.equal(await succeeds('compose', 'exec', 'bg', 'cat', '/data/mark'), 'real\n');
   assert.equal(await succeeds('compose', 'stop', 'bg'), 'Removed teamnotes_bg\n');
 });

@@ -248,6 +248,7 @@ async function startAgain(
     timeoutMs: waitMs || plainDeployOptions.timeoutMs,
     detach: false,
     strict: true,
+    retry: true,
   });
   return cli.interrupt.aborted ? INTERRUPTED : exitCode;
 }

@@ -16,7 +16,7 @@ import {
 import type { DeployOptions } from './deploy-options.ts';
 import { withSignal } from '../../connection/host.ts';
 import { FailureOutput } from '../../failure-output.ts';
-import { hasEnded, hasFailed } from '../../../model/task-state.ts';
+import { hasEnded, hasFailed, isLive } from '../../../model/task-state.ts';
 import { warnOfOtherFiles } from './other-files.ts';
 import { reportTaskWarnings } from './task-warnings.ts';
 
@@ -69,14 +69,33 @@ async function waitForOutcome(
   if (revision !== null) return await waitForAtomic(cli, api, { ...deployed, revision }, options);
   const results = await watch(cli, api, deployed, options);
   const isUp = results.every(({ outcome }) => outcome.kind === 'converged');
-  const services = isUp && options.retry === true ? await failedMeanwhile(api, deployed) : [];
+  const services = isUp && options.retry === true ? await unsettled(api, deployed) : [];
   const again = await watch(cli, api, { ...deployed, services }, options);
   return report(cli, deployed.stack, [...results, ...again], options.strict);
 }
 
-/** The services that had come up, and lost a task while the command waited for the others. */
-async function failedMeanwhile(api: ApiConnection, { stack, services }: Deployed): Promise<string[]> {
+/** What is left to wait for once the deployed services have come up. */
+async function unsettled(api: ApiConnection, { stack, services, changed }: Deployed): Promise<string[]> {
   const states = await readStack(api, stack);
+  const followers = restartedWith(states, changed).filter((name) => !services.includes(name));
+  return [...failedMeanwhile(states, services), ...followers];
+}
+
+/** The active services that `restart: true` in `depends_on` restarts after `changed`, also indirectly. */
+export function restartedWith(
+  states: ReadonlyMap<string, ServiceState>,
+  changed: ReadonlySet<string>,
+): string[] {
+  const names = new Set(changed);
+  for (const cause of names)
+    for (const [name, { service, tasks }] of states)
+      if (service.spec.dependsOn?.some((one) => one.restart && one.service === cause) && tasks.some(isLive))
+        names.add(name);
+  return [...names.difference(changed)];
+}
+
+/** The services that had come up, and lost a task while the command waited for the others. */
+function failedMeanwhile(states: ReadonlyMap<string, ServiceState>, services: readonly string[]): string[] {
   return services.filter((name) => {
     const { service, tasks = [] } = states.get(name) ?? {};
     const { running = 0, desired = 0 } = service?.taskCounts ?? {};

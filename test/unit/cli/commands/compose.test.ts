@@ -9,8 +9,9 @@ import type { ServiceView } from '../../../../src/model/api.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import { stopTimeoutMs, stopTimeoutOf } from '../../../../src/model/stack/stop-timeout.ts';
-import { makeTask } from '../../../support/fixtures/planner.ts';
+import { makeService, makeTask } from '../../../support/fixtures/planner.ts';
 import { publishedPortName } from '../../../../src/model/validation/names.ts';
+import { restartedWith } from '../../../../src/cli/commands/stack/wait.ts';
 import { wasCutShort } from '../../../../src/cli/commands/project/one-off.ts';
 
 const FILE = `services:
@@ -294,4 +295,20 @@ test('up warns of a port that a node cannot open, even with --quiet', async (t) 
   cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
   const { stderr } = await cli.run('up', '-f', 'app.yml', '-p', 'app', '-q');
   assert.ok(stderr.includes(`warning: ${node.description.hostname}: ${warning}\n`), stderr);
+});
+
+test('a command also waits for the active dependants that it restarts', () => {
+  const state = (name: string, on: string, restart: boolean, tasks = [makeTask(name)]) => {
+    const dependsOn = [{ service: on, condition: 'started', ...(restart && { restart }) }];
+    const made = makeService(name);
+    const service = { ...made, spec: { ...made.spec, dependsOn } } as ServiceView;
+    return [name, { service, tasks, nodes: [] }] as const;
+  };
+  const states = new Map([
+    state('proxy', 'web', true),
+    state('web', 'db', true),
+    state('plain', 'db', false),
+    state('stopped', 'db', true, []),
+  ]);
+  assert.deepEqual(restartedWith(states, new Set(['db'])), ['web', 'proxy']);
 });
