@@ -85,11 +85,16 @@ export function nextHealthChangeMs({ updateStatus }: Service, tasks: readonly Ta
   if (updateStatus?.state === 'rollback_completed')
     consider((updateStatus.completedAt ?? 0) + ROLLBACK_WINDOW_MS);
   if (tasks.every(isUp)) return next;
-  for (const { status } of tasks) {
-    consider(status.at + GRACE_PERIOD_MS);
-    if (isTerminalState(status.state)) consider(status.at + FAILURE_WINDOW_MS);
+  for (const task of tasks) {
+    consider(task.status.at + GRACE_PERIOD_MS);
+    if (isTerminalState(task.status.state)) consider(endedAt(task) + FAILURE_WINDOW_MS);
   }
   return next;
+}
+
+/** A node whose clock is behind must not make its failures look old. */
+function endedAt({ status, meta }: Task): number {
+  return Math.max(status.at, meta.createdAt);
 }
 
 /** The conditions of an autoscaled service. They depend on measurements that only the leader has. */
@@ -137,7 +142,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     const isRecent =
       task.desiredState === 'ready'
         ? isCurrent || keepsSlot(task)
-        : isCurrent && nowMs - at < FAILURE_WINDOW_MS;
+        : isCurrent && nowMs - endedAt(task) < FAILURE_WINDOW_MS;
     if (hasFailed && isRecent) evidence.recentFailures.push(task);
     if (task.finished === true && (isCurrent || keepsSlot(task)))
       (hasFailed ? evidence.abandoned : evidence.done).push(task);

@@ -213,3 +213,13 @@ it('a pending sharer keeps one status while its removed provider waits for anoth
   cluster.settle();
   assert.equal(cluster.turn().changed, false);
 });
+
+it("a job shows its crash loop in mid-attempt, also if its node's clock is behind", () => {
+  const cluster = currentCluster();
+  cluster.fate = () => 'failed';
+  cluster.create({ mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 } });
+  cluster.advance(30_000);
+  const ended = cluster.tasks().filter(({ desiredState }) => desiredState === 'shutdown');
+  const skewed = ended.map((task) => ({ ...task, status: { ...task.status, at: task.status.at - HOUR_MS } }));
+  assert.equal(healthOf(cluster, skewed).reason, 'CrashLoop');
+});
