@@ -3,9 +3,9 @@ import { namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { ANONYMOUS_PATH, SLOT_PATH } from '../service-settings.ts';
 
-/** A global task's slot is its node's id, which gives no affinity. A change of the affinity applies to existing tasks too. */
+/** In slot 0 (a global task, a job's first) the template is the node's id, which gives no affinity. A change of the affinity applies to existing tasks too. */
 function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
-  if (isPerSlot && specs[0].mode.kind.startsWith('global')) return false;
+  if (isPerSlot && task.slot === 0) return false;
   return [task.spec, ...specs.map((one) => one.task)].every(({ placement: { volumeAffinity } }) =>
     volumeAffinity === undefined ? isPerSlot : volumeAffinity === 'required',
   );
