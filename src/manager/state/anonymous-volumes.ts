@@ -3,6 +3,7 @@ import type { ClusterNode, Task } from '../../model/objects.ts';
 import { barePath, isPod } from '../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, isOfProject } from '../../model/stack/project.ts';
+import { holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
@@ -13,7 +14,7 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
   const prefix = anonymousPrefix(task);
   const reporters = view.derived(volumeIndex).reporters.get(prefix);
   // A node's report takes seconds, but the volumes exist as soon as their container does.
-  const last = hadContainer(task) ? task : lastUser(view, task);
+  const last = hadContainer(task) ? task : (lastUser(view, task) ?? possibleUser(view, task));
   const hasAny =
     last !== undefined &&
     (last.status.container?.hasLastingVolumes ??
@@ -42,6 +43,15 @@ export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task
 }
 
 const slotIndex = reverseIndex('task', (task) => [anonymousPrefix(task)], ['serviceId', 'slot']);
+
+/** Another task of the slot that its node may have started without a report so far. */
+function possibleUser(view: StateView, task: Task): Task | undefined {
+  for (const id of view.derived(slotIndex).ids.get(anonymousPrefix(task))) {
+    const other = view.get('task', id) ?? null;
+    if (id !== task.id && holdsPlace(other) && mayHaveStarted(other)) return other;
+  }
+  return undefined;
+}
 
 /** The newest other task of the slot that has had a container. */
 export function lastUser(view: StateView, task: Task): Task | undefined {

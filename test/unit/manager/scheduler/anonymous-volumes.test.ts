@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { hasHome } from '../../../../src/manager/planning/scheduler/volume-affinity.ts';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
 import { taskState } from '../../../../src/worker/runtime/docker/state.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import {
   current,
@@ -131,4 +132,24 @@ test('the removal of their node names them', () => {
   assert.deepEqual(removeNode(cluster, 'n3'), {
     volumes: [{ name, services: [cluster.service().spec.name] }],
   });
+});
+
+test('a task that may have started unreported binds the next one, until its node tells otherwise', () => {
+  for (const [extra, whileDown] of [
+    [{}, []],
+    [{ task: makeTaskSpec({}) }, ['n1']],
+  ] as const) {
+    const cluster = new FakeCluster({ nodes: 2 });
+    cluster.setNode('n1', 'ready', 'pause');
+    cluster.fate = ({ nodeId }) => (nodeId === 'n2' ? 'hang' : 'run');
+    cluster.create(specWith({ ...options, ...extra }));
+    cluster.advance(1_000);
+    cluster.setNode('n1', 'ready', 'active');
+    cluster.setNode('n2', 'down');
+    cluster.advance(3_600_000);
+    assert.deepEqual(places(cluster), whileDown);
+    cluster.setNode('n2', 'ready', 'drain');
+    cluster.advance(60_000);
+    assert.deepEqual(places(cluster), ['n1']);
+  }
 });
