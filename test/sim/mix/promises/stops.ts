@@ -8,6 +8,7 @@
  * stop signal.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
+import { isCanary } from '../../../../src/model/canary/status.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
 import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
@@ -124,6 +125,15 @@ export function stops(ledger: Ledger): PromiseCheck {
         (isWanted(task) || !voluntary.includes(givenUp.get(task) ?? 'drain'));
       for (const [task, cause] of givenUp) {
         causes.set(task.id, cause);
+        // A rollback stops the canaries, whatever the state of the old tasks beside them.
+        const isAbandoned = changes.some(
+          ({ table, before }) =>
+            table === 'service' &&
+            before?.id === task.serviceId &&
+            before.canaryStatus?.state === 'abandoned' &&
+            isCanary(before, task),
+        );
+        if (isAbandoned) continue;
         const verdict = judge(store, task, cause, serves);
         if (verdict !== null) verdicts.set(task.id, verdict);
       }
