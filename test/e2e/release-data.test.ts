@@ -38,14 +38,37 @@ function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Ob
   }));
   // Each leader gives a framework its whole failover timeout.
   const framework = (tables.framework ?? []).map(({ meta: _meta, expiresAt: _expiresAt, ...rest }) => rest);
+  // The order from the absent CA is retried after a minute, which rewrites these numbers.
+  const acmeAccount = (tables.acmeAccount ?? []).map(({ meta, restoredAt, ...rest }) => ({
+    ...rest,
+    createdAt: meta.createdAt,
+    restoredAt: typeof restoredAt,
+  }));
+  const certificate = (tables.certificate ?? []).map((one) => {
+    const { meta, failure } = one;
+    if (failure === undefined) return one;
+    return {
+      ...one,
+      meta: meta.createdAt,
+      failure: { ...failure, count: failure.count > 0, retryAt: failure.retryAt > meta.createdAt },
+    };
+  });
   // Reading the state is itself recorded, and so are unlocking and restoring it. 0.1.0 has no such table.
   const audit = (tables.audit ?? []).filter(
     ({ packed }) => !/"(cluster.snapshot|node.unlock|snapshot.restore)"/.test(packed),
   );
   return Object.fromEntries(
-    Object.entries({ ...tables, audit, cluster, framework, volume, node, outcome: outcomes }).flatMap(
-      ([table, objects]) => objects.map((object) => [`${table} ${object.id}`, object]),
-    ),
+    Object.entries({
+      ...tables,
+      acmeAccount,
+      certificate,
+      audit,
+      cluster,
+      framework,
+      volume,
+      node,
+      outcome: outcomes,
+    }).flatMap(([table, objects]) => objects.map((object) => [`${table} ${object.id}`, object])),
   );
 }
 
