@@ -92,13 +92,15 @@ function interfaceTests(release: Release): void {
   });
 
   test('routes, methods, parameters and the fields of responses are kept, in both APIs', () => {
-    // The one bound that has changed allows more: a service may scale to zero.
+    // The bounds that have changed allow more: a service may scale to zero, and a stack may have a longer name.
+    const name = '.components.schemas.StackDefinition.properties.name.pattern ^[a-zA-Z0-9][a-zA-Z0-9_.-]';
     const least = '.components.schemas.ServiceSpec.properties.autoscale.properties.min.minimum';
     assert.deepEqual(
       missingFacts(served.released, served.current),
-      release === '0.1.0' ? [`description: ${least} 1`] : [],
+      release === '0.1.0' ? [`description: ${least} 1`] : [`description: ${name}{0,62}$`],
     );
     assert.ok(served.current['description']?.includes(`${least} 0`));
+    assert.ok(served.current['description']?.includes(`${name}{0,159}$`));
   });
 
   test('each comparison finds what is missing', async () => {
