@@ -101,7 +101,10 @@ export function stepWithinLimits(
       waiting++;
     }
   }
-  const isOpen = remaining.some((slot) => !cleared.has(slot) && !slot.active.some(awaitsTurn));
+  // A task can be ready and yet await its turn, if a restore lost its release. Its slot is still to be replaced.
+  const isOpen = remaining.some(
+    (slot) => !cleared.has(slot) && (isReady(slot) || !slot.active.some(awaitsTurn)),
+  );
   const counts = `${missing} of ${total} tasks not ready, ${unavailable} allowed`;
   if (isUnplaced) return { isOpen, waitsFor: `a new task cannot be placed beside the old ones (${counts})` };
   if (isQueued && missing > 0 && missing >= unavailable) return { isOpen, waitsFor: counts };

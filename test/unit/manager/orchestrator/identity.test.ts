@@ -282,3 +282,14 @@ test('rebalancing leaves the slots below a partition', () => {
   };
   assert.deepEqual([moves(2), moves(3)], [1, 0]);
 });
+
+test('an update stays open for a member that runs although a restore lost its release', () => {
+  const cluster = members({ mode: replicated(2), identity: { start: 'ordered', partition: 1 } });
+  cluster.fate = () => 'hang';
+  cluster.settle();
+  cluster.report(inSlot(cluster, 2), 'running', true);
+  assert.equal(inSlot(cluster, 2).desiredState, 'ready');
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  assert.equal(cluster.service().updateStatus?.state, 'updating');
+});
