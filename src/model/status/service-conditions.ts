@@ -206,11 +206,20 @@ const PAUSES = {
   },
 } as const;
 
+/** Failures that are over must not hide what keeps a task from being prepared now, such as a deleted volume. */
+function blockedFirst(evidence: Evidence): Evidence {
+  const { slow, recentFailures, nowMs } = evidence;
+  const blocked = slow.filter((task) => findCondition(task, 'Blocked')?.reason === 'Retrying');
+  const isOver = recentFailures.every(({ status }) => nowMs - status.at >= GRACE_PERIOD_MS);
+  return blocked.length > 0 && isOver ? { ...evidence, recentFailures: [], slow: blocked } : evidence;
+}
+
 /** What is wrong with a replicated or global service; null if nothing is. */
-function problemOf(evidence: Evidence, { state, isFilled }: RolloutVerdict): HealthCondition | null {
+function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCondition | null {
+  const pause = state === 'paused' || state === 'rollback-paused' ? PAUSES[state] : null;
+  const evidence = pause === null ? blockedFirst(all) : all;
   const { service, recentFailures, unschedulable, abandoned, done, slow, unhealthy, nowMs } = evidence;
   const { running, desired } = service.taskCounts;
-  const pause = state === 'paused' || state === 'rollback-paused' ? PAUSES[state] : null;
   const isShort = !isFilled;
   const hasCause = [recentFailures, unschedulable, abandoned, slow, evidence.repeatedErrors].some(
     (tasks) => tasks.length > 0,
@@ -359,7 +368,10 @@ function causeOf(evidence: Evidence): Cause {
     failureOf(recentFailures[0]),
     failureOf(abandoned[0]),
     { cause: repeatedErrors[0] ?? '' },
-    { cause: waiting === undefined ? '' : waitingFor(waiting) || waiting.status.message },
+    {
+      cause:
+        waiting === undefined ? '' : waitingFor(waiting) || waiting.status.error || waiting.status.message,
+    },
     { cause: unhealthy[0]?.status.message ?? '' },
     { cause: service.updateStatus?.message ?? '' },
   ];

@@ -86,6 +86,12 @@ describe('what is wrong with a service', () => {
     assert.match(judge(service('web', 2, 2), ...failures, steady), /^troubled, keeps failing/);
   });
 
+  it('is reported with what blocks its task, once its failures are over', () => {
+    const failures = [task('web', 'failed', 120_000, 'exit 1'), task('web', 'failed', 100_000, 'exit 2')];
+    const blocked = task('web', 'preparing', 90_000, 'waiting for volume data');
+    assert.match(judge(service('web', 0, 1), ...failures, blocked), /slow to start.*waiting for volume data/);
+  });
+
   it('is what the manager reports, if it reports anything', () => {
     const conditions = [
       { type: 'Degraded', reason: 'SlowStart', message: 'is slow', cause: 'pull' },
