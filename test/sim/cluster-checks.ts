@@ -97,6 +97,7 @@ export class ClusterChecks {
       const past = this.#tasks.get(task.id);
       const rank = taskStateRank[task.status.state];
       if (past !== undefined && past.nodeId !== task.nodeId) this.#orphans.set(task.id, past.nodeId);
+      if (isPublishedEarly(task)) this.#wereUp.add(task.id);
       // Its node may have stopped and forgotten it since, and may be asked to start it again.
       if (past !== undefined && (past.nodeId !== task.nodeId || rank < past.rank))
         this.#started.delete(task.id);
