@@ -109,7 +109,7 @@ function* holdersInWay(
     for (const [id, former] of index.holdersOf(claimKeys.service(name)))
       if (id !== service.id) yield* former.values().filter((one) => !hasSlotsLike(service, one));
   }
-  for (const { name: volume, isLocal, isPerSlot } of writtenVolumes(task)) {
+  for (const { name: volume, isLocal, isPerSlot } of possibleVolumes(view, task)) {
     if (isPerSlot !== (reach === 'slot')) continue;
     for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {
       const isOwn = id === service.id;
@@ -125,6 +125,15 @@ function* holdersInWay(
       }
     }
   }
+}
+
+/** In slot 0, `.Task.Slot` is the node's id, and a job's first task is released before it has a node. */
+function possibleVolumes(view: StateView, task: Task): ReturnType<typeof writtenVolumes> {
+  if (task.slot > 0 || !writtenSources(task.spec).some(({ name }) => name.includes('.Task.Slot')))
+    return writtenVolumes(task);
+  const nodeIds = task.nodeId === '' ? Array.from(view.all('node'), ({ id }) => id) : [task.nodeId];
+  const volumes = ['' as const, ...nodeIds].flatMap((nodeId) => writtenVolumes({ ...task, nodeId }));
+  return [...new Map(volumes.map((one) => [one.name, one])).values()];
 }
 
 const ANY_SLOT = 'any';

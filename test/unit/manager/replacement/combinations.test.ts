@@ -223,3 +223,22 @@ it("a job shows its crash loop in mid-attempt, also if its node's clock is behin
   const skewed = ended.map((task) => ({ ...task, status: { ...task.status, at: task.status.at - HOUR_MS } }));
   assert.equal(healthOf(cluster, skewed).reason, 'CrashLoop');
 });
+
+it("a fenced job's first task waits for the writer of a volume that is named after a node", () => {
+  const cluster = currentCluster();
+  const mount = { type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data', readOnly: false } as const;
+  const task = makeTaskSpec({ whenCutOff: 'stop', container: { mounts: [mount] } });
+  cluster.create({ name: 'db', mode: { kind: 'global' }, task });
+  cluster.settle();
+  const started = () =>
+    cluster.tasks('job').filter(({ status }) => ['running', 'complete'].includes(status.state)).length;
+  cluster.create(
+    { name: 'job', mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 }, task },
+    'job',
+  );
+  cluster.advance(60_000);
+  assert.equal(started(), 0);
+  cluster.remove();
+  cluster.advance(60_000);
+  assert.equal(started(), 1);
+});
