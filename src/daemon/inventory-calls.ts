@@ -5,6 +5,7 @@ import type { RpcHandlers } from '../rpc/types.ts';
 import { requestText } from '../worker/images/engine.ts';
 import { boundPaths } from '../worker/runtime/docker/bound-paths.ts';
 import {
+  composeBinds,
   engineInventory,
   type EngineRequest,
   removeEngineVolume,
@@ -21,10 +22,14 @@ export function withInventoryCalls(
     return (method, path) => requestText(engineHost, method, path, signal);
   };
   const calls: RpcHandlers['calls'] = {
-    [INVENTORY_METHOD]: async (params, { signal }) => ({
-      ...(await engineInventory(engine(signal), nodeId, params as InventoryQuery)),
-      boundPaths: await boundPaths(dataDir, (params as InventoryQuery).stack),
-    }),
+    [INVENTORY_METHOD]: async (params, { signal }) => {
+      const query = params as InventoryQuery;
+      const [held, ofCompose] = await Promise.all([
+        engineInventory(engine(signal), nodeId, query),
+        composeBinds(engine(signal), query.stack),
+      ]);
+      return { ...held, boundPaths: await boundPaths(dataDir, query.stack, ofCompose) };
+    },
     [REMOVE_VOLUME_METHOD]: (params, { signal }) =>
       removeEngineVolume(engine(signal), nodeId, params as { stack: string; name: string }),
   };

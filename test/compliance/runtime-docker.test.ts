@@ -16,6 +16,12 @@ import { STACK_LABEL, type Task } from '../../src/model/objects.ts';
 import { partTarget } from '../../src/model/stack/bundle.ts';
 import { PROJECT_LABEL } from '../../src/model/stack/project.ts';
 import { boundPaths } from '../../src/worker/runtime/docker/bound-paths.ts';
+import { requestText } from '../../src/worker/images/engine.ts';
+import {
+  composeBinds,
+  engineInventory,
+  type EngineRequest,
+} from '../../src/worker/runtime/docker/inventory.ts';
 import { warningsOf } from '../../src/model/status/texts.ts';
 import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
 import { SecretDirectory } from '../../src/worker/runtime/docker/secrets.ts';
@@ -158,6 +164,9 @@ function engineTests(): void {
       assert.ok(!(await volumes()).includes(task.id));
     });
 
+    const request: EngineRequest = (method, path) =>
+      requestText(`unix://${engine.socketPath}`, method, path, signal());
+
     const inShop = (task: Task): Task => ({
       ...task,
       serviceAnnotations: { name: 'shop_web', labels: { [STACK_LABEL]: 'shop', [PROJECT_LABEL]: 'true' } },
@@ -168,6 +177,7 @@ function engineTests(): void {
         files: Record<string, string>,
         script: string,
         source = 'shop_files.c',
+        meanwhile?: () => Promise<void>,
       ): Promise<string> => {
         const id = 's'.repeat(25) as SecretId;
         const lines = Object.entries({ '': '', ...files }).map(
@@ -177,7 +187,15 @@ function engineTests(): void {
         const task = inShop(
           shell(`cd /c/files && ${script}`, {
             user: '7',
-            mounts: [{ type: 'volume', source, target: '/c', readOnly: false, volume: { uid: 7 } }],
+            mounts: [
+              {
+                type: 'volume',
+                source,
+                target: '/c',
+                readOnly: false,
+                volume: { uid: 7, labels: { [STACK_LABEL]: 'shop' } },
+              },
+            ],
             secrets: [
               { id, name: 's', file: { name: partTarget(source, 0), uid: '0', gid: '0', mode: 0o400 } },
             ],
@@ -189,6 +207,7 @@ function engineTests(): void {
           signal(),
         );
         await runtime.start(task.id, signal());
+        await meanwhile?.();
         await waitFor('its exit', async () => (await runtime.inspect(task.id, signal()))?.phase === 'exited');
         const restarted = openRuntime();
         const state = await restarted.inspect(task.id, signal()).finally(() => restarted.close());
@@ -199,6 +218,43 @@ function engineTests(): void {
       assert.doesNotMatch(await run({ a: '2', b: '1' }, '[ $(cat *) = 2wx ]'), /warning/);
       assert.match(await run({ a: '3', b: '3' }, '[ $(cat *) = 2wx ]'), /no file was updated, because b /);
       await assert.rejects(run({}, 'true', 'bank_files.c'), /not made for the files of this stack/);
+
+      const shared = 'shop_files.shared';
+      const awaiting = (name: string): string =>
+        `timeout 30 sh -c 'until [ -e ${name} ]; do sleep 0.1; done'`;
+      const writer = `exec 3>>a 4>>b && : >open && ${awaiting('go')} && printf x >&3 && printf y >&4`;
+      const [first, second] = [
+        { a: '1', b: '1', c: '1' },
+        { a: '2', c: '2', 'new/d': '2' },
+      ];
+      await run(first, writer, shared, async () => {
+        await run(first, awaiting('open'), shared);
+        await run(second, ': >go', shared);
+      });
+      await run(second, '[ $(cat a c new/d) = 222 ] && [ ! -e b ]', shared);
+      const { lateWrites = [] } = await engineInventory(request, nodeId, {
+        stack: 'shop',
+        volumes: [],
+        images: [],
+      });
+      assert.deepEqual(lateWrites.map((path) => readFileSync(path, 'utf8')).sort(), ['1x', '1y']);
+    });
+
+    test('the writable binds of a Compose container that does not run are reported while they have files', async (t) => {
+      const root = mkdtempSync(join(tmpdir(), 'swarmd-compose-'));
+      t.after(() => rmSync(root, { recursive: true }));
+      const mounts = ['data', 'empty', 'read'].map((name) => {
+        const source = join(root, name);
+        mkdirSync(source);
+        if (name !== 'empty') writeFileSync(join(source, 'rows'), '');
+        return { type: 'bind' as const, source, target: `/${name}`, readOnly: name === 'read' };
+      });
+      const labels = { 'com.docker.compose.project': 'blog', 'com.docker.compose.config-hash': 'x' };
+      await runtime.create(shell('true', { mounts, labels }), plainSetup, signal());
+      assert.deepEqual(await boundPaths(root, 'blog', await composeBinds(request, 'blog')), [
+        join(root, 'data'),
+      ]);
+      assert.deepEqual(await composeBinds(request, 'bank'), []);
     });
 
     test('a bind that a project could write is remembered, and reported while it has files', async (t) => {

@@ -103,8 +103,10 @@ export interface EngineInventory {
   readonly addresses: readonly string[];
   /** Whether Docker Compose runs a project of the stack's name. */
   readonly runsCompose: boolean;
-  /** The paths that the project's tasks could write there at any time, unless they are empty or gone. */
+  /** The paths that the project's tasks could ever write there, or its Compose containers can, unless they are empty or gone. */
   readonly boundPaths?: readonly string[];
+  /** Where the node keeps sent files that a service wrote during or after their replacement. */
+  readonly lateWrites?: readonly string[];
 }
 
 export interface NodeInventory extends EngineInventory {

@@ -26,3 +26,7 @@ export interface SentFile {
 export const sentFilesSchema: z.ZodType<[string, SentFile][]> = z.array(
   z.tuple([name, z.object({ digest: z.string(), mode: z.int() })]),
 );
+
+export const writersSchema: z.ZodType<[string, string[]][]> = z.array(
+  z.tuple([z.string(), z.array(z.string())]),
+);

@@ -27,5 +27,6 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
   ),
   addresses: z.array(name),
   runsCompose: z.boolean(),
+  lateWrites: z.array(z.string().max(4_096)).exactOptional(),
   boundPaths: z.array(z.string().max(4_096)).exactOptional(),
 });

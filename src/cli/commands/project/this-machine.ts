@@ -17,6 +17,7 @@ import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { listPushed } from '../image/pushed.ts';
 import { clusterLevel } from '../stack/managers.ts';
+import { newVolumeLines } from './binds/new-volumes.ts';
 import { bindReader } from './binds/reader.ts';
 import { replaceBinds } from './binds/replace.ts';
 import { bindUses } from './binds/uses.ts';
@@ -50,7 +51,7 @@ export async function keepWithData(
     listPushed(api),
     takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }, level),
   ]);
-  const { plan, lines } = replaceBinds(loaded, {
+  const { plan, lines, roots } = replaceBinds(loaded, {
     deployed: deployed.map(({ spec }) => spec),
     inventory: withoutStaleRecords(found),
     inactive: inactive === undefined ? [] : bindUses(inactive),
@@ -79,7 +80,7 @@ export async function keepWithData(
     await rejectRunningCompose(cli, endpoint, stack);
   if (!dryRun && errors.length > 0) throw failedPrecondition(errors.map(escapeValue).join('\n'));
   printWarnings(cli, [...errors.map((text) => `would be refused: ${text}`), ...warnings]);
-  for (const line of lines) printError(cli, line);
+  for (const line of [...lines, ...newVolumeLines(roots, services, found)]) printError(cli, line);
   for (const [service, binds] of Map.groupBy(relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
     printError(cli, `note: ${service} mounts ${sources}, so it stays on this node`);

@@ -1,5 +1,6 @@
 /** What only the nodes can tell of a stack, such as files that they did not update and ports that they cannot open. */
 import { onUndoneFiles, sharedBundles } from '../../../model/stack/sent-files.ts';
+import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { taskWarnings } from '../../output/rows.ts';
@@ -27,6 +28,7 @@ export async function reportTaskWarnings(
     .flatMap(({ conditions }) => conditions?.filter(({ type }) => type === 'PortUnavailable') ?? []);
   if (blocked.length > 0)
     printWarnings(cli, [[...new Set(blocked.map(({ message }) => message))].join('. ')]);
+  if (deployed.some(({ spec }) => sharedBundles(spec.task).size > 0)) await reportLateWrites(cli, api, stack);
   if (deployed.some(({ spec }) => pending.has(spec.name) && sharedBundles(spec.task).size > 0))
     printError(
       cli,
@@ -38,6 +40,19 @@ export async function reportTaskWarnings(
       onUndoneFiles(deployed, all),
       (name) =>
         `${name} kept running, so it may still have the files of the deployment that was undone. To restore its own: swarmd service update --force ${name}`,
+    ),
+  );
+}
+
+async function reportLateWrites(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {
+  if (!(await mayCall(api, 'volume.inventory'))) return;
+  const { nodes } = await api.call('volume.inventory', { stack, volumes: [], images: [] });
+  printWarnings(
+    cli,
+    nodes.flatMap(({ hostname, lateWrites = [] }) =>
+      lateWrites.length === 0
+        ? []
+        : `a service wrote to sent files that an update replaced or removed. Node ${hostname} keeps its versions; take what you need, then delete them: ${lateWrites.join(', ')}`,
     ),
   );
 }

@@ -24,15 +24,18 @@ export async function recordBoundPaths(dataDir: string, { serviceAnnotations, sp
   }
 }
 
-/** Those that may still hold something. */
-export async function boundPaths(dataDir: string, stack: string): Promise<string[]> {
+/** Those of the recorded paths and of `others` that may still hold something. */
+export async function boundPaths(
+  dataDir: string,
+  stack: string,
+  others: readonly string[] = [],
+): Promise<string[]> {
   const directory = directoryOf(dataDir, stack);
-  const paths: string[] = [];
-  for (const name of await readdir(directory).catch(() => [])) {
-    const path = (await readlink(join(directory, name)).catch(() => '')).slice(PREFIX.length);
-    if (!(await isVacant(path))) paths.push(path);
-  }
-  return paths.sort();
+  const paths = new Set(others);
+  for (const name of await readdir(directory).catch(() => []))
+    paths.add((await readlink(join(directory, name)).catch(() => '')).slice(PREFIX.length));
+  for (const path of paths) if (await isVacant(path)) paths.delete(path);
+  return [...paths].sort();
 }
 
 async function isVacant(path: string): Promise<boolean> {

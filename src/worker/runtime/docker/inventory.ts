@@ -6,6 +6,7 @@ import { type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { isLocalStorage } from '../../../model/placement/local-volumes.ts';
+import { bundlePrefix } from '../../../model/stack/bundle.ts';
 import {
   type EngineInventory,
   type HeldImage,
@@ -16,12 +17,15 @@ import {
 } from '../../../model/stack/project.ts';
 import { ADOPTED_LABEL } from './anonymous-volumes.ts';
 import { NODE_LABEL, TASK_LABEL } from './container-options.ts';
+import { lateWrites } from './storage/replaced-files.ts';
 import { ANONYMOUS, type EngineVolume } from './volumes.ts';
 
 /** Resolves to the body of the response. Throws NOT_FOUND for the status 404. */
 export type EngineRequest = (method: 'GET' | 'DELETE', path: string) => Promise<string>;
 
 const COMPOSE_PROJECT = 'com.docker.compose.project';
+/** Reported for one volume. */
+const LATE_WRITES_MAX = 20;
 
 async function find<T>(request: EngineRequest, path: string): Promise<T | null> {
   try {
@@ -43,6 +47,20 @@ function isTask({ Labels }: Dockerode.ContainerInfo, nodeId: string): boolean {
 
 function isTaskOf(container: Dockerode.ContainerInfo, nodeId: string, stack: string): boolean {
   return isTask(container, nodeId) && container.Labels[STACK_LABEL] === stack;
+}
+
+/** Tasks inherit the project's label from images that Compose built; only its containers have the hash. */
+function isOfCompose({ Labels }: Dockerode.ContainerInfo, project: string): boolean {
+  return Labels[COMPOSE_PROJECT] === project && 'com.docker.compose.config-hash' in Labels;
+}
+
+/** The paths that Compose's containers of the project, running or not, bind for writing. */
+export async function composeBinds(request: EngineRequest, project: string): Promise<string[]> {
+  const filters = encodeURIComponent(JSON.stringify({ label: [`${COMPOSE_PROJECT}=${project}`] }));
+  const found = await find<Dockerode.ContainerInfo[]>(request, `/containers/json?all=1&filters=${filters}`);
+  return (found ?? [])
+    .filter((one) => isOfCompose(one, project))
+    .flatMap(({ Mounts }) => Mounts.flatMap(({ Type, RW, Source }) => (Type === 'bind' && RW ? Source : [])));
 }
 
 function nameOf({ Names, Id }: Dockerode.ContainerInfo): string {
@@ -84,14 +102,15 @@ export async function engineInventory(
     const info = await find<InspectedImage>(request, `/images/${name}/json`);
     if (info !== null) images.push(heldImage(name, info));
   }
-  // Tasks inherit the project's label from images that Compose built; only its containers have the hash.
-  const runsCompose = others.some(
-    ({ Labels }) => Labels[COMPOSE_PROJECT] === stack && 'com.docker.compose.config-hash' in Labels,
-  );
+  const runsCompose = others.some((one) => isOfCompose(one, stack));
   const addresses = own.flatMap(({ NetworkSettings }) =>
     Object.values(NetworkSettings?.Networks ?? {}).map((one) => `${one.IPAddress}/${one.IPPrefixLen}`),
   );
-  return { volumes, images, addresses, runsCompose };
+  const late: string[] = [];
+  for (const one of all)
+    if (ownerOf(one) === stack && one.Name.startsWith(bundlePrefix(stack)) && one.Mountpoint)
+      late.push(...(await lateWrites(one.Mountpoint)).slice(0, LATE_WRITES_MAX));
+  return { volumes, images, addresses, runsCompose, lateWrites: late };
 }
 
 type InspectedImage = ImageInfo &

@@ -19,6 +19,7 @@ export interface EngineVolume extends Pick<Dockerode.VolumeInspectInfo, 'Name' |
   readonly Options?: Readonly<Record<string, string>> | null;
   readonly Labels?: Readonly<Record<string, string>> | null;
   readonly CreatedAt?: string;
+  readonly Mountpoint?: string;
 }
 
 /** The names that the engine gives. */

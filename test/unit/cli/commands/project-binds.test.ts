@@ -301,6 +301,40 @@ test('no new volume replaces a directory in which the removed project wrote', as
   assert.deepEqual(seen('db'), { '/d': '/srv/shop/data', '/o': 'shop_bind.other' });
 });
 
+test('up says once which directories start anew and where, and which nodes it could not ask', async (t) => {
+  const { cli, up } = await project(t, { 'conf/a': 'a', 'html/a': 'a' });
+  const upWith = (isCurrent: boolean, db: string[], alone: string[] = []): Promise<string> => {
+    cli.interceptors.set('volume.inventory', async (call) => {
+      const found = (await call()) as StackInventory;
+      const one = { ...found.nodes[0], hostname: 'one', isCurrent: true };
+      return { ...found, nodes: [one, { ...one, nodeId: 'other', hostname: 'two', isCurrent }] };
+    });
+    return up({ db, web: ['./out:/o'], alone });
+  };
+  const binds = ['./data:/d', './out:/o', './conf:/c', './html:/h:ro'];
+  assert.match(
+    await upWith(true, binds),
+    /^note: \.\/conf will start with only the sent files on node one; \.\/data, \.\/out will start empty on node one\. If /m,
+  );
+  assert.doesNotMatch(await upWith(false, binds), /will start/);
+  assert.match(
+    await upWith(false, binds, ['./more:/m']),
+    /^warning: \.\/more will start empty on the node that gets the task\. Could not ask two for earlier data/m,
+  );
+});
+
+test('up ends by naming the replaced files that a service wrote', async (t) => {
+  const { cli, up } = await project(t, { 'conf/a': 'a' });
+  cli.interceptors.set('volume.inventory', (first) => {
+    cli.interceptors.set('volume.inventory', async (call) => {
+      const found = (await call()) as StackInventory;
+      return { ...found, nodes: found.nodes.map((node) => ({ ...node, lateWrites: ['/v/replaced/a'] })) };
+    });
+    return first();
+  });
+  assert.match(await up({ web: ['./conf:/c'] }), /warning: a service wrote to sent .*: \/v\/replaced\/a\n/);
+});
+
 test('an empty directory becomes one volume, and stays it when it fills or up runs on the node', async (t) => {
   const { cli, at, write, spec, seen, up, upLocally } = await project(t, { 'out/.gitkeep': '' });
   const binds = { db: { user: '70', volumes: ['./data:/d', './out:/o'] }, web: ['./data/pub:/p:ro'] };

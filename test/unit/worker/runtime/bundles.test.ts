@@ -197,3 +197,12 @@ test('an interrupted update is named, also after a rollback, and its advice repa
   assert.deepEqual(seen(), { conf: '1' });
   assert.equal(await send({ conf: '1' }), '');
 });
+
+test('a volume that cannot keep replaced files is not changed under a writer', async () => {
+  const { volume, send, seen } = aVolume();
+  volume.isBusy = () => Promise.resolve(true);
+  assert.deepEqual([await send({ a: '1' }), await send({ a: '1' })], ['', '']);
+  for (const files of [{ a: '2' }, { a: '1', b: '1' }, {}] as Files[])
+    assert.match(await send(files), /no file was updated, because another container can write/);
+  assert.deepEqual(seen(), { a: '1' });
+});

@@ -50,7 +50,7 @@ export function requireDispensable(use: BindUse, deployed: readonly ServiceSpec[
     );
 }
 
-/** Throws if a new volume would take the place of what the project wrote on a node, before a `down`. */
+/** Throws if a new volume would take the place of what the project wrote on a node, under Compose or before a `down`. */
 export function requireNoEarlierData(
   use: BindUse,
   { nodes }: StackInventory,

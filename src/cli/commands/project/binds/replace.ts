@@ -60,7 +60,7 @@ interface Treatment {
 export function replaceBinds(
   plan: StackPlan,
   facts: BindFacts,
-): { readonly plan: StackPlan; readonly lines: readonly string[] } {
+): { readonly plan: StackPlan; readonly lines: readonly string[]; readonly roots: readonly Root[] } {
   const uses = bindUses(plan);
   if (facts.isRemote) uses.forEach(requireInProject);
   const scene: Scene = { ...facts, plan, uses, roots: chooseRoots(plan, uses, facts), bundles: new Map() };
@@ -73,7 +73,7 @@ export function replaceBinds(
   const absolute = [...absoluteSources(plan)];
   if (facts.isRemote && absolute.length > 0)
     lines.push(`note: ${listed(absolute)}: on the node; nothing is sent`);
-  return { plan: treatments.length === 0 ? plan : treated(plan, treatments), lines };
+  return { plan: treatments.length === 0 ? plan : treated(plan, treatments), lines, roots: scene.roots };
 }
 
 function listed(names: readonly string[]): string {

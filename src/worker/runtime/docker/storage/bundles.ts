@@ -24,10 +24,10 @@ import { bundleEntrySchema, type SentFile, sentFilesSchema } from '../../../../m
 import type { Entry } from '../../artifacts/entries.ts';
 
 /** Beside the root, where no container sees it. */
-const RECORD = 'sent.json';
+export const RECORD = 'sent.json';
 /** What an update is about to write. It is emptied at the end. */
 const JOURNAL = 'writing.json';
-const DIRECTORY = 'directory';
+export const DIRECTORY = 'directory';
 
 export interface StoredFile {
   /** `other`: a special file, or one that is too large to have been sent. */
@@ -40,6 +40,8 @@ export interface BundleVolume {
   write(entries: readonly Entry[]): Promise<void>;
   /** Removes a file or an empty directory. Resolves to whether it could. */
   remove(path: string): Promise<boolean>;
+  /** Whether a change now could destroy what a container is writing. */
+  isBusy?(): Promise<boolean>;
 }
 
 export async function readBundle(parts: readonly Uint8Array[]): Promise<BundleEntry[]> {
@@ -55,7 +57,7 @@ export async function readBundle(parts: readonly Uint8Array[]): Promise<BundleEn
   }
 }
 
-function digestOf({ type, content }: StoredFile): string {
+export function digestOf({ type, content }: StoredFile): string {
   return type === 'directory' ? DIRECTORY : `${type}:${hash('sha256', content, 'base64')}`;
 }
 
@@ -90,11 +92,14 @@ function interruptionText(names: readonly string[]): string {
   return `no file was updated, because ${listed(names)} may be incomplete after an interrupted update. Move the node's copy away, then run "swarmd up --force-recreate"`;
 }
 
+const BUSY_TEXT =
+  'no file was updated, because another container can write to the volume, and swarmd lacks root access to its directory. Run "swarmd compose stop", then "swarmd up"';
+
 function recordIn(file: StoredFile | null): Map<string, SentFile> {
   return new Map(sentFilesSchema.safeParse(tryParseJson(file?.content.toString() ?? '')).data);
 }
 
-function recordEntry(name: string, files: Iterable<[string, SentFile]>): Entry {
+export function recordEntry(name: string, files: Iterable<[string, unknown]>): Entry {
   return { name, type: 'file', mode: 0o600, content: fileContent(Buffer.from(JSON.stringify([...files]))) };
 }
 
@@ -122,11 +127,13 @@ export async function unpackBundle(
   const absent = new Set<string>();
   for (const { name } of entries)
     if (needed.has(join(BUNDLE_ROOT, name)) && (await digestAt(name)) === null) absent.add(name);
-  const refuse = (names: readonly string[]): string[] => {
-    const cut = names.filter((name) => unfinished.has(name));
-    const text = cut.length > 0 ? interruptionText(cut) : conflictText(names);
+  const giveUp = (text: string): string[] => {
     if (absent.size > 0) throw failedPrecondition(text);
     return [text];
+  };
+  const refuse = (names: readonly string[]): string[] => {
+    const cut = names.filter((name) => unfinished.has(name));
+    return giveUp(cut.length > 0 ? interruptionText(cut) : conflictText(names));
   };
   const next = new Map(record);
   const writes: BundleEntry[] = [];
@@ -159,6 +166,8 @@ export async function unpackBundle(
   const gone = [...record.keys()].filter(
     (name) => !names.has(name) && parentsOf(name).some((parent) => names.has(parent)),
   );
+  if (stored !== null && writes.length + gone.length > 0 && (await volume.isBusy?.()))
+    return giveUp(BUSY_TEXT);
   const kept = await removeUnchanged(volume, [...gone, ...retyped], record, digestAt);
   if (retyped.some((name) => kept.includes(name))) return refuse(retyped);
   for (const name of gone) next.delete(name);

@@ -28,7 +28,7 @@ import { invalidArgument, SwarmdError, systemErrorCode } from '../../../../base/
 export const SUBPATHS_ROOT = '/run/swarmd-subpaths';
 
 /** From the Linux headers. It opens any kind of file without effect, even a pipe or a device. */
-const O_PATH = 0o10000000;
+export const O_PATH = 0o10000000;
 
 /** Runs a program of util-linux. `fd` becomes its descriptor 3. Returns its error; null if it succeeded. */
 async function attempt(program: string, args: readonly string[], fd?: number): Promise<string | null> {
@@ -91,12 +91,20 @@ export async function openBeneath(volume: string, subpath: string): Promise<File
   return handle;
 }
 
+/** Gives `work` a path for `subpath` whose directories no container can redirect. */
+export async function atPath<T>(
+  volume: string,
+  subpath: string,
+  work: (path: string) => Promise<T>,
+): Promise<T> {
+  await using parent = await openBeneath(volume, dirname(subpath));
+  return await work(`/proc/self/fd/${parent.fd}/${basename(subpath)}`);
+}
+
 /** Removes a file or an empty directory, which the engine's API cannot. Resolves to whether it could. */
 export async function removeBeneath(volume: string, subpath: string): Promise<boolean> {
   try {
-    await using parent = await openBeneath(volume, dirname(subpath));
-    const path = `/proc/self/fd/${parent.fd}/${basename(subpath)}`;
-    await unlink(path).catch(() => rmdir(path));
+    await atPath(volume, subpath, (path) => unlink(path).catch(() => rmdir(path)));
     return true;
   } catch {
     return false;

@@ -51,6 +51,7 @@ import {
   TASK_VOLUME_PREFIX,
   withBoundSubpaths,
 } from './plan.ts';
+import { canKeepReplaced, keepingReplaced } from './replaced-files.ts';
 
 /** On a task volume over whose directory the daemon mounts a tmpfs. */
 const MEMORY_LABEL = 'swarmd.memory';
@@ -275,6 +276,9 @@ export class TaskStorage {
     const entries = await readBundle(parts);
     // Half of a file would look like a service's change, so only the reads before it can be cancelled.
     const lasting = { ...job, signal: new AbortController().signal };
+    const isLocal = this.#engine.host.startsWith('unix:');
+    const canKeep = isLocal && (await canKeepReplaced(Mountpoint));
+    const writers = (): Promise<string[]> => this.#writersOf(Name, lasting.signal);
     return await withHelper(lasting, volumeMounts([Name]), (helper) => {
       const volume: BundleVolume = {
         read: (path) => {
@@ -282,11 +286,32 @@ export class TaskStorage {
           return helper.read(Name, path, SENT_BYTES_MAX);
         },
         write: (some) => helper.write(Name, some),
-        remove: async (path) =>
-          this.#engine.host.startsWith('unix:') && (await removeBeneath(Mountpoint, path)),
+        remove: async (path) => isLocal && (await removeBeneath(Mountpoint, path)),
       };
-      return unpackBundle(volume, entries, mounted);
+      const unpack = (into: BundleVolume): Promise<string[]> => unpackBundle(into, entries, mounted);
+      return canKeep
+        ? keepingReplaced(volume, Mountpoint, writers, unpack)
+        : unpack({ ...volume, isBusy: async () => (await writers()).length > 0 });
     });
+  }
+
+  /** The ids of the containers, tasks or not, that can write to the volume now or once they start. */
+  async #writersOf(volume: string, signal: AbortSignal): Promise<string[]> {
+    const query = new URLSearchParams({ all: '1', filters: JSON.stringify({ volume: [volume] }) });
+    const found = await this.#engine.json<Dockerode.ContainerInfo[]>(
+      'GET',
+      `/containers/json?${query.toString()}`,
+      signal,
+    );
+    return found
+      .filter(({ State, Labels }) => State !== 'exited' && !(State === 'created' && OWNER_LABEL in Labels))
+      .filter(({ Mounts }) =>
+        // A masked mount stands for a subpath that is bound, perhaps for writing.
+        Mounts.some(
+          ({ Name, RW, Destination }) => Name === volume && (RW || Destination.startsWith(MASKED_VOLUMES)),
+        ),
+      )
+      .map(({ Id }) => Id);
   }
 
   /** It follows the container's creation, in which the engine gives an empty volume the owner of the image's directory. */
