@@ -10,6 +10,7 @@ import {
   type EngineRequest,
   removeEngineVolume,
 } from '../worker/runtime/docker/inventory.ts';
+import { usedImages } from '../worker/runtime/docker/used-images.ts';
 
 /** Adds the methods to the handlers of a node's connection to the leader. */
 export function withInventoryCalls(
@@ -24,8 +25,9 @@ export function withInventoryCalls(
   const calls: RpcHandlers['calls'] = {
     [INVENTORY_METHOD]: async (params, { signal }) => {
       const query = params as InventoryQuery;
+      const used = await usedImages(dataDir, query);
       const [held, ofCompose] = await Promise.all([
-        engineInventory(engine(signal), nodeId, query),
+        engineInventory(engine(signal), nodeId, query, used),
         composeBinds(engine(signal), query.stack),
       ]);
       return { ...held, boundPaths: await boundPaths(dataDir, query.stack, ofCompose) };

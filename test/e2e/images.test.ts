@@ -45,8 +45,8 @@ for (const [index, store] of ['classic', 'containerd'].entries()) {
       `unix://${engine.socketPath}`,
     );
 
-    const build = (version: string) =>
-      importImage(engine.socketPath, IMAGE, [...rootEntries(), ...busyboxEntries()], {
+    const build = (version: string, image = IMAGE) =>
+      importImage(engine.socketPath, image, [...rootEntries(), ...busyboxEntries()], {
         command: ['/bin/sh', '-c', `echo version-${version}; exec sleep 3600`],
         environment: { PATH: '/bin' },
       });
@@ -66,6 +66,34 @@ for (const [index, store] of ['classic', 'containerd'].entries()) {
     await build('new');
     await docker('push', IMAGE);
     await docker('tag', '127.0.0.1:5000/app:old', IMAGE);
+
+    await t.test('a project keeps its image across down', async () => {
+      const image = '127.0.0.1:5000/db:latest';
+      const file = join(host.directory, 'compose.yaml');
+      writeFileSync(
+        file,
+        JSON.stringify({
+          name: 'shop',
+          services: { db: { image, stop_signal: 'KILL', network_mode: 'none' } },
+        }),
+      );
+      const cycle = async (...flags: string[]) => {
+        await daemon.run('compose', '-f', file, 'up', '--no-wait', ...flags);
+        const [task] = await daemon.waitForRunning('shop_db', 1);
+        await daemon.run('compose', '-f', file, 'down');
+        return task?.spec.container.image;
+      };
+      const publish = async (version: string) => {
+        await build(version, image);
+        await docker('push', image);
+        await docker('rmi', image);
+      };
+      await publish('first');
+      const first = await cycle();
+      await publish('second');
+      assert.equal(await cycle(), first);
+      assert.notEqual(await cycle('--pull', 'always'), first);
+    });
 
     await t.test('a pinned service gets the new image and its platform', async () => {
       const { version, task } = await run('pinned');

@@ -93,12 +93,25 @@ export interface HeldImage {
   readonly changedAt: number;
   /** Its tags as a cluster image. */
   readonly clusterTags: readonly string[];
+  /** Its digests in the registry that its name refers to. */
+  readonly digests?: readonly string[];
+}
+
+/** What a stack last ran on a node for a tag. */
+export interface UsedImage {
+  /** The tag with a digest. */
+  readonly image: string;
+  /** By that node's clock. */
+  readonly usedAt: number;
+  /** Whether the engine still has it. */
+  readonly isHeld: boolean;
 }
 
 /** What a node's engine has. */
 export interface EngineInventory {
   readonly volumes: readonly HeldVolume[];
   readonly images: readonly HeldImage[];
+  readonly usedImages?: readonly UsedImage[];
   /** The IPv4 addresses of the stack's running containers, with their prefix lengths. */
   readonly addresses: readonly string[];
   /** Whether Docker Compose runs a project of the stack's name. */

@@ -1,9 +1,12 @@
 /** Keeps a project on its images when their tags move. Under Compose only a pull upgrades `postgres:latest`. */
+import { withoutDigest } from '../../../model/image-reference.ts';
 import { clusterDigest } from '../../../model/images/reference.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import type { NodeInventory } from '../../../model/stack/project.ts';
+import { pinsOf } from '../../../stacks/plan/project/members.ts';
 import type { SwarmdCommand } from '../../command.ts';
-import type { CliEnv } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withImage } from '../../image-digest.ts';
 import { printError } from '../../output/format.ts';
 import { type DeployOptions, deployOptionsOf } from '../stack/deploy-options.ts';
@@ -11,58 +14,125 @@ import { clusterLevel } from '../stack/managers.ts';
 import { takeInventory } from './inventory.ts';
 
 const imageOf = (spec: ServiceSpec): string => spec.task.container.image;
-const tagOf = (spec: ServiceSpec): string | undefined => spec.labels[STACK_IMAGE_LABEL];
+const tagOf = (spec: ServiceSpec): string => spec.labels[STACK_IMAGE_LABEL] ?? '';
 const isOfRegistry = (spec: ServiceSpec): boolean =>
   imageOf(spec).includes('@') && clusterDigest(imageOf(spec)) === null;
 
-/** The command's options. Unless a flag says otherwise, a deployed tag gets its newer image only if a node has that. */
+/** What a tag has meant so far. */
+interface Earlier {
+  readonly image: string;
+  /** `pulled`: a node has the newer image. `gone`: none has this one. */
+  readonly state: 'deployed' | 'held' | 'pulled' | 'gone';
+  readonly platforms?: ServiceSpec['task']['placement']['platforms'];
+}
+
+/** The command's options. Unless a flag says otherwise, a tag gets its newer image only if a node has that. */
 export function projectOptionsOf(cli: CliEnv, command: SwarmdCommand): DeployOptions {
   const options = deployOptionsOf(cli, command);
-  if (command.getOptionValue('resolveImage') !== undefined) return options;
+  const { pull, resolveImage } = command.opts<{ pull?: string; resolveImage?: string }>();
+  const avoidsPulls = pull === 'missing' || pull === 'never';
+  if (resolveImage !== undefined && !(avoidsPulls && resolveImage === 'changed')) return options;
+  // Scripts rely on the shortcut to deploy what they have pushed.
+  const keeps = avoidsPulls || command.parent?.name() === 'compose';
   const withImages: DeployOptions['withImages'] = async (api, written, existing) => {
     const services = await options.withImages(api, written, existing);
-    const moved = movedTags(
+    const moved = await movedTags(
+      api,
       services,
       existing.map(({ spec }) => spec),
     );
-    const [first] = moved.keys();
-    if (first === undefined) return services;
-    const query = {
-      stack: first.labels[STACK_LABEL] ?? '',
-      volumes: [],
-      images: [...new Set(moved.keys().map(imageOf))],
-    };
-    const { nodes } = await takeInventory(api, query, await clusterLevel(api));
-    const pulled = new Set(nodes.flatMap(({ images }) => images.map(({ name }) => name)));
-    for (const spec of moved.keys()) if (pulled.has(imageOf(spec))) moved.delete(spec);
-    if (moved.size === 0) return services;
-    const tags = [...new Set(moved.keys().map(tagOf))].join(', ');
-    // Scripts rely on the shortcut to deploy what they have pushed.
-    if (command.parent?.name() !== 'compose') {
-      printError(cli, `warning: upgrading to the registry's newer ${tags}; "swarmd compose up" would not`);
-      return services;
-    }
-    printError(cli, `note: keeping the deployed ${tags}; "up --pull always" upgrades to the registry's`);
+    announce(cli, [...moved.values()], keeps);
+    if (!keeps) return services;
+    const held = written.flatMap((spec) => {
+      const earlier = moved.get(spec.name);
+      return earlier?.state === 'held' ? withImage(spec, earlier) : [];
+    });
+    // The earlier image may have other platforms.
+    const resolved = held.length === 0 ? [] : await options.withImages(api, held, []);
     return services.map((spec) => {
-      const old = moved.get(spec);
-      return old ? withImage(spec, { image: imageOf(old), platforms: old.task.placement.platforms }) : spec;
+      const earlier = moved.get(spec.name);
+      if (earlier?.state === 'deployed') return withImage(spec, earlier);
+      return resolved.find(({ name }) => name === spec.name) ?? spec;
     });
   };
   return { ...options, withImages };
 }
 
-/** The services whose tag is deployed with another digest, each with that spec: its own, or else a sibling's. */
-function movedTags(
+function announce(cli: CliEnv, moved: readonly Earlier[], keeps: boolean): void {
+  for (const [state, group] of Map.groupBy(moved, (one) => one.state)) {
+    const images = [...new Set(group.map(({ image }) => image))];
+    const tags = [...new Set(images.map(withoutDigest))].join(', ');
+    const upgrading = `upgrading to the registry's newer ${tags}`;
+    if (state === 'pulled') printError(cli, `note: ${upgrading}, which a node has pulled`);
+    else if (state === 'gone')
+      printError(
+        cli,
+        `warning: ${upgrading}; the project last ran ${images.join(', ')}, which its node no longer has`,
+      );
+    else if (!keeps) printError(cli, `warning: ${upgrading}; "swarmd compose up" would not`);
+    else {
+      const whose = state === 'held' ? "nodes'" : state;
+      printError(cli, `note: keeping the ${whose} ${tags}; "up --pull always" upgrades to the registry's`);
+    }
+  }
+}
+
+/** By service, the other image that its tag has meant: for itself, for a sibling, or else on the nodes. */
+async function movedTags(
+  api: ApiConnection,
   services: readonly ServiceSpec[],
   deployed: readonly ServiceSpec[],
-): Map<ServiceSpec, ServiceSpec> {
+): Promise<Map<string, Earlier>> {
   const byTag = Map.groupBy(deployed.filter(isOfRegistry), tagOf);
-  const moved = new Map<ServiceSpec, ServiceSpec>();
-  for (const spec of services) {
-    if (!isOfRegistry(spec) || spec.task.container.pullPolicy === 'always') continue;
-    const users = byTag.get(tagOf(spec) ?? '') ?? [];
+  const open = services.flatMap((spec) => {
+    const { image, pullPolicy } = spec.task.container;
+    if (image === '' || pullPolicy !== undefined || withoutDigest(image) !== tagOf(spec)) return [];
+    if (!isOfRegistry(spec))
+      return image.includes('@') || deployed.some(({ name }) => name === spec.name)
+        ? []
+        : { spec, old: undefined };
+    const users = byTag.get(tagOf(spec)) ?? [];
     const old = users.find(({ name }) => name === spec.name) ?? users[0];
-    if (old !== undefined && imageOf(old) !== imageOf(spec)) moved.set(spec, old);
+    return old !== undefined && imageOf(old) === image ? [] : { spec, old };
+  });
+  const moved = new Map<string, Earlier>();
+  const stack = open[0]?.spec.labels[STACK_LABEL];
+  if (stack === undefined) return moved;
+  const images = [...new Set(open.flatMap(({ spec }) => [imageOf(spec), tagOf(spec)]))];
+  const { nodes } = await takeInventory(api, { stack, volumes: [], images }, await clusterLevel(api));
+  const pulled = new Set(nodes.flatMap((node) => node.images.map(({ name }) => name)));
+  for (const { spec, old } of open) {
+    const isPulled = pulled.has(imageOf(spec));
+    const earlier: Earlier | undefined = old
+      ? {
+          image: imageOf(old),
+          platforms: old.task.placement.platforms,
+          state: isPulled ? 'pulled' : 'deployed',
+        }
+      : onNodes(spec, nodes, isPulled);
+    if (earlier === undefined || earlier.image === imageOf(spec)) continue;
+    // Without the registry's answer, no newer image is known.
+    if (isOfRegistry(spec) || (earlier.state === 'held' && !isPulled)) moved.set(spec.name, earlier);
   }
   return moved;
+}
+
+/** What the project ran or an engine has tagged, whichever is later. The node with the service's data comes first. */
+function onNodes(spec: ServiceSpec, nodes: readonly NodeInventory[], isPulled: boolean): Earlier | undefined {
+  const tag = tagOf(spec);
+  const found: (Earlier & { readonly at: number; readonly isHome: boolean })[] = [];
+  for (const { nodeId, images, usedImages = [] } of nodes) {
+    const isHome = pinsOf(spec).includes(nodeId);
+    const used = usedImages.find(({ image }) => withoutDigest(image) === tag);
+    if (used !== undefined) {
+      const state = used.isHeld ? 'held' : 'gone';
+      found.push({ image: used.image, state: isPulled ? 'pulled' : state, at: used.usedAt, isHome });
+    }
+    const { digests = [], changedAt = 0 } =
+      images.find(({ name, isLocal }) => name === tag && !isLocal) ?? {};
+    const references = digests.map((digest) => `${tag}@${digest}`);
+    const image = references.find((one) => one === imageOf(spec)) ?? references[0];
+    if (image !== undefined) found.push({ image, state: 'held', at: changedAt, isHome });
+  }
+  return found.toSorted((a, b) => Number(b.isHome) - Number(a.isHome) || b.at - a.at)[0];
 }

@@ -148,11 +148,10 @@ async function prepare(
   for (const one of changes)
     if (one.action !== 'keep') printError(cli, `${one.action}d ${one.kind} ${one.name}`);
   const existing = await api.call('service.list', { stack: plan.name });
-  const services = await options.withImages(
-    api,
-    [specOf(plan, name)],
-    flags.pull === 'always' ? [] : existing,
-  );
+  const own = [specOf(plan, name)];
+  const services = await (flags.pull === 'always'
+    ? options.withImages(api, own.map(alwaysPulled), [])
+    : options.withImages(api, own, existing));
   const networks = await api.call('network.list', { stack: plan.name });
   const { definition } = replaceBridges({ ...plan, services }, { networks, services: existing });
   // A policy that was added to the deployed service restricts the job too.
@@ -201,4 +200,8 @@ async function nodeConstraints(
   throw failedPrecondition(
     `the path of --volume is on this node, but the data of ${name} is on another; pass the files through standard input or output`,
   );
+}
+
+function alwaysPulled(spec: ServiceSpec): ServiceSpec {
+  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, pullPolicy: 'always' } } };
 }

@@ -1,12 +1,12 @@
 /**
  * Asks every node what it holds of a stack.
  * Invariant: a caller with stack patterns learns only of volumes that the stack may mount, and only an admin learns the
- * names of containers and which images an engine has, apart from versions of those that the stack runs.
+ * names of containers and which images an engine has, apart from versions of those that the stack runs or ran.
  */
 import { Semaphore } from '../../../base/semaphore.ts';
 import { isInScope } from '../../../model/access/caller.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
-import { imageReferenceProblem } from '../../../model/image-reference.ts';
+import { imageReferenceProblem, withoutDigest } from '../../../model/image-reference.ts';
 import { type ClusterNode, STACK_IMAGE_LABEL, type VolumeLocation } from '../../../model/objects.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
 import {
@@ -42,23 +42,29 @@ export async function stackInventory(
       foreignVolume(state, stack, name) === null ||
       state.isGranted(stack, need('volume', name).grant),
   );
-  const seesEngine = isPermitted(caller, 'engine.read');
-  const tags = new Set(objectsOf(view, stack).services.map(({ spec }) => spec.labels[STACK_IMAGE_LABEL]));
-  const isVisible = (image: string): boolean =>
-    seesEngine || (image.includes('@') && tags.has(image.split('@')[0]));
   const query = {
     stack,
     volumes: searched,
-    images: images.filter((image) => isVisible(image) && imageReferenceProblem(image) === null),
+    images: images.filter((image) => imageReferenceProblem(image) === null),
   };
   const known = Map.groupBy(view.all('volume'), volumeName);
   const inFlight = new Semaphore(QUERIES_IN_FLIGHT_MAX);
-  const nodes = await Promise.all(
+  const answers = await Promise.all(
     Array.from(view.all('node'), async (node) => {
       const answer = await inFlight.run(signal, () => ask(context, node, query, signal));
       return answer ?? lastKnown(context, node, query, known);
     }),
   );
+  const tags = new Set([
+    ...objectsOf(view, stack).services.map(({ spec }) => spec.labels[STACK_IMAGE_LABEL]),
+    ...answers.flatMap(({ usedImages = [] }) => usedImages.map(({ image }) => withoutDigest(image))),
+  ]);
+  const isVisible = (image: string): boolean =>
+    isPermitted(caller, 'engine.read') || (image.includes('@') && tags.has(withoutDigest(image)));
+  const nodes = answers.map((node) => ({
+    ...node,
+    images: node.images.filter(({ name }) => isVisible(name)),
+  }));
   const names = [...new Set([...searched, ...nodes.flatMap((node) => node.volumes.map(({ name }) => name))])];
   const records = names
     .flatMap((name) => known.get(name) ?? [])

@@ -3,6 +3,7 @@ import { hash } from 'node:crypto';
 import type Dockerode from 'dockerode';
 import { failedPrecondition, hasCode } from '../../../base/errors.ts';
 import { type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
+import { repositoryOf } from '../../../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { isLocalStorage } from '../../../model/placement/local-volumes.ts';
@@ -14,6 +15,7 @@ import {
   type InventoryQuery,
   parseAnonymous,
   foreignReason,
+  type UsedImage,
 } from '../../../model/stack/project.ts';
 import { ADOPTED_LABEL } from './anonymous-volumes.ts';
 import { NODE_LABEL, TASK_LABEL } from './container-options.ts';
@@ -71,6 +73,7 @@ export async function engineInventory(
   request: EngineRequest,
   nodeId: string,
   query: InventoryQuery,
+  used: readonly Omit<UsedImage, 'isHeld'>[] = [],
 ): Promise<EngineInventory> {
   const { stack } = query;
   const running = JSON.parse(await request('GET', '/containers/json')) as Dockerode.ContainerInfo[];
@@ -102,6 +105,9 @@ export async function engineInventory(
     const info = await find<InspectedImage>(request, `/images/${name}/json`);
     if (info !== null) images.push(heldImage(name, info));
   }
+  const usedImages: UsedImage[] = [];
+  for (const one of used)
+    usedImages.push({ ...one, isHeld: (await find(request, `/images/${one.image}/json`)) !== null });
   const runsCompose = others.some((one) => isOfCompose(one, stack));
   const addresses = own.flatMap(({ NetworkSettings }) =>
     Object.values(NetworkSettings?.Networks ?? {}).map((one) => `${one.IPAddress}/${one.IPPrefixLen}`),
@@ -110,7 +116,7 @@ export async function engineInventory(
   for (const one of all)
     if (ownerOf(one) === stack && one.Name.startsWith(bundlePrefix(stack)) && one.Mountpoint)
       late.push(...(await lateWrites(one.Mountpoint)).slice(0, LATE_WRITES_MAX));
-  return { volumes, images, addresses, runsCompose, lateWrites: late };
+  return { volumes, images, usedImages, addresses, runsCompose, lateWrites: late };
 }
 
 type InspectedImage = ImageInfo &
@@ -125,6 +131,9 @@ function heldImage(name: string, info: InspectedImage): HeldImage {
     architecture: Architecture,
     content: hash('sha256', JSON.stringify(parts)),
     changedAt: Math.max(...[Created, Metadata?.LastTagTime].map((time) => Date.parse(time ?? '') || 0)),
+    digests: (info.RepoDigests ?? []).flatMap((one) =>
+      repositoryOf(one) === repositoryOf(name) ? one.split('@').slice(1) : [],
+    ),
     clusterTags: (RepoTags ?? []).filter((tag) => tag.startsWith(CLUSTER_IMAGE_PREFIX)),
   };
 }

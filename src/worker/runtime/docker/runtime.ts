@@ -38,6 +38,7 @@ import { ContainerDownloads } from './storage/artifacts.ts';
 import { recordBoundPaths } from './bound-paths.ts';
 import { TaskStorage } from './storage/task-storage.ts';
 import { DockerTaskFiles } from './task-files.ts';
+import { recordUsedImage } from './used-images.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { TaskApi } from '../api-socket.ts';
 import type {
@@ -240,7 +241,10 @@ export class DockerRuntime implements Runtime {
       await this.#keepAnonymousVolumes(task, bare.body, signal);
     const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
     await this.#trackGarbage(task, 'volume', named);
-    if (this.#options.dataDir !== undefined) await recordBoundPaths(this.#options.dataDir, task);
+    if (this.#options.dataDir !== undefined) {
+      await recordBoundPaths(this.#options.dataDir, task);
+      await recordUsedImage(this.#options.dataDir, task);
+    }
     if (found !== null) await this.#containers.delete(found.id, signal);
     const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
     const mounted = await this.#files.mount({

@@ -20,6 +20,7 @@ import {
   type EngineRequest,
   removeEngineVolume,
 } from '../../../../src/worker/runtime/docker/inventory.ts';
+import { recordUsedImage, usedImages } from '../../../../src/worker/runtime/docker/used-images.ts';
 import { aCaller } from '../../../support/access/scene.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
@@ -72,11 +73,9 @@ async function site(t: TestContext) {
     const call = async (method: string, params: unknown) => {
       if (answers.has(method)) return answers.get(method);
       if (method.startsWith('image')) throw new Error('unreachable');
-      return await (method === INVENTORY_METHOD ? engineInventory : removeEngineVolume)(
-        request,
-        node.id,
-        params as never,
-      );
+      if (method !== INVENTORY_METHOD) return await removeEngineVolume(request, node.id, params as never);
+      const used = await usedImages(join(cli.cwd, node.id), params as never);
+      return await engineInventory(request, node.id, params as never, used);
     };
     connections.set(node.id, { ...aConnection(null), call });
   }
@@ -682,6 +681,40 @@ test('a tag that has moved upgrades a service only after a pull, on request, or 
   write({ db: {}, tool: { pull_policy: 'always' } });
   await up('5', 'compose', 'up');
   assert.equal(versions(), '45');
+});
+
+test('after down, a tag means the image that the nodes hold', async (t) => {
+  const { cli, store, vm, far, write, run, down } = await site(t);
+  const imageOf = (version: string) => `x@sha256:${version.repeat(64)}`;
+  const body = { Descriptor: { digest: imageOf('3').slice(2) } };
+  cli.askEngine = (path) => ({ status: path.startsWith('/distribution/') ? 200 : 404, body });
+  const runs = async (version: string, ...args: string[]): Promise<string> => {
+    const output = await run(0, ...args, '--no-wait');
+    assert.equal(store.byName('service', 'shop_db')?.spec.task.container.image, imageOf(version), output);
+    await down(0);
+    cli.node.plan();
+    return output;
+  };
+  write({ db: { volumes: ['data:/data'] } });
+  far.volumes.set('shop_data', OWN);
+  far.images.set('x', { RepoDigests: [imageOf('1')] });
+  vm.images.set('x', { RepoDigests: [imageOf('3')], Created: '2020-01-01' });
+  assert.match(await runs('1', 'compose', 'up'), /keeping the nodes' x;/);
+
+  const task = { id: 't', serviceAnnotations: { labels: OWN }, spec: { container: { image: imageOf('2') } } };
+  await recordUsedImage(join(cli.cwd, 'far'), task as never);
+  assert.match(await runs('3', 'compose', 'up'), /warning: upgrading .* last ran x@sha256:2/);
+  far.images.set(imageOf('2'), {});
+  await runs('2', 'compose', 'up');
+  cli.node.caller = aCaller('deployer');
+  await runs('2', 'compose', 'up');
+  await runs('2', 'compose', 'up', '--pull', 'missing');
+  await runs('3', 'compose', 'up', '--pull', 'always');
+  assert.match(await runs('3', 'up'), /warning: upgrading .* x; "swarmd compose up" would not/);
+  vm.images.set(imageOf('3'), {});
+  assert.match(await runs('3', 'compose', 'up'), /which a node has pulled/);
+  cli.askEngine = (path) => ({ status: path.startsWith('/distribution/') ? 500 : 404, body: null });
+  await runs('2', 'compose', 'up');
 });
 
 test('ports are not published from internal networks, unless they were deployed so', async (t) => {
