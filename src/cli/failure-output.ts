@@ -5,14 +5,15 @@
 import { stripVTControlCharacters } from 'node:util';
 import { timeLimit } from '../base/abort.ts';
 import { errorMessage } from '../base/errors.ts';
-import { isCommonWord } from '../model/access/masks.ts';
-import { indexValues, withoutValues } from '../model/access/value-search.ts';
+import { LogMasker } from '../model/access/log-masker.ts';
+import { indexValues } from '../model/access/value-search.ts';
 import type { ServiceView } from '../model/api.ts';
 import { secretIdsOf } from '../model/file-references.ts';
 import type { Task } from '../model/objects.ts';
 import { containersOf } from '../model/pod.ts';
 import type { ContainerSpec } from '../model/spec.ts';
 import { isUpToDate } from '../model/task-currency.ts';
+import type { LogRecord } from '../model/task-io.ts';
 import { hasEnded } from '../model/task-state.ts';
 import { shortId } from '../presentation/format.ts';
 import { holdsCredential } from '../stacks/plan/fields.ts';
@@ -76,15 +77,17 @@ export class FailureOutput {
     // An older manager refuses `hideSecrets`, so that nothing is shown.
     const hiding = secretIdsOf(task.spec).length > 0 && { hideSecrets: true };
     const params = { ref: task.id, follow: false, tail: LINES_MAX, sinceMs: null, ...hiding };
-    let text = '';
+    const hidden = indexValues(containersOf(task.spec).flatMap(credentialsOf));
+    const masker = new LogMasker([hidden], stripVTControlCharacters);
+    const records: LogRecord[] = [];
     for await (const batch of this.#api.serviceLogs(params, { signal: limit.signal })) {
       if (batch.kind === 'notice') throw new Error(batch.message);
-      for (const { line, partial } of batch.records) text += partial === true ? line : `${line}\n`;
+      records.push(...masker.push(batch.records));
     }
-    const hidden = indexValues(containersOf(task.spec).flatMap(credentialsOf));
-    const shown = withoutValues(stripVTControlCharacters(text), [hidden], {
-      isKnown: isCommonWord,
-    }).trimEnd();
+    const shown = [...records, ...masker.flush()]
+      .map(({ line }) => line)
+      .join('\n')
+      .trimEnd();
     if (shown === '') return [];
     const lines = shown.split(/\r*\n/).slice(-LINES_MAX);
     return [

@@ -16,7 +16,7 @@ export function secretIdsOf(spec: TaskSpec): readonly string[] {
   return containersOf(spec).flatMap(({ secrets }) => secrets.map(({ id }) => id));
 }
 
-/** Those that a task could quote. The parts of a bundle are megabytes of compressed bytes that it never sees. */
+/** Those that a task could quote as they are stored. The parts of a bundle are compressed. */
 export function quotableSecretIdsOf(spec: TaskSpec): readonly string[] {
   return containersOf(spec).flatMap(({ secrets }) =>
     secrets.flatMap((one) => (spec.runtime === 'docker' && bundleOf(one) !== null ? [] : one.id)),

@@ -27,8 +27,10 @@ export function indexValues(values: readonly string[]): ValueIndex {
 }
 
 export interface SearchOptions {
-  /** The text may quote something that was cut, at its end or before `…` or `: `. */
+  /** The text may quote something that was cut, at its end or before `…`, `...` or `: `. */
   readonly mayBeCut?: boolean;
+  /** The text may start in the middle of a value. */
+  readonly mayStartInside?: boolean;
   /** Whether a match stays. It gets the match with the rest of the words in which that starts and ends. */
   readonly isKnown?: (words: string) => boolean;
 }
@@ -37,12 +39,12 @@ export interface SearchOptions {
 export function withoutValues(
   text: string,
   indexes: readonly ValueIndex[],
-  { mayBeCut = false, isKnown }: SearchOptions = {},
+  { mayBeCut = false, mayStartInside = false, isKnown }: SearchOptions = {},
 ): string {
   let result = '';
   let done = 0;
   for (let at = 0; at < text.length; ) {
-    let length = 0;
+    let length = at === 0 && mayStartInside ? remainderLength(text, indexes) : 0;
     for (const index of indexes) length = Math.max(length, matchLength(index, text, at, mayBeCut));
     if (length > 0 && at + length > done && isKnown?.(wordsAround(text, at, at + length)) !== true) {
       if (at > done || result === '') result += text.slice(done, at) + MASK;
@@ -51,6 +53,24 @@ export function withoutValues(
     at += length >= CERTAIN_LENGTH ? length : 1;
   }
   return result + text.slice(done);
+}
+
+const reversed = (text: string): string => text.split('').reverse().join('');
+const reversedIndexes = new WeakMap<ValueIndex, ValueIndex>();
+
+/** The length of the longest end of a value with which the text starts. Read backwards, that is a value that was cut. */
+function remainderLength(text: string, indexes: readonly ValueIndex[]): number {
+  const backwards = reversed(text);
+  const all = indexes.map((index) =>
+    reversedIndexes.getOrInsertComputed(index, () => ({ forms: index.forms.map(reversed).sort() })),
+  );
+  for (let at = 0; at < text.length; ) {
+    let length = 0;
+    for (const index of all) length = Math.max(length, matchLength(index, backwards, at, true));
+    if (at + length === text.length) return length;
+    at += length >= CERTAIN_LENGTH ? length : 1;
+  }
+  return 0;
 }
 
 /** The length of the longest value that starts at `at`; 0 if none does. */
@@ -64,7 +84,7 @@ function matchLength({ forms }: ValueIndex, text: string, at: number, mayBeCut: 
     low = lowerBound(forms, low, high, length - 1, code);
     high = lowerBound(forms, low, high, length - 1, code + 1);
     if (low === high) break;
-    const isCut = mayBeCut && length >= CUT_LENGTH_MIN && /^(?:$|…|: )/.test(text.slice(end, end + 2));
+    const isCut = mayBeCut && length >= CUT_LENGTH_MIN && /^(?:$|…|\.{3}|: )/.test(text.slice(end, end + 3));
     if (isCut || length >= CERTAIN_LENGTH || forms[low]?.length === length) found = length;
   }
   return found;

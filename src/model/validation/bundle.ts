@@ -1,6 +1,7 @@
 /** The schemas of a bundle's entries, and of a volume's record of those that it was given. */
 import * as z from 'zod';
-import type { BundleEntry } from '../stack/bundle.ts';
+import { tryParseJson } from '../../base/json.ts';
+import { type BundleEntry, SENT_FILES_MAX } from '../stack/bundle.ts';
 import { isPathBelow } from './workload/volumes.ts';
 
 const name = z
@@ -8,7 +9,7 @@ const name = z
   .max(4_096)
   .refine((path) => path === '' || isPathBelow(path));
 
-export const bundleEntrySchema: z.ZodType<BundleEntry> = z.object({
+const bundleEntrySchema: z.ZodType<BundleEntry> = z.object({
   name,
   type: z.enum(['file', 'directory', 'symlink']),
   data: z.string(),
@@ -17,6 +18,13 @@ export const bundleEntrySchema: z.ZodType<BundleEntry> = z.object({
   gid: z.uint32(),
   isSeed: z.boolean(),
 });
+
+/** The entries of a decompressed bundle, each parsed when it is needed. Throws if it is invalid. */
+export function* bundleEntries(text: string): Generator<BundleEntry> {
+  const lines = text.split('\n', 2 * SENT_FILES_MAX);
+  if (lines.pop() !== '') throw new Error('it is incomplete or has too many files');
+  for (const line of lines) yield bundleEntrySchema.parse(tryParseJson(line));
+}
 
 export interface SentFile {
   readonly digest: string;

@@ -17,14 +17,14 @@ const CONFIG_TEXT_MAX = 4_096;
 const CREDENTIAL_WORD =
   /passw|passphrase|(?<!by|com)pass(?![a-z])|masterauth|secret|token|credential|apikey|accesskey|privatekey|authorization|(?<![a-z])(?:pwd?|keys?|salt|auth|dsn|cookie)(?![a-z])/i;
 /** A URL with a password, a private key, a bearer token, a password hash, and tokens with well-known prefixes. */
-const CREDENTIAL_VALUE =
+export const CREDENTIAL_VALUE =
   /:\/\/[^\s/:@]{0,256}:[^\s@]{1,256}@|PRIVATE KEY-----|\b(?:Bearer|Basic) \S{8}|\$(?:apr1|2[aby]|argon2\w{1,2})\$|\beyJ[\w-]{8,256}\.|\b(?:gh[pousr]_|github_pat_|glpat-|xox[abps]-|sk[-_]|AKIA)[\w-]{12}/;
 /** The name in `NAME=value`, `NAME: value` and `--NAME value`. */
 const ASSIGNED_NAME = /(?<![\w.-])(?:--([\w.-]{1,64})|([\w.-]{1,64})(?:["']? ?=|["']:|: ))/g;
 /** Fields whose members are named by the user. */
 const USER_KEYED: ReadonlySet<unknown> = new Set(['env', 'labels', 'options', 'driverOptions', 'headers']);
 
-function isCredentialName(name: string): boolean {
+export function isCredentialName(name: string): boolean {
   // By convention, these hold the path of a secret.
   return CREDENTIAL_WORD.test(name) && !/_FILE$/i.test(name);
 }

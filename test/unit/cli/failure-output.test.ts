@@ -7,6 +7,7 @@ import { withoutSecrets } from '../../../src/manager/api/streams/log-secrets.ts'
 import type { Role } from '../../../src/model/access/caller.ts';
 import type { ServiceLogsParams } from '../../../src/model/api.ts';
 import { MASK } from '../../../src/model/access/masks.ts';
+import type { LogRecord } from '../../../src/model/task-io.ts';
 import { TestCli } from '../../support/cli.ts';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { StackCluster, target } from '../../support/fixtures/stack-cluster.ts';
@@ -14,7 +15,7 @@ import { load } from '../../support/fixtures/stack-files.ts';
 
 async function failedDeploy(
   atomic: boolean,
-  log: () => readonly string[],
+  log: () => readonly (string | Partial<LogRecord>)[],
   role: Role = 'deployer',
 ): Promise<string> {
   const cluster = new StackCluster();
@@ -30,7 +31,11 @@ async function failedDeploy(
   });
   const serviceLogs = ({ ref, hideSecrets }: ServiceLogsParams) => {
     if (cluster.store.get('task', ref) === undefined) return [];
-    const batches = [{ kind: 'lines', taskId: ref, records: log().map((line) => ({ line })) }];
+    const batches = log().map((line) => ({
+      kind: 'lines',
+      taskId: ref,
+      records: [{ stream: 'stdout', ...(typeof line === 'string' ? { line } : line) }],
+    }));
     return hideSecrets === true ? withoutSecrets(batches as never, cluster, { role }) : batches;
   };
   const waiting = waitForStack(
@@ -66,6 +71,29 @@ for (const atomic of [false, true])
       `postgres refused ${MASK}`,
       `${MASK}, ${MASK}\\u0008`,
       `${'x'.repeat(400)}…`,
+    ]);
+  });
+
+for (const secret of ['opensesame', 'swordfish'])
+  test(`${secret} is hidden where records split it, and where it is cut`, async () => {
+    const printed = await failedDeploy(false, () => [
+      `${secret.slice(2)} began before the tail`,
+      { line: `a ${secret.slice(0, 5)}`, partial: true },
+      { line: 'between', stream: 'stderr' },
+      `${secret.slice(5)} b`,
+      { line: `${secret}\uFFFD`, bytes: btoa(`${secret}\xFF`) },
+      `near "${secret.slice(0, 7)}..."`,
+      'x'.repeat(394) + secret,
+      { line: `killed at ${secret.slice(0, 7)}`, partial: true },
+    ]);
+    assert.deepEqual(printed.match(/(?<=^ {2}\| ).*/gm), [
+      `${MASK} began before the tail`,
+      'between',
+      `a ${MASK} b`,
+      `${MASK}\uFFFD`,
+      `near "${MASK}..."`,
+      `${'x'.repeat(394)}${MASK.slice(0, 6)}…`,
+      `killed at ${MASK}`,
     ]);
   });
 

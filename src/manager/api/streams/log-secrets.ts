@@ -2,26 +2,36 @@
 import { stripVTControlCharacters } from 'node:util';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { type Caller, includesRole } from '../../../model/access/caller.ts';
-import { isCommonWord } from '../../../model/access/masks.ts';
-import { indexValues, type ValueIndex, withoutValues } from '../../../model/access/value-search.ts';
+import { LogMasker } from '../../../model/access/log-masker.ts';
+import { indexValues, type ValueIndex } from '../../../model/access/value-search.ts';
 import type { ServiceLogBatch } from '../../../model/api.ts';
 import { quotableSecretIdsOf } from '../../../model/file-references.ts';
-import type { SecretSpec } from '../../../model/spec.ts';
+import type { SecretSpec, TaskSpec } from '../../../model/spec.ts';
 import type { StateView } from '../../state/view.ts';
+import { isSent, sentCredentials } from './sent-credentials.ts';
 
 const indexes = new WeakMap<SecretSpec, ValueIndex>();
+const sentIndexes = new WeakMap<TaskSpec, Promise<ValueIndex>>();
 
-function secretsOf(view: StateView, taskId: string): ValueIndex[] {
+async function secretsOf(view: StateView, taskId: string): Promise<ValueIndex[]> {
   const task = view.get('task', taskId);
   if (task === undefined) throw failedPrecondition('the task was removed, so its secrets cannot be hidden');
-  return quotableSecretIdsOf(task.spec).map((id) => {
+  const specOf = (id: string): SecretSpec => {
     const spec = view.get('secret', id)?.spec;
     if (spec === undefined)
       throw failedPrecondition('a secret of the task was removed, so it cannot be hidden');
-    return indexes.getOrInsertComputed(spec, () =>
-      indexValues([Buffer.from(spec.data, 'base64').toString()]),
-    );
-  });
+    return spec;
+  };
+  return [
+    ...quotableSecretIdsOf(task.spec)
+      .filter((id) => !isSent(specOf(id)))
+      .map((id) =>
+        indexes.getOrInsertComputed(specOf(id), () =>
+          indexValues([Buffer.from(specOf(id).data, 'base64').toString()]),
+        ),
+      ),
+    await sentIndexes.getOrInsertComputed(task.spec, () => sentCredentials(task.spec, specOf)),
+  ];
 }
 
 /** The batches without the values of their tasks' secrets, and without the escape sequences that could split one. */
@@ -33,16 +43,20 @@ export async function* withoutSecrets(
   // A mask would confirm a guess that a viewer has made the task log. A deployer's tasks can read the secret anyway.
   if (!includesRole(role, 'deployer'))
     throw new SwarmdError('PERMISSION_DENIED', 'hiding secrets in logs needs the role deployer');
+  const tasks = new Map<string, { masker: LogMasker; last: Extract<ServiceLogBatch, { kind: 'lines' }> }>();
   for await (const batch of batches) {
     if (batch.kind !== 'lines') {
       yield batch;
       continue;
     }
-    const secrets = secretsOf(state.store, batch.taskId);
-    const records = batch.records.map((record) => ({
-      ...record,
-      line: withoutValues(stripVTControlCharacters(record.line), secrets, { isKnown: isCommonWord }),
-    }));
-    yield { ...batch, records };
+    const masker =
+      tasks.get(batch.taskId)?.masker ??
+      new LogMasker(await secretsOf(state.store, batch.taskId), stripVTControlCharacters);
+    tasks.set(batch.taskId, { masker, last: { ...batch, records: [] } });
+    yield { ...batch, records: masker.push(batch.records) };
+  }
+  for (const { masker, last } of tasks.values()) {
+    const records = masker.flush();
+    if (records.length > 0) yield { ...last, records };
   }
 }

@@ -80,8 +80,14 @@ export class TaskAccess {
     signal: AbortSignal,
     caller: Caller,
   ): AsyncGenerator<ServiceLogBatch> {
-    const batches = queryLogs(params, (one, either) => this.#resumedLogs(one, either, caller), signal);
-    return hideSecrets === true ? withoutSecrets(batches, this.#dependencies.stateMachine, caller) : batches;
+    // Masking comes first: a filter would drop some pieces of a split line.
+    const read = (one: ServiceLogsParams, either: AbortSignal): AsyncGenerator<ServiceLogBatch> => {
+      const batches = this.#resumedLogs(one, either, caller);
+      return hideSecrets === true
+        ? withoutSecrets(batches, this.#dependencies.stateMachine, caller)
+        : batches;
+    };
+    return queryLogs(params, read, signal);
   }
 
   async *#resumedLogs(

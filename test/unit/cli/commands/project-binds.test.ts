@@ -27,6 +27,8 @@ import {
 } from '../../../../src/stacks/plan/project/directory-volumes.ts';
 import { bundleOf } from '../../../../src/model/stack/bundle.ts';
 import { readBundle } from '../../../../src/worker/runtime/docker/storage/bundles.ts';
+import { withoutSecrets } from '../../../../src/manager/api/streams/log-secrets.ts';
+import { MASK } from '../../../../src/model/access/masks.ts';
 import { aCaller } from '../../../support/access/scene.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import { makeTask } from '../../../support/fixtures/worker.ts';
@@ -499,3 +501,39 @@ test('a service cannot lose a part of its bundle', async (t) => {
   }
   assert.deepEqual(spec('web').task.container.secrets, secrets);
 });
+
+for (const access of ['ro', 'rw'])
+  test(`logs hide the credentials in sent files (${access}), and keep the rest readable`, async (t) => {
+    const { cli, store, up } = await project(t, {
+      'etc/nginx.conf': 'lisen 80;\nproxy_pass http://backend/v1;\nssl_certificate_key /c/site.pem;\n',
+      'etc/site.pem': '-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYD\nK2VwBCIEIA\n-----END PRIVATE KEY-----\n',
+      'etc/redis.conf': 'port 6379\nrequirepass swordfish\n',
+      'etc/app.json': '{"user":"alice","password":"grüße 22","url":"pg://u:hunter22@h"}',
+      'etc/auth.js': 'const token = require("express");\nconst apiKey = "abcd1234";\n',
+      'etc/.htpasswd': 'bob:rqXexS6ZhobKA\neve:x\n',
+      phrase: 'correct horse\n',
+    });
+    await up({ web: [`./etc:/c:${access}`, `./phrase:/db-password:${access}`] });
+    cli.node.plan();
+    const [task] = store.all('task');
+    const readable = [
+      'unknown directive in "lisen 80;", "proxy_pass http://backend/v1;"',
+      'cannot load /c/site.pem for alice: require("express")',
+    ];
+    const hidden = [
+      'K2VwBCIEIA',
+      'swordfish',
+      'grüße 22',
+      'hunter22',
+      'abcd1234',
+      'rqXexS6ZhobKA',
+      'correct horse',
+    ];
+    const records = [...readable, ...hidden.map((one) => `got ${one}!`)].map((line) => ({ line }));
+    const batches = [{ kind: 'lines', taskId: task?.id, records }];
+    const shown = await Array.fromAsync(withoutSecrets(batches as never, { store }, { role: 'deployer' }));
+    assert.deepEqual(
+      shown.flatMap((one) => (one.kind === 'lines' ? one.records.map(({ line }) => line) : [])),
+      [...readable, ...hidden.map(() => `got ${MASK}!`)],
+    );
+  });

@@ -18,9 +18,8 @@ import {
   BUNDLE_ROOT,
   type BundleEntry,
   parentsOf,
-  SENT_FILES_MAX,
 } from '../../../../model/stack/bundle.ts';
-import { bundleEntrySchema, type SentFile, sentFilesSchema } from '../../../../model/validation/bundle.ts';
+import { bundleEntries, type SentFile, sentFilesSchema } from '../../../../model/validation/bundle.ts';
 import type { Entry } from '../../artifacts/entries.ts';
 
 /** Beside the root, where no container sees it. */
@@ -47,11 +46,7 @@ export interface BundleVolume {
 export async function readBundle(parts: readonly Uint8Array[]): Promise<BundleEntry[]> {
   try {
     const bytes = await promisify(gunzip)(Buffer.concat(parts), { maxOutputLength: BUNDLE_BYTES_MAX });
-    const lines = bytes.toString().split('\n', 2 * SENT_FILES_MAX);
-    if (lines.pop() !== '') throw new Error('it is incomplete or has too many files');
-    return lines
-      .map((line) => bundleEntrySchema.parse(tryParseJson(line)))
-      .sort((a, b) => (a.name < b.name ? -1 : 1));
+    return [...bundleEntries(bytes.toString())].sort((a, b) => (a.name < b.name ? -1 : 1));
   } catch (error) {
     throw invalidArgument(`invalid bundle of files; run "swarmd up" again: ${errorMessage(error)}`);
   }
