@@ -26,7 +26,7 @@ import {
 } from './core/assignments.ts';
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { type StoredRouting, tablesOf } from './core/routing-journal.ts';
-import { acknowledge, forget, nextReport, type StatusQueue, post } from './core/status-queue.ts';
+import { acknowledge, forget, isUrgent, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
 import { concealedEvent } from './core/variables/messages.ts';
 import { compareTaskStates } from '../model/task-state.ts';
@@ -386,7 +386,7 @@ export class Agent {
 
   #report(taskId: TaskId, status: TaskStatus): void {
     this.#statusQueue = post(this.#statusQueue, taskId, status);
-    this.#link?.reportSoon();
+    this.#link?.reportSoon({ isUrgent: isUrgent(this.#state, taskId, status) });
   }
 
   /** Lists a runtime's tasks at startup, periodically, and as soon as it recovers from an outage. */

@@ -177,8 +177,9 @@ export class ManagerLink {
   }
 
   /** Schedules a status report. */
-  reportSoon(): void {
-    this.#session?.reportIn(REPORT_DELAY_MS);
+  reportSoon({ isUrgent = false }: { readonly isUrgent?: boolean } = {}): void {
+    if (isUrgent) this.#session?.reportNow();
+    else this.#session?.reportIn(REPORT_DELAY_MS);
   }
 
   async #run(signal: AbortSignal): Promise<void> {

@@ -188,6 +188,13 @@ export class Session {
     });
   }
 
+  /** Brings a scheduled report forward. */
+  reportNow(): void {
+    this.#report?.cancel();
+    this.#report = null;
+    this.reportIn(0);
+  }
+
   async announce(what: 'restart' | 'leave'): Promise<void> {
     // Stop heartbeats first: one would now be rejected, and end the session before the response arrives.
     this.#close();

@@ -7,6 +7,7 @@
 import type { TaskId } from '../../model/ids.ts';
 import type { StatusReport } from '../../model/session/messages.ts';
 import type { TaskStatus } from '../../model/objects.ts';
+import type { WorkerState } from './local-task.ts';
 
 export type StatusQueue = ReadonlyMap<TaskId, TaskStatus>;
 export type StatusUpdates = StatusReport['updates'];
@@ -14,6 +15,18 @@ export type StatusUpdates = StatusReport['updates'];
 /** Adds or replaces the status of a task. */
 export function post(queue: StatusQueue, taskId: TaskId, status: TaskStatus): StatusQueue {
   return new Map(queue).set(taskId, status);
+}
+
+/**
+ * Whether a status is reported without the batching delay: an update's next step waits for it, and no operation in flight
+ * could add to the batch. `running` is always delayed, so that an immediate exit can still replace it.
+ */
+export function isUrgent({ tasks }: WorkerState, taskId: TaskId, { state }: TaskStatus): boolean {
+  return (
+    (state === 'ready' || state === 'shutdown') &&
+    state === tasks.get(taskId)?.task?.desiredState &&
+    tasks.values().every(({ busy }) => busy === null)
+  );
 }
 
 /** Drops the status of a task that no longer exists. */

@@ -7,10 +7,11 @@ import { silentLogger } from '../../../src/base/log.ts';
 import type { AssignmentMessage } from '../../../src/model/session/messages.ts';
 import { PartsWriter } from '../../../src/model/shared-parts.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { TaskStatus } from '../../../src/model/objects.ts';
+import type { Task, TaskStatus } from '../../../src/model/objects.ts';
 import { beginSession, noAssignments, receive } from '../../../src/worker/core/assignments.ts';
 import { checkedHealth, healthCommand, initialHealth } from '../../../src/worker/core/health.ts';
-import { acknowledge, forget, nextReport, post } from '../../../src/worker/core/status-queue.ts';
+import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
+import { acknowledge, forget, isUrgent, nextReport, post } from '../../../src/worker/core/status-queue.ts';
 import { limitWrites } from '../../../src/worker/runtime/process/sandbox/cgroup.ts';
 import { signalName } from '../../../src/worker/runtime/signal-name.ts';
 import { splitLines, LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
@@ -308,4 +309,25 @@ describe('output of processes', () => {
       ],
     );
   });
+});
+
+test('a status is urgent if the task is ready or shut down as desired, and the node is idle', () => {
+  const urgent = (
+    desiredState: Task['desiredState'],
+    state: TaskStatus['state'],
+    isOtherBusy = false,
+  ): boolean => {
+    const task = makeTask({ desiredState });
+    const event = { kind: 'assignments', complete: true, put: [task, makeTask()], remove: [] } as const;
+    const worker = reconcile(initialWorkerState(), event, 0).state;
+    const tasks = new Map(worker.tasks);
+    for (const [id, local] of tasks)
+      tasks.set(id, { ...local, busy: isOtherBusy && id !== task.id ? 'stop' : null });
+    return isUrgent({ ...worker, tasks }, task.id, { ...task.status, state });
+  };
+  assert.equal(urgent('ready', 'ready'), true);
+  assert.equal(urgent('shutdown', 'shutdown'), true);
+  assert.equal(urgent('shutdown', 'shutdown', true), false);
+  for (const state of ['ready', 'running', 'failed'] as const)
+    assert.equal(urgent('running', state), false, state);
 });

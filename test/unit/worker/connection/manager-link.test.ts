@@ -11,6 +11,7 @@ import {
   type RelayRequest,
 } from '../../../../src/model/session/reconnect.ts';
 import { ManagerLink, type ManagerLinkDependencies } from '../../../../src/worker/connection/manager-link.ts';
+import { REPORT_DELAY_MS } from '../../../../src/worker/connection/session.ts';
 import { FakeManager } from '../../../support/fakes/manager.ts';
 import { plainDescription } from '../../../support/fixtures/worker.ts';
 
@@ -22,6 +23,7 @@ function startLink(
   t: TestContext,
   addresses: readonly string[],
   connect: ManagerLinkDependencies['connect'],
+  nextReport: ManagerLinkDependencies['nextReport'] = () => [],
 ) {
   const clock = new ManualClock();
   const link = new ManagerLink(
@@ -35,7 +37,7 @@ function startLink(
       rpcAddress: '',
       description: () => plainDescription,
       onMessage: () => Promise.resolve(),
-      nextReport: () => [],
+      nextReport,
       onAcknowledged: () => {},
       onPartitioned: () => {},
     },
@@ -171,3 +173,26 @@ for (const [outcome, expected] of [
     assert.deepEqual([link.connected, leader.requests.length], [true, 1]);
   });
 }
+
+test('an urgent report replaces the one that is scheduled', async (t) => {
+  const leader = new FakeManager('m1');
+  const nextReport = t.mock.fn(() => []);
+  const { link, clock } = startLink(
+    t,
+    ['m1'],
+    (_address, handlers, signal) => leader.connect(handlers, signal),
+    nextReport,
+  );
+  const reportsWithin = (ms: number): number => {
+    nextReport.mock.resetCalls();
+    clock.advance(ms);
+    return nextReport.mock.callCount();
+  };
+  await settle();
+  clock.advance(1);
+  link.reportSoon();
+  assert.equal(reportsWithin(1), 0);
+  link.reportSoon({ isUrgent: true });
+  assert.equal(reportsWithin(1), 1);
+  assert.equal(reportsWithin(REPORT_DELAY_MS), 0);
+});
