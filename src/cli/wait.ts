@@ -18,6 +18,11 @@ import { FailureOutput } from './failure-output.ts';
 import { hasEnded } from '../model/task-state.ts';
 
 export const POLL_MS = 200;
+const FAST_POLL_MS = 50;
+/** After this long, a poll interval is a negligible part of the wait. */
+const FAST_PERIOD_MS = 10_000;
+/** Fast polls pause for this many times the duration of a read, which spares a busy or distant manager. */
+const PAUSE_PER_READ = 10;
 
 /** How long a global service without tasks is given to get some. */
 const GLOBAL_SETTLE_MS = 3_000;
@@ -148,6 +153,7 @@ async function pollUntilOutcome(
   try {
     for (;;) {
       const isAccepted = options.isAccepted?.();
+      const polledAt = cli.clock.monotonicMs();
       const result = await poll(api, ref, options, cli);
       options.onPoll?.(result);
       const { view, service, tasks } = result;
@@ -200,13 +206,21 @@ async function pollUntilOutcome(
           message: `service ${name} did not settle in ${time}: ${why.message}`,
         };
       }
-      await sleep(cli.clock, POLL_MS, cli.interrupt);
+      await sleep(cli.clock, pollDelayMs(now - startedAt, now - polledAt), cli.interrupt);
     }
   } catch (error) {
     if (!cli.interrupt.aborted) throw error;
     screen.detach();
     return { kind: 'interrupted' };
   }
+}
+
+/** The pause after a poll that took `readMs`. */
+export function pollDelayMs(waitedMs: number, readMs: number): number {
+  if (waitedMs >= FAST_PERIOD_MS) return POLL_MS;
+  // Whole steps keep the services of a stack on one shared read.
+  const steps = Math.max(1, Math.ceil((readMs * PAUSE_PER_READ) / FAST_POLL_MS));
+  return Math.min(POLL_MS, steps * FAST_POLL_MS);
 }
 
 /** The required dependency that the service waits for, if it is one of `names`. */

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { waitForStack } from '../../../../src/cli/commands/stack/wait.ts';
+import { pollDelayMs } from '../../../../src/cli/wait.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
@@ -67,4 +68,12 @@ test('a global service without a node is not reported as running', async () => {
   const { outcome, printed } = await redeploy(`w: {image: a, ${deploy}}`, `w: {image: b, ${deploy}}`);
   assert.deepEqual(outcome, [0, 'succeeded']);
   assert.match(printed, /shop_w: no eligible node\n$/);
+});
+
+test('polls are frequent only early in a wait, and while reads are fast', () => {
+  assert.deepEqual(
+    [0, 5, 6, 20, 3_000].map((readMs) => pollDelayMs(0, readMs)),
+    [50, 50, 100, 200, 200],
+  );
+  assert.equal(pollDelayMs(10_000, 1), 200);
 });
