@@ -6,7 +6,7 @@ import type { StackTarget } from '../../../src/model/stack/api.ts';
 import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { changed, StackCluster, target } from '../../support/fixtures/stack-cluster.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
-import { makeService, makeStore, makeTask } from '../../support/fixtures/planner.ts';
+import { applyAll, makeService, makeStore, makeTask } from '../../support/fixtures/planner.ts';
 import { plainSetup } from '../../support/fixtures/worker.ts';
 import { LEVEL_0_3 } from '../../../src/base/feature-level.ts';
 import { refuse } from '../../../src/base/result.ts';
@@ -189,6 +189,13 @@ test("a project's starting task is an endpoint only while its service has no rea
     false,
   );
   assert.equal(servesWhileStarting(makeStore({ services, tasks: [starting, ready] }), starting), false);
+  const others = [ready, makeTask('older', { ...common, status: { state: 'running' } })];
+  for (const object of others) applyAll(alone, [{ kind: 'create', table: 'task', object }]);
+  for (const { id } of others) {
+    assert.equal(servesWhileStarting(alone, starting), false);
+    applyAll(alone, [{ kind: 'delete', table: 'task', id, expect: null }]);
+  }
+  assert.equal(servesWhileStarting(alone, starting), true);
   const removal = { table: 'task', id: ready.id, before: ready, after: null } as const;
   assert.deepEqual(
     startingSiblings(alone, [removal]).map(({ id }) => id),

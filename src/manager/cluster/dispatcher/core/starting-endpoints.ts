@@ -4,7 +4,7 @@
  */
 import type { Task } from '../../../../model/objects.ts';
 import type { Change } from '../../../state/actions.ts';
-import type { StateView } from '../../../state/view.ts';
+import type { Follower, StateView } from '../../../state/view.ts';
 import { isOfProject } from '../../../../model/stack/project.ts';
 import { isServing } from '../../../../model/task-state.ts';
 import { selectorsOfTask } from '../../../state/selector-index.ts';
@@ -19,13 +19,40 @@ function isCandidate(task: Task): boolean {
   return spec.runtime === 'docker' && spec.container.probes === undefined && !isRouted;
 }
 
-function hasReadySibling(view: StateView, { id, serviceId }: Task): boolean {
-  for (const other of view.tasksOfService(serviceId)) if (other.id !== id && isServing(other)) return true;
-  return false;
+/** Counts each service's ready tasks, so that a starting task need not scan its siblings. */
+class ReadyTasks implements Follower {
+  readonly #counts = new Map<Task['serviceId'], number>();
+
+  constructor(view: StateView) {
+    for (const task of view.all('task')) this.#count(task, 1);
+  }
+
+  changed({ table, before, after }: Change): void {
+    if (table !== 'task') return;
+    this.#count(before, -1);
+    this.#count(after, 1);
+  }
+
+  has(serviceId: Task['serviceId']): boolean {
+    return this.#counts.has(serviceId);
+  }
+
+  #count(task: Task | null, step: number): void {
+    if (task === null || !isServing(task)) return;
+    const count = (this.#counts.get(task.serviceId) ?? 0) + step;
+    if (count === 0) this.#counts.delete(task.serviceId);
+    else this.#counts.set(task.serviceId, count);
+  }
 }
 
+const readyTasks = (view: StateView): ReadyTasks => new ReadyTasks(view);
+
 export function servesWhileStarting(view: StateView, task: Task): boolean {
-  return isCandidate(task) && selectorsOfTask(view, task).length === 0 && !hasReadySibling(view, task);
+  return (
+    isCandidate(task) &&
+    selectorsOfTask(view, task).length === 0 &&
+    !view.derived(readyTasks).has(task.serviceId)
+  );
 }
 
 /** The tasks for which {@link servesWhileStarting} may have changed because another task did. */
