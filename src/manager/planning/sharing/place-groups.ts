@@ -121,9 +121,10 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
   for (const { member } of candidates) {
     const { service, tasks, current } = member;
     if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
-    const hold = drainHold(run.view, current, 'followers');
-    if (hold !== null) return hold;
-    replaceTasks(builder, run.view, service, isLive(current) ? tasks.filter(isLive) : [current], {
+    const replaced = isLive(current) ? tasks.filter(isLive) : [current];
+    const [hold] = replaced.flatMap((task) => drainHold(run.view, task, 'followers') ?? []);
+    if (hold !== undefined) return hold;
+    replaceTasks(builder, run.view, service, replaced, {
       cause: 'sharing',
       reason: { kind: 'group' },
     });

@@ -92,6 +92,23 @@ it('a new member does not pull its group off a drained node against a budget', (
   assert.equal(nodes(), 'n2,n2');
 });
 
+it('a new sharer does not stop a drained provider whose successor is still starting', () => {
+  const cluster = currentCluster(3);
+  cluster.create({ name: 'vpn', mode: replicated(1), disruptionBudget: { minAvailable: 1 } }, 'vpn');
+  cluster.settle();
+  cluster.fate = () => 'hang';
+  cluster.setNode('n1', 'ready', 'drain');
+  cluster.advance(1_000);
+  const placement = { ...sharer.placement, constraints: ['node.id==n3'] };
+  cluster.create({ name: 'web', mode: replicated(1), task: { ...sharer, placement } });
+  cluster.advance(1_000);
+  assert.deepEqual(
+    cluster.up('vpn').map(({ nodeId }) => nodeId),
+    ['n1'],
+  );
+  assert.match(cluster.active()[0]?.status.error ?? '', /budget of service vpn/);
+});
+
 it('a task that shares with a process waits, and says why', () => {
   const cluster = currentCluster(1);
   changeNode(cluster, 'n1', { description: { runtimes: ['docker', 'process'] } });
