@@ -196,6 +196,15 @@ export function engineSuccessor(view: StateView, id: string): ClusterNode | unde
     );
 }
 
+/** When the node's machine left it; undefined if it has not. It may have rejoined before the leader noticed. */
+export function leftAt(view: StateView, node: ClusterNode): number | undefined {
+  const times = [...view.all('node')]
+    .filter((other) => other.status.address === node.status.address && isSameMachine(node, other))
+    .map(({ meta }) => meta.createdAt);
+  if (!isNodeUp(node)) times.push(stateSince(node));
+  return times.length === 0 ? undefined : Math.min(...times);
+}
+
 /** Whether the node is the machine of the record's removed node. */
 export function isRejoined(record: VolumeLocation, node: ClusterNode): boolean {
   const { engineId = '', lostAt = record.meta.createdAt } = record.machine ?? {};

@@ -22,7 +22,6 @@ import {
   type ClusterNode,
   isNodeUp,
   type Service,
-  stateSince,
   type Task,
   type VolumeLocation,
 } from '../../../model/objects.ts';
@@ -41,7 +40,13 @@ import {
   recordedVolumes,
   requiredData,
 } from './volume-data.ts';
-import { currentHolder, existingVolumes, reportsVolume, volumeIndex } from '../../state/volume-index.ts';
+import {
+  currentHolder,
+  existingVolumes,
+  leftAt,
+  reportsVolume,
+  volumeIndex,
+} from '../../state/volume-index.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
@@ -300,8 +305,8 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
   const actions: Action[] = [];
   const left: VolumeLocation[] = [];
   const { hostname, volumes } = node.description;
-  const lost = isNodeUp(node) ? {} : { lostAt: stateSince(node) };
-  const machine = { engineId: volumes?.engineId ?? '', ...lost };
+  const lostAt = leftAt(view, node);
+  const machine = { engineId: volumes?.engineId ?? '', ...(lostAt !== undefined && { lostAt }) };
   for (const record of view.all('volume')) {
     if (record.nodeId !== node.id || record.removedFrom !== undefined) continue;
     const holder = currentHolder(view, node, volumeName(record));

@@ -119,3 +119,21 @@ test("a stack's own constraint stays", () => {
     [['n3'], ['n4']],
   );
 });
+
+test('they follow if the old node is removed before it is seen to be down, but not to a clone at another address', () => {
+  for (const [isClone, expected] of [
+    [false, ['n4']],
+    [true, []],
+  ] as const) {
+    const cluster = project();
+    const { status } = cluster.node('n3');
+    cluster.addNode('n4', {
+      description: { hostname, volumes },
+      address: isClone ? '192.0.2.9' : status.address,
+    });
+    cluster.advance(1_000);
+    removeNode(cluster, 'n3');
+    cluster.advance(60_000);
+    assert.deepEqual([places(cluster, 'db'), places(cluster)], [expected, expected]);
+  }
+});
