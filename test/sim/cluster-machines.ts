@@ -155,11 +155,26 @@ export class ClusterMachines implements Machines {
     if (this.#world.draws.managersWork) this.#addWorker(host.name, host.member.nodeId as NodeId).start();
   }
 
-  async replaceWorker(old: WorkerHost): Promise<void> {
+  #succeed(old: WorkerHost): WorkerHost {
     old.crash();
     old.isRetired = true;
     this.workers.splice(this.workers.indexOf(old), 1);
-    const host = this.#addWorker(old.name, newId<NodeId>(this.#world.dice.random));
+    return this.#addWorker(old.name, newId<NodeId>(this.#world.dice.random));
+  }
+
+  async rejoinWorker(old: WorkerHost): Promise<void> {
+    old.reboot();
+    const host = this.#succeed(old);
+    this.#world.note(`${old.name} rejoins as ${host.nodeId.slice(0, 5)}`);
+    host.engineId = old.engineId;
+    host.engine.volumes = old.engine.volumes;
+    host.engine.pruned = old.engine.pruned;
+    await this.#propose([createNode(host.nodeId, host.name, null)]);
+    host.start();
+  }
+
+  async replaceWorker(old: WorkerHost): Promise<void> {
+    const host = this.#succeed(old);
     // The reinstallation has deleted the machine's named volumes.
     for (const name of [...old.engine.pruned, ...old.engine.volumes.keys()])
       if (parseAnonymous(name) === null) host.engine.pruned.add(name);

@@ -21,6 +21,8 @@ export interface Machines {
   /** Stops a manager for good. */
   retireManager(old: ManagerHost): void;
   replaceWorker(old: WorkerHost): Promise<void>;
+  /** The machine ends its tasks, and joins as a new node with its engine and volumes. */
+  rejoinWorker(old: WorkerHost): Promise<void>;
   /** Forces a new cluster on this manager, after all others were lost. */
   forceNewCluster(survivor: ManagerHost): void;
 }

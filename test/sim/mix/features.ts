@@ -31,6 +31,8 @@ export const actionNames = [
   'up',
   'oneOff',
   'removeVolume',
+  'rejoin',
+  'shareImage',
 ] as const;
 export type ActionName = (typeof actionNames)[number];
 
@@ -51,7 +53,7 @@ const themes: readonly (readonly Feature[])[] = [
   ['fence', 'slotVolume', 'bounce', 'recreate', 'stopDaemon', 'removeNode'],
   ['fence', 'rebalance', 'budget', 'drain', 'pause', 'scale'],
   ['identity', 'slotVolume', 'bounce', 'recreate', 'stopDaemon', 'cluster'],
-  ['volume', 'slotVolume', 'volumeAffinity', 'removeNode', 'abandon', 'pruneVolume', 'stopEngine'],
+  ['volume', 'slotVolume', 'volumeAffinity', 'removeNode', 'abandon', 'pruneVolume', 'stopEngine', 'rejoin'],
   ['budget', 'shares', 'drain'],
   ['budget', 'rebalance', 'taint', 'drain'],
   ['budget', 'priority', 'reservations', 'bounce', 'recreate'],
@@ -60,9 +62,19 @@ const themes: readonly (readonly Feature[])[] = [
   ['quota', 'limits', 'autoscale', 'canary', 'scale', 'rollback', 'deploy'],
   ['network', 'hostname', 'job', 'gang', 'selector', 'runJob'],
   [],
-  ['oneShot', 'dependency', 'slowStart', 'up', 'stackRollback', 'drain', 'removeNode'],
+  [
+    'oneShot',
+    'dependency',
+    'slowStart',
+    'up',
+    'stackRollback',
+    'drain',
+    'removeNode',
+    'rejoin',
+    'shareImage',
+  ],
   ['oneOff', 'projectNetwork', 'priority', 'volume', 'drain', 'stopDaemon'],
-  ['anonymousVolume', 'bundle', 'volume', 'removeVolume', 'up', 'rollback', 'drain'],
+  ['anonymousVolume', 'bundle', 'volume', 'removeVolume', 'up', 'rollback', 'drain', 'rejoin'],
 ];
 
 /** For a recovery from an old state: exclusive tasks that start and move in the time that is lost. */

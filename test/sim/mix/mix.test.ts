@@ -36,6 +36,10 @@ const OCCASIONS = [
   'anonymousKept',
   'usedVolume',
   'volumeRemoved',
+  'rejoinedVolume',
+  'rejoinedPin',
+  'sharedImage',
+  'imageCopies',
 ];
 const options = { mix: true, events: MIX_EVENTS };
 

@@ -4,12 +4,14 @@ import type { Machine, World } from '../world/manager-host.ts';
 import type { Container, EngineObserver } from '../world/runtime.ts';
 import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
+import { missingCopies, sharedImages } from './promises/images.ts';
 import { leftOneOffs, oneOffs, slowStarts, staysDone } from './promises/lifecycle.ts';
 import { nameProblems } from './promises/names.ts';
 import { neverEmpty } from './promises/never-empty.ts';
 import { noTrial } from './promises/no-trial.ts';
 import { oneWriter } from './promises/one-writer.ts';
 import { quotas } from './promises/quotas.ts';
+import { stalePins } from './promises/rejoined.ts';
 import { unsettled } from './promises/settled.ts';
 import { stops } from './promises/stops.ts';
 
@@ -24,8 +26,8 @@ export class Mix {
   constructor(world: MixWorld, machines: () => Machines) {
     this.ledger = new Ledger(world);
     this.ledger.checks.push(
-      ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts].map((check) =>
-        check(this.ledger),
+      ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts, sharedImages].map(
+        (check) => check(this.ledger),
       ),
     );
     this.operator = new Operator(this.ledger, machines);
@@ -51,7 +53,12 @@ export class Mix {
     const machines = this.#machines();
     const { state, clock } = machines.leader() ?? {};
     if (!state || !clock) return ['nobody leads'];
-    const problems = [...leftOneOffs(state.store), ...unsettled(this.ledger, state.store, clock.nowMs())];
+    const problems = [
+      ...leftOneOffs(state.store),
+      ...stalePins(this.ledger, state.store, machines.workers),
+      ...missingCopies(this.ledger, state.store, machines.workers),
+      ...unsettled(this.ledger, state.store, clock.nowMs()),
+    ];
     return problems.length > 0 ? problems : nameProblems(this.ledger, state.store, machines.workers);
   }
 

@@ -4,12 +4,13 @@ import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult, NodeView } from '../../../src/model/api.ts';
 import type { NodeSpec, ServiceSpec } from '../../../src/model/spec.ts';
 import type { StackDefinition } from '../../../src/model/stack/definition.ts';
-import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
+import { PIN, PROJECT_LABEL } from '../../../src/model/stack/project.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
 import { oneOffSpec } from '../../../src/stacks/plan/project/one-off.ts';
 import type { Dice } from '../draws.ts';
 import type { Machines } from '../faults/membership.ts';
 import type { Client } from '../keyed-changes.ts';
+import type { WorkerHost } from '../world/worker-host.ts';
 import { clusterSettings, nodeSettings } from './cluster-settings.ts';
 import { type ActionName, drawFeatures, type Features } from './features.ts';
 import { isWanted, type Ledger } from './ledger.ts';
@@ -106,6 +107,8 @@ export class Operator {
     drain: () => this.#setNodeForAWhile(nodeSettings.drain(this.#dice), { availability: 'active' }),
     pause: () => this.#setNodeForAWhile(nodeSettings.pause(), { availability: 'active' }),
     removeNode: () => this.#removeNode(),
+    rejoin: (name) => this.#rejoin(name),
+    shareImage: (name) => this.#shareImage(name),
     abandon: () => this.#abandon(),
     pruneVolume: () => Promise.resolve(this.#dice.pick(this.#machines().workers)?.engine.pruneVolume()),
     stopDaemon: () => Promise.resolve(this.#dice.pick(this.#machines().workers)?.stop(false)),
@@ -322,12 +325,60 @@ export class Operator {
     if (this.#dice.chance(850)) await this.#setNode(await this.#call('node.inspect', { ref: node.id }), undo);
   }
 
+  #plainWorkers(): WorkerHost[] {
+    const { workers, managers } = this.#machines();
+    return workers.filter(({ name }) => !managers.some((one) => one.name === name));
+  }
+
+  /** A worker joins again, often with the service pinned to it as by `up`. Its old node is removed before, after or never. */
+  async #rejoin(name: string): Promise<void> {
+    const dice = this.#dice;
+    const used = this.#plainWorkers().filter(({ engine }) =>
+      engine.running().some(({ member }) => member.serviceAnnotations.name === name),
+    );
+    const host = dice.pick(used) ?? dice.pick(this.#plainWorkers());
+    if (host === undefined) return;
+    if (dice.chance(500)) {
+      const pin = {
+        labels: { [PROJECT_LABEL]: 'true' },
+        task: { placement: { constraints: [PIN + host.nodeId] } },
+      };
+      await this.#update(name, this.#recipe(name).set('pin', pin));
+      await this.#client.sleep(dice.below(8_000));
+    }
+    const removal = dice.oneOf('before', 'after', 'never');
+    const remove = () => this.#call('node.remove', { ref: host.nodeId, force: true });
+    if (removal === 'before' && this.#plainWorkers().includes(host)) await remove();
+    if (!this.#plainWorkers().includes(host)) return;
+    await this.#machines()
+      .rejoinWorker(host)
+      .catch(() => {});
+    if (removal !== 'after') return;
+    await this.#client.sleep(dice.below(20_000));
+    await remove();
+  }
+
+  /** Has the service run a node's own image, as `up` does. Sometimes an admin then tries to remove that. */
+  async #shareImage(name: string): Promise<void> {
+    const recipe = this.#recipe(name);
+    recipe.delete('sharedImage');
+    const { image } = cook(recipe, parseServiceSpec).task.container;
+    if (image === '') return;
+    const caller = this.#anyCaller();
+    const { reference } = await this.#call(
+      'image.share',
+      { image, node: (await this.#anyNode()).id },
+      caller,
+    );
+    if (caller === DEPLOYER) this.#ledger.world.violation('image: a deployer may share one');
+    await this.#update(name, recipe.set('sharedImage', { task: { container: { image: reference } } }));
+    if (this.#dice.chance(300)) await this.#call('image.untag', { ref: reference });
+  }
+
   /** Removes a worker. Its daemon runs on for a while, and its tasks for good; then a new machine joins. */
   async #removeNode(): Promise<void> {
     const machines = this.#machines();
-    const host = this.#dice.pick(
-      machines.workers.filter(({ name }) => !machines.managers.some((one) => one.name === name)),
-    );
+    const host = this.#dice.pick(this.#plainWorkers());
     if (host === undefined) return;
     await this.#call('node.remove', { ref: host.nodeId, force: this.#dice.chance(700) });
     await this.#client.sleep(this.#dice.below(10_000));

@@ -13,6 +13,7 @@ import type {
   UpdateConfig,
 } from '../../../src/model/spec.ts';
 import type { Dice } from '../draws.ts';
+import { ANONYMOUS_PATH, IMAGE_WITH_VOLUME } from '../world/runtime.ts';
 import { maybe, type Patch, type Recipe } from './recipe.ts';
 import { DEFAULT_RESTART_LABEL } from '../../../src/model/workload/one-shot.ts';
 import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
@@ -24,7 +25,6 @@ export const PROJECT_NETWORK = 'project-net' as NetworkId;
 export const FILES = ['one', 'two'] as const;
 /** Where a slot's own volume is mounted. */
 export const SLOT_PATH = '/slot';
-export const ANONYMOUS_PATH = '/anonymous';
 /** No machine has it. */
 export const FOREIGN_ARCHITECTURE = 's390x';
 
@@ -337,10 +337,12 @@ export const serviceSettings = {
     labels: { [SLOW_START_LABEL]: 'true' },
     ...container({ healthCheck: { test: ['CMD', 'slow'] } }),
   }),
-  anonymousVolume: () => ({
+  anonymousVolume: (dice) => ({
     labels: OF_PROJECT,
     ...task({
-      container: { mounts: [{ type: 'volume', target: ANONYMOUS_PATH }] },
+      container: dice.chance(500)
+        ? { image: IMAGE_WITH_VOLUME }
+        : { mounts: [{ type: 'volume', target: ANONYMOUS_PATH }] },
       placement: { volumeAffinity: 'required' },
     }),
   }),

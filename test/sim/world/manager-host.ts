@@ -30,6 +30,8 @@ export interface Machine {
   readonly name: string;
   readonly nodeId: string;
   readonly engine: Engine;
+  /** It stays when the machine rejoins as another node. */
+  readonly engineId: string;
 }
 
 /** The environment shared by all hosts. */

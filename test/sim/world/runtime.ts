@@ -46,11 +46,20 @@ export interface Volume {
   readonly writers: Set<TaskId>;
 }
 
+export const ANONYMOUS_PATH = '/anonymous';
+/** It declares a volume at {@link ANONYMOUS_PATH}, also as a cluster image. */
+export const IMAGE_WITH_VOLUME = 'database:1';
+
 /** The mounts of volumes that outlive the container. Outside pods, a project's anonymous one does too. */
 export function namedVolumes({ member, pod }: Container): (Mount & { readonly source: string })[] {
   const lasting =
     isOfProject(member.serviceAnnotations) && pod === undefined ? `${anonymousPrefix(member)}-0` : '';
-  return member.spec.container.mounts.flatMap((mount) => {
+  const { image, mounts } = member.spec.container;
+  const ofImage: Mount[] =
+    image.includes(IMAGE_WITH_VOLUME) && !mounts.some(({ target }) => target === ANONYMOUS_PATH)
+      ? [{ type: 'volume', target: ANONYMOUS_PATH, readOnly: false }]
+      : [];
+  return [...mounts, ...ofImage].flatMap((mount) => {
     const source = mount.source || lasting;
     return mount.type === 'volume' && source !== '' && mount.volume?.scope !== 'task'
       ? { ...mount, source }
@@ -76,9 +85,9 @@ export class Engine {
   readonly #dice: Dice;
   readonly #onStart: (taskId: TaskId) => void;
   readonly #containers = new Map<TaskId, Container>();
-  readonly volumes = new Map<string, Volume>();
+  volumes = new Map<string, Volume>();
   /** The names of the volumes that were ever deleted. */
-  readonly pruned = new Set<string>();
+  pruned = new Set<string>();
   observer: EngineObserver | null = null;
   /** False once the machine's watchdog has fenced the task. */
   mayStart: (taskId: TaskId) => boolean = () => true;
@@ -153,7 +162,10 @@ export class Engine {
     const isOwn = (id: TaskId): boolean => (this.#containers.get(id)?.member.spec.runtime ?? kind) === kind;
     const shown = (state: RuntimeTaskState | null): RuntimeTaskState | null => {
       if (state === null || !isOwn(state.taskId)) return null;
-      const shape = this.#containers.get(state.taskId)?.pod?.shape;
+      const container = this.#containers.get(state.taskId);
+      if (container && namedVolumes(container).some(({ target }) => target === ANONYMOUS_PATH))
+        return { ...state, container: { ...state.container, hasLastingVolumes: true } };
+      const shape = container?.pod?.shape;
       return shape === undefined ? state : { ...state, pod: { shape, volumes: new Map() } };
     };
     const around = async <T>(call: FakeCall, run: () => Promise<T>): Promise<T> => {

@@ -17,6 +17,7 @@ import type { RoutingState } from '../../../src/worker/types.ts';
 import { noTaskNetworks } from '../../support/fakes/runtime.ts';
 import { FakeWatchdog } from '../../support/fakes/watchdog.ts';
 import type { Dice } from '../draws.ts';
+import { ImageStore } from './images.ts';
 import { CLUSTER_ID, type World } from './manager-host.ts';
 import { connect, dropConnections } from './rpc.ts';
 import { Engine } from './runtime.ts';
@@ -81,6 +82,8 @@ export class WorkerHost {
   readonly name: string;
   readonly nodeId: NodeId;
   readonly engine: Engine;
+  engineId: string;
+  readonly images = new ImageStore();
   readonly drift: Drift = { rate: 1, offsetMs: 0, lateMaxMs: 0 };
   process: Process | null = null;
   /** Its node was removed, so it is never restarted. */
@@ -116,6 +119,7 @@ export class WorkerHost {
     this.#dice = world.dice.fork();
     this.name = name;
     this.nodeId = nodeId;
+    this.engineId = nodeId;
     this.#managers = managers;
     this.rpcAddress = `${name}:2377`;
     this.engine = new Engine(world.time, this.#dice.fork(), onStart);
@@ -165,7 +169,7 @@ export class WorkerHost {
         runtimes: ['docker', 'process'],
         engineVersion: '28.0.0',
         engineRuntimes: this.name === 'w1' ? ['runc'] : ['runc', 'nvidia'],
-        volumes: { engineId: this.nodeId, local: names(true), other: names(false) },
+        volumes: { engineId: this.engineId, local: names(true), other: names(false) },
       }),
     };
   }
@@ -255,7 +259,10 @@ export class WorkerHost {
   #withEngineCalls(handlers: RpcHandlers): RpcHandlers {
     const remove = (params: unknown): Promise<boolean> =>
       Promise.resolve(this.engine.removeVolume((params as { name: string }).name));
-    return { ...handlers, calls: { ...handlers.calls, [REMOVE_VOLUME_METHOD]: remove } };
+    return {
+      ...handlers,
+      calls: { ...handlers.calls, ...this.images.calls(this.engine), [REMOVE_VOLUME_METHOD]: remove },
+    };
   }
 
   /** Kills the agent; the engine keeps running. */

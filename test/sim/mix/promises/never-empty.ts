@@ -1,7 +1,7 @@
 /** A `required` local volume that has had data starts empty only after the operator has abandoned or removed it. */
-import { namedVolumes } from '../../world/runtime.ts';
+import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
-import { ANONYMOUS_PATH, SLOT_PATH } from '../service-settings.ts';
+import { SLOT_PATH } from '../service-settings.ts';
 
 /** In slot 0 (a global task, a job's first) the template is the node's id, which gives no affinity. A change of the affinity applies to existing tasks too. */
 function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
@@ -29,7 +29,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   return {
     removed(machine, volume) {
       for (const [key, run] of written)
-        if (run.machine === machine && key.split(' ')[0] === volume) written.delete(key);
+        if (run.machine.engineId === machine.engineId && key.split(' ')[0] === volume) written.delete(key);
     },
     started(run) {
       for (const { source, target, readOnly } of namedVolumes(run.container)) {
@@ -45,6 +45,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         if (last === undefined) continue;
         const isAnonymous = target === ANONYMOUS_PATH;
         if (isAnonymous && mayLoseAnonymous(ledger, last, run, source)) continue;
+        if (last.machine !== run.machine && last.machine.engineId === run.machine.engineId)
+          ledger.count('check.rejoinedVolume');
         if (volume.writers.has(last.container.taskId))
           ledger.count(isAnonymous ? 'check.anonymousKept' : 'check.volumeKept');
         else if (ledger.abandoned.has(source)) ledger.count('check.volumeAbandoned');

@@ -5,9 +5,9 @@
  * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
  */
 import { containersOf } from '../../../../src/model/pod.ts';
-import { namedVolumes } from '../../world/runtime.ts';
+import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
-import { ANONYMOUS_PATH, SLOT_PATH } from '../service-settings.ts';
+import { SLOT_PATH } from '../service-settings.ts';
 
 const isFenced = ({ task }: TaskRecord): boolean => task.spec.whenCutOff === 'stop';
 const hasIdentity = ({ specs }: TaskRecord): boolean => specs.every(({ identity }) => identity !== undefined);

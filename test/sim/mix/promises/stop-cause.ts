@@ -8,10 +8,11 @@ import { isWanted } from '../ledger.ts';
 export type StopCause = 'forced' | 'update' | 'drain' | 'rebalance' | 'preemption' | 'engine';
 
 /** Understands the constraints and taints that the mix draws. */
-function suits({ spec }: ClusterNode, task: Task): boolean {
+function suits({ id, spec }: ClusterNode, task: Task): boolean {
   const { constraints, anyOf = [[]], tolerations = [] } = task.spec.placement;
   const holds = (constraint: string): boolean => {
     const [key, operator, value] = constraint.split(/([=!]=)/);
+    if (key === 'node.id') return id === value;
     return ((key === 'node.role' ? spec.role : spec.labels['zone']) === value) === (operator === '==');
   };
   const isEvicted = tolerations.length === 0 && spec.taints?.some(({ effect }) => effect === 'no-execute');

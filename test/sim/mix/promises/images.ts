@@ -1,0 +1,32 @@
+/** A shared image takes no name, stays while a service names it, and gets a second copy unless all are lost. */
+import type { Store } from '../../../../src/manager/state/store.ts';
+import type { WorkerHost } from '../../world/worker-host.ts';
+import type { Ledger, PromiseCheck } from '../ledger.ts';
+
+export function sharedImages(ledger: Ledger): PromiseCheck {
+  const { violation } = ledger.world;
+  return {
+    committed(store, changes) {
+      for (const { table, id, after } of changes) {
+        if (table !== 'image') continue;
+        if (after !== null && after.names.length > 0)
+          violation(`image: ${id} is named ${after.names.join()}`);
+        const user = [...store.all('service')].find(({ spec }) => spec.task.container.image.endsWith(id));
+        if (user === undefined) continue;
+        ledger.count('check.sharedImage');
+        if (after === null) violation(`image: ${id} is deleted, but ${user.spec.name} runs it`);
+      }
+    },
+  };
+}
+
+export function missingCopies(ledger: Ledger, store: Store, workers: readonly WorkerHost[]): string[] {
+  const members = workers.filter(({ nodeId }) => store.get('node', nodeId) !== undefined);
+  const undrained = members.filter(({ nodeId }) => store.get('node', nodeId)?.spec.availability !== 'drain');
+  return [...store.all('image')].flatMap(({ id, holders }) => {
+    if (!members.some(({ nodeId }) => holders.includes(nodeId))) return [];
+    ledger.count('check.imageCopies');
+    const copies = undrained.filter(({ images }) => images.digests.has(id)).length;
+    return copies < Math.min(2, undrained.length) ? `image: ${id} has ${copies} copies` : [];
+  });
+}

@@ -1,0 +1,24 @@
+/** In the healed cluster, a project's service that was pinned to a machine has followed it to its new node. */
+import type { Store } from '../../../../src/manager/state/store.ts';
+import { isOfProject, isPinnedTo } from '../../../../src/model/stack/project.ts';
+import type { Machine } from '../../world/manager-host.ts';
+import type { Ledger } from '../ledger.ts';
+
+export function stalePins(ledger: Ledger, store: Store, present: readonly Machine[]): string[] {
+  return [...store.all('service')].flatMap(({ id, spec, pendingDelete }) => {
+    const pinned = ledger.machines.find(({ nodeId }) => isPinnedTo(spec.task, nodeId));
+    const now = present.find(({ engineId }) => engineId === pinned?.engineId);
+    if (!pinned || !now || !store.get('node', now.nodeId) || pendingDelete || !isOfProject(spec)) return [];
+    if (now.engineId !== now.nodeId) ledger.count('check.rejoinedPin');
+    // These follow only with `up`: what would run again, and a node whose engine nothing records.
+    const wouldRunAgain =
+      spec.mode.kind === 'global-job' ||
+      (spec.mode.kind === 'global' && [...store.tasksOfService(id)].some(({ finished }) => finished));
+    const isKnown =
+      store.get('node', pinned.nodeId)?.description.volumes !== undefined ||
+      [...store.all('volume')].some(({ nodeId, machine }) => nodeId === pinned.nodeId && machine?.engineId);
+    return now === pinned || wouldRunAgain || !isKnown
+      ? []
+      : `rejoined: ${spec.name} still waits for the former node of ${now.name}`;
+  });
+}
