@@ -145,3 +145,11 @@ export function isStopped(task: Desired & Observed): boolean {
 export function mayHaveStarted(task: Desired & Observed): boolean {
   return task.desiredState !== 'ready' && !isStopped(task);
 }
+
+/** Whether the status tells of a project's anonymous volumes ahead of the start, which waits until it is stored. */
+export function announcesVolumes(status: {
+  readonly state: TaskState;
+  readonly container?: { readonly hasLastingVolumes?: true };
+}): boolean {
+  return status.container?.hasLastingVolumes === true && compareTaskStates(status.state, 'running') < 0;
+}

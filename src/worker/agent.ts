@@ -29,7 +29,7 @@ import { type StoredRouting, tablesOf } from './core/routing-journal.ts';
 import { acknowledge, forget, isUrgent, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
 import { concealedEvent } from './core/variables/messages.ts';
-import { compareTaskStates } from '../model/task-state.ts';
+import { announcesVolumes, compareTaskStates } from '../model/task-state.ts';
 import { reattachNetworks } from './tasks/detached-networks.ts';
 import { ManagerLink } from './connection/manager-link.ts';
 import { ReverseDialer } from './connection/reverse-dialer.ts';
@@ -268,8 +268,11 @@ export class Agent {
         description: () => this.#description as NodeDescription,
         onMessage: (message) => this.#receive(message),
         nextReport: () => nextReport(this.#statusQueue, REPORT_UPDATES_MAX),
-        onAcknowledged: (updates) => {
+        onAcknowledged: (updates, response) => {
           this.#statusQueue = acknowledge(this.#statusQueue, updates);
+          for (const { taskId, status } of updates)
+            if (announcesVolumes(status) && !response?.late.includes(taskId))
+              this.#dispatch({ kind: 'volumes-known', taskId });
           if (this.#statusQueue.size === 0) this.#reported?.();
         },
         onLease: (endMs) => this.#fence.renew(endMs),

@@ -253,6 +253,12 @@ export interface StatusReport {
   readonly updates: readonly { readonly taskId: TaskId; readonly status: TaskStatus }[];
 }
 
+/** The response to a {@link StatusReport}. Null if it would list nothing, and from a leader below feature level 8. */
+export type StatusResponse = {
+  /** The tasks whose anonymous volumes were reported too late: a successor may be on another node already. */
+  readonly late: readonly TaskId[];
+} | null;
+
 /** The parameters of `node.join`, which a new node calls with a pinned root and without a client certificate. */
 export interface JoinRequest {
   readonly token: string;

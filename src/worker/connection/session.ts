@@ -23,6 +23,7 @@ import type {
   SessionMessage,
   SessionRequest,
   StatusReport,
+  StatusResponse,
 } from '../../model/session/messages.ts';
 import type { RpcConnection, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import type { LivenessNotices } from './liveness-notices.ts';
@@ -36,7 +37,7 @@ export interface SessionDependencies {
   readonly log: Logger;
   /** The next batch of statuses to report; may be empty. */
   nextReport(): StatusReport['updates'];
-  onAcknowledged(updates: StatusReport['updates']): void;
+  onAcknowledged(updates: StatusReport['updates'], response: StatusResponse): void;
 }
 
 /** Status changes are batched for this long before they are reported. */
@@ -363,8 +364,8 @@ export class Session {
       for (let updates = nextReport(); updates.length > 0 && !this.#closed; updates = nextReport()) {
         const report = { sessionId: this.id, updates };
         const options = { signal: this.#signal, timeoutMs: REPORT_TIMEOUT_MS };
-        await this.#connection.call('dispatcher.status', report, options);
-        onAcknowledged(updates);
+        const response = await this.#connection.call('dispatcher.status', report, options);
+        onAcknowledged(updates, response as StatusResponse);
       }
     } catch (error) {
       retry = true;

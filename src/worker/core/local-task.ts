@@ -61,6 +61,8 @@ export interface LocalTask {
   readonly prepared: boolean;
   /** Its command has certainly not started, so the task may be created again. */
   readonly neverRan: boolean;
+  /** The managers stored that it has anonymous volumes, and still wanted it then. */
+  readonly areVolumesKnown?: true;
   /** The current step of a rebuild; null if none is in progress. */
   readonly rebuild: 'remove' | 'create' | null;
   readonly rebuilds: number;
@@ -145,6 +147,8 @@ export type WorkerEvent =
     }
   /** A progress message of the operation in flight. */
   | { readonly kind: 'progress'; readonly taskId: TaskId; readonly note: string }
+  /** See {@link LocalTask.areVolumesKnown}. */
+  | { readonly kind: 'volumes-known'; readonly taskId: TaskId }
   | { readonly kind: 'wake' }
   /** The node's lease ended `lateMs` ago: the managers may reschedule its fenced tasks. */
   | { readonly kind: 'cut-off'; readonly lateMs?: number }

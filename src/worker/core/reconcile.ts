@@ -9,7 +9,7 @@ import { assertNever } from '../../base/assert.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
-import { compareTaskStates, hasEnded } from '../../model/task-state.ts';
+import { announcesVolumes, compareTaskStates, hasEnded } from '../../model/task-state.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
 import { EXIT_UNCONFIRMED, progressText } from '../../model/status/texts.ts';
 import {
@@ -91,6 +91,11 @@ function applyEvent(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
     case 'progress':
       applyProgress(draft, event);
       return [];
+    case 'volumes-known': {
+      const local = draft.tasks.get(event.taskId);
+      if (local !== undefined) draft.tasks.set(local.id, { ...local, areVolumesKnown: true });
+      return [event.taskId];
+    }
     case 'wake':
       return [...draft.tasks.keys()];
     case 'cut-off':
@@ -197,8 +202,8 @@ function needsDraining(status: TaskStatus, task: Task): boolean {
 
 function differs(a: TaskStatus, b: TaskStatus): boolean {
   return (
-    JSON.stringify([a.state, a.error, a.healthy, a.ports]) !==
-    JSON.stringify([b.state, b.error, b.healthy, b.ports])
+    JSON.stringify([a.state, a.error, a.healthy, a.ports, announcesVolumes(a)]) !==
+    JSON.stringify([b.state, b.error, b.healthy, b.ports, announcesVolumes(b)])
   );
 }
 

@@ -7,6 +7,7 @@
 import type { TaskId } from '../../model/ids.ts';
 import type { StatusReport } from '../../model/session/messages.ts';
 import type { TaskStatus } from '../../model/objects.ts';
+import { announcesVolumes } from '../../model/task-state.ts';
 import type { WorkerState } from './local-task.ts';
 
 export type StatusQueue = ReadonlyMap<TaskId, TaskStatus>;
@@ -21,7 +22,10 @@ export function post(queue: StatusQueue, taskId: TaskId, status: TaskStatus): St
  * Whether a status is reported without the batching delay: an update's next step waits for it, and no operation in flight
  * could add to the batch. `running` is always delayed, so that an immediate exit can still replace it.
  */
-export function isUrgent({ tasks }: WorkerState, taskId: TaskId, { state }: TaskStatus): boolean {
+export function isUrgent({ tasks }: WorkerState, taskId: TaskId, status: TaskStatus): boolean {
+  const { state } = status;
+  // Its own start waits for the response.
+  if (state === 'starting' && announcesVolumes(status)) return tasks.get(taskId)?.areVolumesKnown !== true;
   return (
     (state === 'ready' || state === 'shutdown') &&
     state === tasks.get(taskId)?.task?.desiredState &&

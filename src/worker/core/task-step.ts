@@ -6,6 +6,7 @@
  * - The state never moves backward.
  * - A fatal error leads to REJECTED before STARTING, and to FAILED from then on.
  * - A container is never started twice.
+ * - A container with a project's anonymous volumes starts only once the managers know of them.
  * - A task is reported as ended only when nothing of it runs, and no request to start it can still take effect.
  */
 import { assertNever } from '../../base/assert.ts';
@@ -190,7 +191,7 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
   }
   switch (observed.phase) {
     case 'created':
-      if (local.status.state === 'starting') return { kind: 'run', operation: 'start' };
+      if (local.status.state === 'starting') return startWhenKnown(local, observed, context);
       return fail(local, context, "the task's container or process was replaced by one that never started");
     case 'exited':
       return exited(local, observed, context);
@@ -199,6 +200,15 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
     default:
       return assertNever(observed.phase);
   }
+}
+
+/** Only the node sees an image's volumes. If it were cut off before it told of them, the slot would move without its data. */
+function startWhenKnown(local: LocalTask, { container }: Observation, context: StepContext): Advance | null {
+  const areKnown = local.areVolumesKnown ?? local.task?.status.container?.hasLastingVolumes;
+  if (!container.hasLastingVolumes || areKnown) return { kind: 'run', operation: 'start' };
+  if (local.status.container?.hasLastingVolumes) return null;
+  // A rebuild has pulled an image with other volumes.
+  return withStatus(local, context, 'starting', { message: 'starting', error: '' });
 }
 
 /** Handles a pod that is still starting, or whose main container has exited before the others. */

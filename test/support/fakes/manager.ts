@@ -8,6 +8,7 @@ import type {
   SessionMessage,
   SessionRequest,
   StatusReport,
+  StatusResponse,
 } from '../../../src/model/session/messages.ts';
 import type { RpcConnection, RpcHandlers, RpcStream } from '../../../src/rpc/types.ts';
 
@@ -28,6 +29,7 @@ export class FakeManager {
   readonly requests: SessionRequest[] = [];
   /** All reported states of a task, in order, without repeats. */
   readonly reported = new Map<TaskId, TaskStatus[]>();
+  statusResponse: StatusResponse = null;
   heartbeats = 0;
   /** The newest withdrawal the worker says its routes follow. */
   confirmed = 0;
@@ -135,7 +137,7 @@ export class FakeManager {
     for (const { taskId, status } of (params as StatusReport).updates) {
       this.reported.set(taskId, [...(this.reported.get(taskId) ?? []), status]);
     }
-    return null;
+    return this.statusResponse;
   }
 
   #open(request: SessionRequest): RpcStream {

@@ -130,6 +130,35 @@ test('a task whose desired state is ready is created, but not started until that
   await waitFor('running', () => leaderOf(world).status(task.id)?.state === 'running');
 });
 
+test('only tasks with anonymous volumes wait until their report is stored, and a late one does not start', async (t) => {
+  const named = (id: string): Task => makeTask({ id: id as TaskId });
+  const [plain, lasting, late] = [named('plain'), named('lasting'), named('late')];
+  const world = await makeWorld(t, {
+    prepare: (w) => {
+      const inspect = w.runtime.inspect.bind(w.runtime);
+      w.runtime.inspect = async (id, signal) => {
+        const seen = await inspect(id, signal);
+        return seen && id !== plain.id
+          ? { ...seen, container: { ...seen.container, hasLastingVolumes: true } }
+          : seen;
+      };
+      leaderOf(w).refusesReports = true;
+      leaderOf(w).statusResponse = { late: [late.id] };
+      leaderOf(w).onSession = assigning(late, lasting, plain);
+    },
+  });
+  const states = (): string =>
+    world.agent
+      .tasks()
+      .map(({ status }) => status.state)
+      .join();
+  await waitFor('the plain task', () => states() === 'starting,starting,running');
+  assert.deepEqual(world.runtime.held('running'), [plain.id]);
+  leaderOf(world).refusesReports = false;
+  await waitFor('the reported task', () => leaderOf(world).status(lasting.id)?.state === 'running');
+  assert.deepEqual(world.runtime.held('created'), [late.id]);
+});
+
 test('a shut down task is stopped, and removed when it leaves the assignments', async (t) => {
   const task = makeTask();
   const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(task)) });

@@ -212,3 +212,32 @@ test('races with a prune that the engine reports as internal errors are not fina
     'RUNTIME',
   );
 });
+
+const LASTING = { container: { containerId: 'c', pid: 0, hasLastingVolumes: true } } as const;
+
+test('a container with lasting volumes starts once the managers know of them, by a response or an assignment', () => {
+  for (const isAnswered of [true, false]) {
+    const worker = new Worker();
+    worker.want('running');
+    worker.done('prepare');
+    worker.done('create', LASTING);
+    worker.want('running');
+    assert.deepEqual([worker.status?.container, worker.pending], [LASTING.container, null]);
+    if (isAnswered) worker.feed({ kind: 'volumes-known', taskId: worker.task.id });
+    else {
+      worker.task = { ...worker.task, status: worker.status as TaskStatus };
+      worker.want('running');
+    }
+    assert.equal(worker.pending, 'start');
+  }
+});
+
+test('volumes that only the rebuilt container has are reported before it starts', () => {
+  const worker = built('running');
+  worker.fails('start', 'NOT_FOUND');
+  worker.done('inspect');
+  worker.done('remove');
+  worker.done('prepare');
+  worker.done('create', LASTING);
+  assert.deepEqual([worker.status?.container, worker.pending], [LASTING.container, null]);
+});

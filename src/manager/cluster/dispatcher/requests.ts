@@ -31,7 +31,7 @@ const TEXT_MAX = 255;
 /** Entries kept of any list or record. */
 const ENTRIES_MAX = 256;
 
-type TaskReport = Extract<Action, { kind: 'report-task' }>;
+export type TaskReport = Extract<Action, { kind: 'report-task' }>;
 
 const truncated = (max: number): z.ZodString => z.string().overwrite((value) => value.slice(0, max));
 const text = truncated(TEXT_MAX).catch('');

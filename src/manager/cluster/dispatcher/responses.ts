@@ -1,7 +1,10 @@
 /** The dispatcher's errors, and helpers for peers and node status. */
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ClusterNode, NodeStatus } from '../../../model/objects.ts';
-import type { SessionMessage } from '../../../model/session/messages.ts';
+import type { SessionMessage, StatusResponse } from '../../../model/session/messages.ts';
+import { announcesVolumes, isLive } from '../../../model/task-state.ts';
+import type { StateView } from '../../state/view.ts';
+import type { TaskReport } from './requests.ts';
 
 /** The node's status, with the time it entered its state. */
 export function statusOf(
@@ -22,6 +25,16 @@ export function roleOf(node: ClusterNode): Extract<SessionMessage, { kind: 'role
   const { manager } = node;
   if (manager === undefined) return { kind: 'role', role: 'worker', raftId: 0 };
   return { kind: 'role', role: 'manager', raftId: manager.raftId };
+}
+
+/** Answers committed reports. The response can overtake the assignment that stops a task. */
+export function statusResponse(view: StateView, reports: readonly TaskReport[]): StatusResponse {
+  const late = reports.flatMap(({ id, nodeId, status }) => {
+    if (!announcesVolumes(status)) return [];
+    const task = view.get('task', id);
+    return task?.nodeId === nodeId && isLive(task) ? [] : id;
+  });
+  return late.length === 0 ? null : { late };
 }
 
 /** The request names a session that is not the node's current one. */

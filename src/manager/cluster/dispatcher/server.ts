@@ -18,7 +18,7 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../../model/objects.ts';
 import { type DownReason, RESTARTING_MESSAGE } from '../../../model/status/node-status.ts';
 import type { NeededNames } from '../../../model/session/needs.ts';
-import type { HeartbeatResponse, SessionRequest } from '../../../model/session/messages.ts';
+import type { HeartbeatResponse, SessionRequest, StatusResponse } from '../../../model/session/messages.ts';
 import { unpingedMs } from '../../../model/session/reconnect.ts';
 import { compareTaskStates } from '../../../model/task-state.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../../rpc/types.ts';
@@ -26,7 +26,7 @@ import { trustOf } from '../membership/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
 import type { Change, Proposer } from '../../state/actions.ts';
 import type { Store } from '../../state/store.ts';
-import { hostOf, notLeading, removed, roleOf, sessionOver, statusOf } from './responses.ts';
+import { hostOf, notLeading, removed, roleOf, sessionOver, statusOf, statusResponse } from './responses.ts';
 import { nextHeartbeat } from './core/heartbeat-period.ts';
 import { neededAmong } from './core/needed-names.ts';
 import { DispatcherCore } from './core/sessions.ts';
@@ -336,11 +336,12 @@ export class DispatcherServer {
   }
 
   /** Handles a worker's status reports, and resolves once they are committed. */
-  async status(params: unknown, context: RpcContext): Promise<null> {
+  async status(params: unknown, context: RpcContext): Promise<StatusResponse> {
     const nodeId = requirePeer(context);
     if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
     const { store } = this.#dependencies;
-    const actions = parseReports(nodeId, params).flatMap((report) => {
+    const reports = parseReports(nodeId, params);
+    const actions = reports.flatMap((report) => {
       const task = store.get('task', report.id);
       if (task === undefined) return [];
       // A global service's task names its node before the scheduler admits it. A report must not skip that step.
@@ -349,7 +350,7 @@ export class DispatcherServer {
       return { ...report, status: cleanStatus(store, task, report.status) };
     });
     if (actions.length > 0) await this.#reports.commit(actions);
-    return null;
+    return statusResponse(store, reports);
   }
 
   /** Handles a restart notice: the node keeps its tasks while its daemon is away. Resolves once that is committed. */

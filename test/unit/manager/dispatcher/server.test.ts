@@ -410,6 +410,21 @@ describe('dispatcher server: status reports', () => {
     assert.equal(it.log.store.get('task', 't1')?.status.state, 'running');
   });
 
+  it('names the tasks that tell of anonymous volumes after they were replaced or deleted', async () => {
+    const it = setUp();
+    const object = aTask('replaced', 's1', 'assigned', { nodeId: 'n1' as NodeId, desiredState: 'shutdown' });
+    it.log.apply([task('wanted'), { kind: 'create', table: 'task', object }]);
+    const session = openSession(it);
+    const sessionId = await session.welcome();
+    const container = { containerId: 'c', pid: 0, hasLastingVolumes: true };
+    const status = { ...object.status, state: 'starting', container };
+    const updates = ['wanted', 'replaced', 'deleted'].map((taskId) => ({ taskId, status }));
+    assert.deepEqual(await it.server.status({ sessionId, updates }, session.context), {
+      late: ['replaced', 'deleted'],
+    });
+    assert.deepEqual(it.log.store.get('task', 'wanted')?.status.container, container);
+  });
+
   it('batches the reports that arrive while one is in flight', async () => {
     const it = setUp();
     it.log.apply([task('t1'), task('t2'), task('t3')]);

@@ -95,7 +95,7 @@ it('a new member does not pull its group off a drained node against a budget', (
 it('a new sharer does not stop a drained provider whose successor is still starting', () => {
   const cluster = currentCluster(3);
   cluster.create({ name: 'vpn', mode: replicated(1), disruptionBudget: { minAvailable: 1 } }, 'vpn');
-  cluster.settle();
+  cluster.advance(1_000);
   cluster.fate = () => 'hang';
   cluster.setNode('n1', 'ready', 'drain');
   cluster.advance(1_000);
