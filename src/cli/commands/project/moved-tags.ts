@@ -2,7 +2,9 @@
 import { withoutDigest } from '../../../model/image-reference.ts';
 import { clusterDigest } from '../../../model/images/reference.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../../model/objects.ts';
-import type { ServiceSpec } from '../../../model/spec.ts';
+import { containersOf } from '../../../model/pod.ts';
+import type { ContainerSpec, ServiceSpec } from '../../../model/spec.ts';
+import { bundleOf } from '../../../model/stack/bundle.ts';
 import type { NodeInventory } from '../../../model/stack/project.ts';
 import { pinsOf } from '../../../stacks/plan/project/members.ts';
 import type { SwarmdCommand } from '../../command.ts';
@@ -36,12 +38,18 @@ export function projectOptionsOf(cli: CliEnv, command: SwarmdCommand): DeployOpt
   const keeps = avoidsPulls || command.parent?.name() === 'compose';
   const withImages: DeployOptions['withImages'] = async (api, written, existing) => {
     const services = await options.withImages(api, written, existing);
-    const moved = await movedTags(
+    const { moved, unknown } = await movedTags(
       api,
+      written,
       services,
       existing.map(({ spec }) => spec),
     );
     announce(cli, [...moved.values()], keeps);
+    if (unknown.length > 0)
+      printError(
+        cli,
+        `warning: cannot tell which version of ${unknown.join(', ')} last ran on the existing volumes; taking the registry's, which may be newer`,
+      );
     if (!keeps) return services;
     const held = written.flatMap((spec) => {
       const earlier = moved.get(spec.name);
@@ -77,12 +85,24 @@ function announce(cli: CliEnv, moved: readonly Earlier[], keeps: boolean): void 
   }
 }
 
-/** By service, the other image that its tag has meant: for itself, for a sibling, or else on the nodes. */
+/** The volumes in which a container may find data. */
+function volumesOf({ mounts, secrets }: ContainerSpec): string[] {
+  const sent = secrets.map(bundleOf);
+  return mounts.flatMap(({ type, source = '', readOnly }) =>
+    type !== 'volume' || source === '' || (readOnly && sent.includes(source)) ? [] : source,
+  );
+}
+
+/**
+ * `moved`: by service, the other image that its tag has meant: for itself, for a sibling, or else on the nodes.
+ * `unknown`: the tags that start on existing volumes whose nodes tell of no earlier image.
+ */
 async function movedTags(
   api: ApiConnection,
+  written: readonly ServiceSpec[],
   services: readonly ServiceSpec[],
   deployed: readonly ServiceSpec[],
-): Promise<Map<string, Earlier>> {
+): Promise<{ moved: Map<string, Earlier>; unknown: string[] }> {
   const byTag = Map.groupBy(deployed.filter(isOfRegistry), tagOf);
   const open = services.flatMap((spec) => {
     const { image, pullPolicy } = spec.task.container;
@@ -96,11 +116,22 @@ async function movedTags(
     return old !== undefined && imageOf(old) === image ? [] : { spec, old };
   });
   const moved = new Map<string, Earlier>();
-  const stack = open[0]?.spec.labels[STACK_LABEL];
-  if (stack === undefined) return moved;
+  // Only the images of main containers are kept.
+  const sidecars = written
+    .filter((spec) => !deployed.some(({ name }) => name === spec.name))
+    .flatMap(({ task }) => containersOf(task).slice(1))
+    .filter(({ image, pullPolicy }) => image !== '' && !image.includes('@') && pullPolicy === undefined);
+  const stack = services[0]?.labels[STACK_LABEL];
+  if (stack === undefined || open.length + sidecars.length === 0) return { moved, unknown: [] };
+  const volumes = [
+    ...new Set([...open.map(({ spec }) => spec.task.container), ...sidecars].flatMap(volumesOf)),
+  ];
   const images = [...new Set(open.flatMap(({ spec }) => [imageOf(spec), tagOf(spec)]))];
-  const { nodes } = await takeInventory(api, { stack, volumes: [], images }, await clusterLevel(api));
+  const { nodes } = await takeInventory(api, { stack, volumes, images }, await clusterLevel(api));
   const pulled = new Set(nodes.flatMap((node) => node.images.map(({ name }) => name)));
+  const holdersOf = (container: ContainerSpec): NodeInventory[] =>
+    nodes.filter((node) => node.volumes.some(({ name }) => volumesOf(container).includes(name)));
+  const unknown = new Set(sidecars.filter((one) => holdersOf(one).length > 0).map(({ image }) => image));
   for (const { spec, old } of open) {
     const isPulled = pulled.has(imageOf(spec));
     const earlier: Earlier | undefined = old
@@ -110,11 +141,15 @@ async function movedTags(
           state: isPulled ? 'pulled' : 'deployed',
         }
       : onNodes(spec, nodes, isPulled);
-    if (earlier === undefined || earlier.image === imageOf(spec)) continue;
+    if (earlier === undefined || earlier.image === imageOf(spec)) {
+      const holders = isOfRegistry(spec) ? holdersOf(spec.task.container) : [];
+      if (holders.length > 0 && onNodes(spec, holders, isPulled) === undefined) unknown.add(tagOf(spec));
+      continue;
+    }
     // Without the registry's answer, no newer image is known.
     if (isOfRegistry(spec) || (earlier.state === 'held' && !isPulled)) moved.set(spec.name, earlier);
   }
-  return moved;
+  return { moved, unknown: [...unknown].sort() };
 }
 
 /** What the project ran or an engine has tagged, whichever is later. The node with the service's data comes first. */

@@ -696,10 +696,19 @@ test('after down, a tag means the image that the nodes hold', async (t) => {
     return output;
   };
   write({ db: { volumes: ['data:/data'] } });
+  const unknown = /^warning: cannot tell which version of x last ran on the existing volumes/m;
+  assert.doesNotMatch(await run(0, 'compose', 'up', '--dry-run'), unknown);
   far.volumes.set('shop_data', OWN);
+  assert.match(await runs('3', 'compose', 'up'), unknown);
+  far.images.set('x', { RepoDigests: [imageOf('3')] });
+  assert.doesNotMatch(await runs('3', 'compose', 'up'), unknown);
   far.images.set('x', { RepoDigests: [imageOf('1')] });
   vm.images.set('x', { RepoDigests: [imageOf('3')], Created: '2020-01-01' });
   assert.match(await runs('1', 'compose', 'up'), /keeping the nodes' x;/);
+  const admin = cli.node.caller;
+  cli.node.caller = aCaller('deployer');
+  assert.match(await runs('3', 'compose', 'up'), unknown);
+  cli.node.caller = admin;
 
   const task = { id: 't', serviceAnnotations: { labels: OWN }, spec: { container: { image: imageOf('2') } } };
   await recordUsedImage(join(cli.cwd, 'far'), task as never);
@@ -765,4 +774,12 @@ test('down names the services of inactive profiles that it removes, and -v keeps
     assert.equal(output.includes(`${name} on far: its service has no active profile`), flags.length > 0);
     assert.ok(far.volumes.has(name));
   }
+});
+
+test("up warns when a sidecar's tag starts on an existing volume", async (t) => {
+  const { far, write, run } = await site(t);
+  write({ db: { 'x-sidecars': { cache: { image: 'y', volumes: ['data:/data'] } } } });
+  far.volumes.set('shop_data', OWN);
+  assert.match(await run(0, 'compose', 'up', '--no-wait'), /cannot tell which version of y last ran/);
+  assert.doesNotMatch(await run(0, 'compose', 'up', '--no-wait'), /cannot tell which version/);
 });
