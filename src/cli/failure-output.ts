@@ -17,6 +17,7 @@ import type { LogRecord } from '../model/task-io.ts';
 import { hasEnded } from '../model/task-state.ts';
 import { shortId } from '../presentation/format.ts';
 import { holdsCredential } from '../stacks/plan/fields.ts';
+import { urlPasswords } from '../stacks/plan/file-credentials.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 
 const LINES_MAX = 15;
@@ -127,9 +128,6 @@ function credentialsOf(container: ContainerSpec): string[] {
   const assigned = [...container.env, ...words.filter((word) => /[=:]/.test(word))].filter(holdsCredential);
   return [
     ...flagged,
-    ...assigned.flatMap((entry) => [
-      entry.slice(entry.indexOf('=') + 1),
-      /:\/\/[^\s/:@]*:([^\s@]+)@/.exec(entry)?.[1] ?? '',
-    ]),
+    ...assigned.flatMap((entry) => [entry.slice(entry.indexOf('=') + 1), ...urlPasswords(entry)]),
   ];
 }

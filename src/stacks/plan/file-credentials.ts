@@ -1,4 +1,5 @@
 /** Finds what looks like a credential in a project's file. The rest may be quoted: errors about a configuration do so. */
+import { Buffer } from 'node:buffer';
 import { CREDENTIAL_VALUE, isCredentialName } from './fields.ts';
 
 const VALUE_LENGTH_MAX = 4096;
@@ -13,6 +14,11 @@ const SETTING =
 const REFERENCE = /^(?:\.{0,2}\/[a-z\d_./-]+|\$(?:\{\w+\}|[a-z_]+|[A-Z_]+)|\w+:\/\/[\w.:-]+\/?)$/;
 /** These directives of web servers name upstreams. */
 const UPSTREAM = /^(?:proxy|fastcgi|uwsgi|scgi|grpc|memcached)_?pass(?![a-z])/i;
+/** Tools fill these files with digests and encoded data. */
+const CHECKSUMS = /(?:[.-]lock(?:\.json|\.yaml)?|\.(?:sum|map|svg|css|min\.js))$/i;
+/** With punctuation, as Base64, and as a part of a path. */
+const TOKENS = [/[^\s"'`=:,;<>]{16,}/g, /[\w+/-]{16,}/g, /[\w-]{16,}/g];
+const CLASS_CHANGE = /[a-z](?=[A-Z\d])|[A-Z](?=\d|[A-Z][a-z])|\d(?=[A-Za-z])/g;
 
 /** `path` is where a container sees the file. */
 export function fileCredentials(path: string, mode: number, text: string): string[] {
@@ -28,11 +34,30 @@ export function fileCredentials(path: string, mode: number, text: string): strin
   return [
     ...(isOpaque ? [text, ...text.split('\n').map((line) => line.trim().split(/[:=]/).at(-1) ?? '')] : []),
     ...text.matchAll(PRIVATE_KEY).map(([, body = '']) => body.replaceAll('\\n', '\n')),
-    ...text.matchAll(/:\/\/[^\s/:@]{0,256}:([^\s@]{1,256})@/g).map(([, password = '']) => password),
+    ...urlPasswords(text),
+    ...(CHECKSUMS.test(path) ? [] : generatedTokens(text)),
     ...text.matchAll(/\b(?:Bearer |Basic |IDENTIFIED BY ')([^\s"';]{8,})/g).map(([, token = '']) => token),
     ...(text.match(/[\w$./+-]{16,}/g) ?? []).filter((word) => CREDENTIAL_VALUE.test(word)),
     ...settingValues(text, isProgram, isSecret || isOpaque),
   ];
+}
+
+/** As they are written, and as a client decodes them. */
+export function urlPasswords(text: string): string[] {
+  return [...text.matchAll(/:\/\/[^\s/:@]{0,256}:([^\s@]{1,4096}(?:@[^\s@/"',]{0,256}){0,8})@/g)].flatMap(
+    ([, password = '']) => [
+      password,
+      password.replace(/(?:%[\da-f]{2})+/gi, (run) => Buffer.from(run.replaceAll('%', ''), 'hex').toString()),
+    ],
+  );
+}
+
+/** Random text changes between digits and the two cases far more often than names and paths do. */
+function generatedTokens(text: string): string[] {
+  return [...new Set(TOKENS.flatMap((pattern) => text.match(pattern) ?? []))].filter((token) => {
+    const changes = token.match(CLASS_CHANGE)?.length ?? 0;
+    return token.length <= VALUE_LENGTH_MAX && changes * (/\d/.test(token) ? 6 : 4) >= token.length;
+  });
 }
 
 /** The values of the settings with a credential's name, or of all. In a program, only string literals are values. */

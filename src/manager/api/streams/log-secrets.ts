@@ -8,7 +8,7 @@ import type { ServiceLogBatch } from '../../../model/api.ts';
 import { quotableSecretIdsOf } from '../../../model/file-references.ts';
 import type { SecretSpec, TaskSpec } from '../../../model/spec.ts';
 import type { StateView } from '../../state/view.ts';
-import { isSent, sentCredentials } from './sent-credentials.ts';
+import { isSent, sentCredentials } from '../../access/sent-credentials.ts';
 
 const indexes = new WeakMap<SecretSpec, ValueIndex>();
 const sentIndexes = new WeakMap<TaskSpec, Promise<ValueIndex>>();

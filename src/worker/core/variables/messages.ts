@@ -27,9 +27,15 @@ export function concealedEvent(
     return withoutValues(text, [indexValues(values)]);
   };
   const observation = (seen: Observation): Observation => {
-    const { taskId, error, reason } = seen;
-    if (error === '' && reason === undefined) return seen;
-    return { ...seen, error: conceal(taskId, error), ...(reason && { reason: conceal(taskId, reason) }) };
+    const { taskId, error, reason, checkOutput } = seen;
+    if (error === '' && reason === undefined && checkOutput === undefined) return seen;
+    return {
+      ...seen,
+      error: conceal(taskId, error),
+      ...(reason && { reason: conceal(taskId, reason) }),
+      // The separator marks all of it as a quotation.
+      ...(checkOutput && { checkOutput: conceal(taskId, `: ${checkOutput}`).replace(/^: /, '') }),
+    };
   };
   if (event.kind === 'listed') return { ...event, tasks: event.tasks.map(observation) };
   if (event.kind === 'done') return { ...event, observed: event.observed && observation(event.observed) };

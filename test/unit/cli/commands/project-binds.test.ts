@@ -28,6 +28,7 @@ import {
 import { bundleOf } from '../../../../src/model/stack/bundle.ts';
 import { readBundle } from '../../../../src/worker/runtime/docker/storage/bundles.ts';
 import { withoutSecrets } from '../../../../src/manager/api/streams/log-secrets.ts';
+import { cleanStatus } from '../../../../src/manager/access/hidden-values.ts';
 import { MASK } from '../../../../src/model/access/masks.ts';
 import { aCaller } from '../../../support/access/scene.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
@@ -502,6 +503,27 @@ test('a service cannot lose a part of its bundle', async (t) => {
   assert.deepEqual(spec('web').task.container.secrets, secrets);
 });
 
+for (const [size, shown] of [
+  [1, `bad ${MASK} on 6379`],
+  [3 * 2 ** 20, MASK],
+] as const)
+  test(`a health check's output hides the credentials of a bundle with ${size} more bytes`, async (t) => {
+    const { cli, store, up } = await project(t, {
+      'etc/redis.conf': 'port 6379\nrequirepass swordfish\n',
+      'etc/filler': ' '.repeat(size),
+    });
+    await up({ web: ['./etc:/c'] });
+    cli.node.plan();
+    const [task] = store.all('task');
+    assert.ok(task);
+    const error = 'unhealthy container: bad swordfish on 6379';
+    assert.equal(
+      cleanStatus(store, task, { ...task.status, message: error }).message,
+      `unhealthy container: ${shown}`,
+    );
+    assert.equal(cleanStatus(store, task, { ...task.status, error }).error, `unhealthy container: ${shown}`);
+  });
+
 for (const access of ['ro', 'rw'])
   test(`logs hide the credentials in sent files (${access}), and keep the rest readable`, async (t) => {
     const { cli, store, up } = await project(t, {
@@ -511,17 +533,23 @@ for (const access of ['ro', 'rw'])
       'etc/app.json': '{"user":"alice","password":"grüße 22","url":"pg://u:hunter22@h"}',
       'etc/auth.js': 'const token = require("express");\nconst apiKey = "abcd1234";\n',
       'etc/.htpasswd': 'bob:rqXexS6ZhobKA\neve:x\n',
+      'etc/a.yml':
+        'seed: q7Zp2LmX9vRt4KwB\nhook: https://h/in/9f86d081884c7d65\ndb: pg://u:p%40ss-word@h\nlib: /usr/lib/x86_64-linux-gnu ECDHE-RSA-AES128-GCM-SHA256 getElementsByTagName\n',
       phrase: 'correct horse\n',
     });
     await up({ web: [`./etc:/c:${access}`, `./phrase:/db-password:${access}`] });
     cli.node.plan();
     const [task] = store.all('task');
     const readable = [
+      '/usr/lib/x86_64-linux-gnu ECDHE-RSA-AES128-GCM-SHA256 getElementsByTagName',
       'unknown directive in "lisen 80;", "proxy_pass http://backend/v1;"',
       'cannot load /c/site.pem for alice: require("express")',
     ];
     const hidden = [
       'K2VwBCIEIA',
+      'q7Zp2LmX9vRt4KwB',
+      '9f86d081884c7d65',
+      'p@ss-word',
       'swordfish',
       'grüße 22',
       'hunter22',
