@@ -11,6 +11,7 @@ import type { StackGrant, VolumeOrigin } from './access/grant.ts';
 import type { Quota } from './access/quota.ts';
 import type { NamedJoinToken } from './access/join-token.ts';
 import type { StoredAuditRecord } from './audit/record.ts';
+import type { BackupTarget, ManagedVolume, VolumeBackup, VolumeOperation } from './volumes/objects.ts';
 import type { Webhook } from './history/webhook.ts';
 import type { FollowedSource } from './follow/source.ts';
 import type { Framework, RoleWeight, ServiceLaunch } from './frameworks/objects.ts';
@@ -461,6 +462,10 @@ export interface Tables {
   readonly acmeAccount: AcmeAccount;
   readonly framework: Framework;
   readonly roleWeight: RoleWeight;
+  readonly backupTarget: BackupTarget;
+  readonly managedVolume: ManagedVolume;
+  readonly volumeBackup: VolumeBackup;
+  readonly volumeOperation: VolumeOperation;
 }
 
 export type TableName = keyof Tables;
@@ -492,6 +497,10 @@ export const tableNames = [
   'acmeAccount',
   'framework',
   'roleWeight',
+  'backupTarget',
+  'managedVolume',
+  'volumeBackup',
+  'volumeOperation',
 ] as const satisfies TableName[];
 
 export { STACK_LABEL } from './meta.ts';

@@ -9,7 +9,7 @@
  * at the base level, where managers of 0.1.0 must reach the same state without these rules.
  */
 import { SwarmdError } from '../../base/errors.ts';
-import { BASE_FEATURE_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL, LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { newerDataError } from '../../base/stored-format.ts';
 import type { Cluster, ClusterNode, TableName } from '../../model/objects.ts';
 import type { Action, Refusal } from './actions.ts';
@@ -57,6 +57,10 @@ export const featureTable: FeatureTable = {
     acmeAccount: 5,
     framework: 7,
     roleWeight: 7,
+    backupTarget: LEVEL_0_3,
+    managedVolume: LEVEL_0_3,
+    volumeBackup: LEVEL_0_3,
+    volumeOperation: LEVEL_0_3,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1, switch: 3 },
   features,

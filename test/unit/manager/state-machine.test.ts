@@ -248,6 +248,10 @@ describe('state digest', () => {
           acmeAccount: [],
           framework: [],
           roleWeight: [],
+          backupTarget: [],
+          managedVolume: [],
+          volumeBackup: [],
+          volumeOperation: [],
         },
       });
     };

@@ -92,6 +92,20 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
     reader: 'deployer',
   },
   roleWeight: { shown: ['weight'], reader: 'operator' },
+  backupTarget: {
+    compared: ['url', 'key', 'credentials', 'cluster'],
+    shown: ['url', 'cluster'],
+    reader: 'admin',
+  },
+  managedVolume: null,
+  volumeBackup: null,
+  volumeOperation: {
+    name: ({ volumes }) => volumes.map(({ name }) => name).join(', '),
+    stack: ({ stack }) => stack || undefined,
+    compared: ['kind', 'fromNode', 'toNode', 'target'],
+    shown: ['kind', 'fromNode', 'toNode', 'target'],
+    reader: 'deployer',
+  },
   webhook: {
     compared: ['url', 'secret', 'alerts', 'stacks'],
     shown: ['alerts', 'stacks'],

@@ -85,6 +85,10 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'acmeAccount':
       case 'framework':
       case 'roleWeight':
+      case 'backupTarget':
+      case 'managedVolume':
+      case 'volumeBackup':
+      case 'volumeOperation':
         break;
     }
   }

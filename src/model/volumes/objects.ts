@@ -1,0 +1,125 @@
+/** The replicated records of backups, standby copies and moves (ADR 101). Times are the leader's wall-clock milliseconds. */
+import type { NodeId } from '../ids.ts';
+import type { Labels, Meta } from '../meta.ts';
+import type { CapturePolicy, Retention } from './policy.ts';
+
+export interface Failure {
+  readonly at: number;
+  readonly message: string;
+}
+
+/** A place for restic repositories. Only `backupTarget.key` returns `key`, and no method returns `credentials`. */
+export interface BackupTarget {
+  /** Its name. */
+  readonly id: string;
+  readonly meta: Meta;
+  /** `s3:ENDPOINT/BUCKET[/PATH]`, `sftp:USER@HOST:/PATH`, `sftp://USER@HOST:PORT//PATH` or an absolute directory. */
+  readonly url: string;
+  /** The password of the cluster's repository, from which those of the volumes' are derived. */
+  readonly key: string;
+  /** By the names that target.ts allows, such as `AWS_ACCESS_KEY_ID`. */
+  readonly credentials: Labels;
+  /** Absent: it takes volumes only. */
+  readonly cluster?: { readonly schedule: string; readonly keep: Retention };
+  /** `index` is the log index of the saved state. */
+  readonly clusterBackup?: { readonly at: number; readonly index: number; readonly snapshot: string };
+  /** Since the last success. */
+  readonly clusterFailure?: Failure;
+}
+
+/** A volume's content at one moment, as a restic snapshot. */
+export interface Capture {
+  /** restic's full id. */
+  readonly snapshot: string;
+  readonly at: number;
+  readonly sizeBytes: number;
+  /** The operation that took it. Volumes that were captured together have the same one. */
+  readonly operationId: string;
+}
+
+export interface StandbyCopy extends Capture {
+  readonly nodeId: NodeId;
+  /** The volume's epoch when it was captured. */
+  readonly epoch: number;
+}
+
+/** The data of one local volume, once it has a policy or had an operation. It outlives its service and its node. */
+export interface ManagedVolume {
+  readonly id: string;
+  readonly meta: Meta;
+  readonly name: string;
+  /** The stack that owns the data; '' for none. */
+  readonly stack: string;
+  /** The one node on which tasks may write it. */
+  readonly nodeId: NodeId;
+  readonly hostname: string;
+  readonly runtime: 'docker' | 'process';
+  /** Of the engine's volume, which another node creates with them. */
+  readonly labels: Labels;
+  /** Raised by each move, restore and failover, to at least the time in seconds, so a recovered cluster reuses none. */
+  readonly epoch: number;
+  /** The epoch that names its repository at a target. It changes only when the former owner may still write there. */
+  readonly backupEpoch: number;
+  /** The password of the repositories on nodes. No method returns it. */
+  readonly key: string;
+  readonly copies: readonly StandbyCopy[];
+  /** Nodes that may have outdated data under the volume's name. No task mounts it there until that is set aside. */
+  readonly formerNodes: readonly NodeId[];
+  /** By kind of operation, the last failure since a success. */
+  readonly failures: Partial<Readonly<Record<OperationKind, Failure>>>;
+}
+
+export interface VolumeBackup extends Capture {
+  readonly id: string;
+  readonly meta: Meta;
+  readonly volumeId: string;
+  readonly target: string;
+  /** The repository's path below the target. */
+  readonly path: string;
+  /** `error` is '' if it was intact. */
+  readonly verified?: { readonly at: number; readonly error: string };
+}
+
+export type OperationKind = 'backup' | 'copy' | 'verify' | 'move' | 'restore' | 'failover';
+
+/**
+ * - `queued`: it waits for its turn.
+ * - `working`: the volumes' tasks run.
+ * - `holding`: the tasks that mount the volumes are stopped, and none starts. A failure lets them start where they were.
+ * - `switching`: as `holding`, but the owner's own data is being replaced, so only that node's answer ends it.
+ */
+export type OperationPhase = 'queued' | 'working' | 'holding' | 'switching' | 'done' | 'failed';
+
+/** Work on volumes that belong together. A volume is in at most one that has not ended; a new leader continues it. */
+export interface VolumeOperation {
+  readonly id: string;
+  readonly meta: Meta;
+  readonly kind: OperationKind;
+  readonly cause: 'user' | 'policy' | 'drain' | 'recovery';
+  readonly stack: string;
+  /** `backupId` is what a restore reads. With `--as`, it is a backup of another volume. */
+  readonly volumes: readonly { readonly id: string; readonly name: string; readonly backupId?: string }[];
+  /** The volumes' owner when it began. */
+  readonly fromNode: NodeId;
+  /** The owner afterwards. */
+  readonly toNode: NodeId;
+  /** The volumes' epoch afterwards, if it replaces or moves them. */
+  readonly epoch?: number;
+  /** For a backup: overrides the policies' targets. */
+  readonly target?: string;
+  readonly capture: CapturePolicy;
+  readonly phase: OperationPhase;
+  readonly phaseSince: number;
+  /** '' unless it failed. */
+  readonly error: string;
+  /** What the user must know, such as the age of a copy or where replaced data is kept. */
+  readonly notes: readonly string[];
+}
+
+export function hasEnded({ phase }: VolumeOperation): boolean {
+  return phase === 'done' || phase === 'failed';
+}
+
+export function holdsTasks({ phase }: VolumeOperation): boolean {
+  return phase === 'holding' || phase === 'switching';
+}

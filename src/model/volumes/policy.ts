@@ -1,0 +1,47 @@
+/** What a service asks swarmd to do for the data of its volumes. */
+
+/** How many backups stay: the last few, and the newest of each of the last periods (in UTC) that have one. */
+export interface Retention {
+  readonly last?: number;
+  readonly hourly?: number;
+  readonly daily?: number;
+  readonly weekly?: number;
+  readonly monthly?: number;
+  readonly yearly?: number;
+}
+
+export interface BackupPolicy {
+  /** The name of a backup target. */
+  readonly to: string;
+  /** A cron expression. Absent: on demand only. */
+  readonly schedule?: string;
+  /** Of the schedule. Absent: UTC. */
+  readonly timeZone?: string;
+  /** Absent: {@link DEFAULT_RETENTION}. */
+  readonly keep?: Retention;
+}
+
+export interface CopiesPolicy {
+  readonly count: number;
+  readonly everyMs: number;
+  /** Absent: only a person fails over. A copy qualifies if it was at most `maxLossMs` old when the node was lost. */
+  readonly failover?: { readonly afterMs: number; readonly maxLossMs: number };
+}
+
+/** What happens to a volume's writers while it is captured. `live` leaves them running, so files may disagree. */
+export interface CapturePolicy {
+  readonly mode: 'pause' | 'stop' | 'live';
+  readonly maxPauseMs: number;
+}
+
+export interface VolumePolicy {
+  /** The source of one of the service's mounts, with its templates not yet expanded. */
+  readonly source: string;
+  readonly backup?: BackupPolicy;
+  readonly copies?: CopiesPolicy;
+  /** Absent: {@link DEFAULT_CAPTURE}. */
+  readonly capture?: CapturePolicy;
+}
+
+export const DEFAULT_CAPTURE: CapturePolicy = { mode: 'pause', maxPauseMs: 10_000 };
+export const DEFAULT_RETENTION: Retention = { last: 10, daily: 7, weekly: 4, monthly: 6 };

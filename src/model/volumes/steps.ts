@@ -1,0 +1,124 @@
+/**
+ * The steps of volume operations, which the leader has nodes perform (ADR 101).
+ * Invariants: each step may be repeated; it is aborted when its stream ends; a node runs one at a time for each volume, and
+ * refuses an epoch below that of data which it has activated or mirrored; no step deletes what a task wrote.
+ */
+import type { Labels } from '../meta.ts';
+import type { ManagedVolume } from './objects.ts';
+import type { CapturePolicy } from './policy.ts';
+
+/** A stream from the leader to a node, opened with a {@link StepRequest}. It carries {@link StepMessage}s back. */
+export const STEP_METHOD = 'volumes.step';
+/** A node to the leader, with `{ volumeId, reader }`. It fails unless an operation has that node pull from the caller. */
+export const ADMIT_READER_METHOD = 'volumes.admit';
+
+export type VolumeRef = Pick<ManagedVolume, 'id' | 'name' | 'runtime' | 'labels' | 'epoch'>;
+
+/** A repository at a target. */
+export interface RemoteRepository {
+  /** The target's. A directory must exist. */
+  readonly url: string;
+  readonly path: string;
+  readonly password: string;
+  readonly credentials: Labels;
+}
+
+export interface CaptureItem {
+  readonly volume: VolumeRef;
+  readonly key: string;
+  /** Where the snapshot goes. Absent: it stays in the node's repository, for other nodes to pull. */
+  readonly remote?: RemoteRepository & { readonly mayCreate: boolean };
+  /** Snapshots of the node's repository that recorded copies name. Other earlier ones may go. */
+  readonly keep: readonly string[];
+}
+
+export interface Captured {
+  readonly snapshot: string;
+  readonly sizeBytes: number;
+  readonly addedBytes: number;
+  /** Those that the volume has now. */
+  readonly labels: Labels;
+}
+
+type Step<Params, Result = null> = { readonly params: Readonly<Params>; readonly result: Result };
+
+export interface Steps {
+  /** Captures all at one moment. In the mode `stop` it fails if anything that may write them runs, before or after. */
+  capture: Step<
+    { items: readonly CaptureItem[]; capture: CapturePolicy; runsHooks: boolean },
+    { captured: readonly Captured[]; pausedMs: number; warnings: readonly string[] }
+  >;
+  /** Copies a snapshot of the node's repository to a target, where it gets the returned id. */
+  upload: Step<{ item: Required<CaptureItem>; snapshot: string }, { snapshot: string }>;
+  /** Mirrors another node's repository, durably. The snapshots in `keep` stay whole, whatever that node has. */
+  pull: Step<{
+    volume: VolumeRef;
+    from: { nodeId: string; hostname: string; address: string };
+    snapshot: string;
+    keep: readonly string[];
+  }>;
+  /** Makes a staging directory equal to a snapshot of the node's repository (`key`) or of a target's, verified and synced. */
+  stage: Step<{
+    volume: VolumeRef;
+    source: { key: string } | RemoteRepository;
+    snapshot: string;
+    sizeBytes: number;
+  }>;
+  /**
+   * Puts the staged snapshots in place, all or none, once for each epoch. What was there is kept under the returned
+   * names. Only the result `refusal` proves that nothing has changed.
+   */
+  activate: Step<
+    { items: readonly { volume: VolumeRef; snapshot: string }[] },
+    { keptAs: readonly string[] } | { refusal: string }
+  >;
+  /** On a node that does not own the volume: keeps its data under another name. It fails while something runs on it. */
+  setAside: Step<{ volume: VolumeRef }, { keptAs: readonly string[] }>;
+  /** Deletes the staging directory, and the node's repository unless it is kept. */
+  discard: Step<{ volume: VolumeRef; keepsRepository: boolean }>;
+  /** Removes snapshots and their data. Only the repository's one writer may clear the locks of others. */
+  forget: Step<{
+    volume: VolumeRef;
+    remote: RemoteRepository;
+    snapshots: readonly string[];
+    isWriter: boolean;
+  }>;
+  /** Reads all data. It fails if the target cannot be read, and returns the damage, or ''. */
+  verify: Step<
+    { volume: VolumeRef; remote: RemoteRepository; snapshots: readonly string[]; isWriter: boolean },
+    { damage: string }
+  >;
+  /** Sizes on disk, as far as they can be found within the time. Volumes that the node lacks are omitted. */
+  measure: Step<
+    { names: readonly string[]; withinMs: number },
+    {
+      volumes: readonly { name: string; sizeBytes: number | null; unmovable?: string }[];
+      freeBytes: number | null;
+    }
+  >;
+}
+
+export type StepName = keyof Steps;
+export type StepRequest = {
+  [N in StepName]: { readonly step: N; readonly params: Steps[N]['params'] };
+}[StepName];
+
+export interface StepProgress {
+  readonly activity: string;
+  readonly doneBytes: number;
+  readonly totalBytes: number | null;
+}
+
+/** The result comes last. */
+export type StepMessage =
+  | { readonly progress: StepProgress }
+  | { readonly result: Steps[StepName]['result'] };
+
+/** A node's side of the steps. */
+export type StepHandlers = {
+  readonly [N in StepName]: (
+    params: Steps[N]['params'],
+    signal: AbortSignal,
+    onProgress: (progress: StepProgress) => void,
+  ) => Promise<Steps[N]['result']>;
+};
