@@ -33,10 +33,11 @@ function declaresLasting({ serviceAnnotations, spec }: Task): boolean {
   return isOfProject(serviceAnnotations) && !isPod(spec) && spec.container.mounts.some(isLasting);
 }
 
-/** Whether a successor with this spec takes over anonymous volumes of the task, as far as the managers know. */
+/** Whether a successor with this spec may take over anonymous volumes of the task. Only a container tells its image's. */
 export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task): boolean {
   if (!isOfProject(spec) || isPod(spec.task)) return false;
   return (
+    !hadContainer(task) ||
     task.spec.container.mounts.some((one) => barePath(one) !== null) ||
     anonymousHolders(view, task).length > 0
   );

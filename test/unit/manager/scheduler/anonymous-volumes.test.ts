@@ -153,3 +153,17 @@ test('a task that may have started unreported binds the next one, until its node
     assert.deepEqual(places(cluster), ['n1']);
   }
 });
+
+test('a start-first update starts no task beside one whose image is still unknown', () => {
+  const cluster = new FakeCluster({ nodes: 2 });
+  cluster.fate = () => 'hang';
+  cluster.create(specWith({ ...options, task: makeTaskSpec({}) }));
+  cluster.update((spec) => ({ ...spec, update: { ...spec.update, order: 'start-first' } }));
+  cluster.advance(1_000);
+  cluster.updateImage('app:2');
+  cluster.advance(1_000);
+  assert.deepEqual(
+    cluster.active().map(({ spec }) => spec.container.image),
+    ['app:2'],
+  );
+});
