@@ -3,9 +3,10 @@ import type { ReadContext } from '../../../../src/manager/calls/context.ts';
 import { listTasks } from '../../../../src/manager/api/services.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
+import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
 import type { TaskView } from '../../../../src/model/status/conditions.ts';
 import { isUnpullable } from '../../world/runtime.ts';
-import { isWanted, type Ledger, type Run, slotOf } from '../ledger.ts';
+import { isWanted, type Ledger, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { healthViewOf } from '../../../../src/manager/calls/views/services.ts';
 
 /** Waits that end only when the operator, or another service, does something. */
@@ -84,12 +85,18 @@ export function crashes(store: Store, { spec }: Pick<TaskView, 'spec'>): boolean
   );
 }
 
-/** Whether the task's error names a volume that really was deleted from its machine. */
-function lacksVolume({ machines }: Ledger, { nodeId, status: { error } }: TaskView): boolean {
+/** Whether the task's error names a volume that was deleted from its machine, or may have been by a reinstallation. */
+function lacksVolume({ machines, records }: Ledger, { nodeId, status: { error } }: TaskView): boolean {
   const name = /swarmd volume abandon ([\w.-]+)/.exec(error)?.[1] ?? '';
-  return machines.some(
-    (one) => one.nodeId === nodeId && one.engine.pruned.has(name) && !one.engine.volumes.has(name),
-  );
+  const machine = machines.findLast((one) => one.nodeId === nodeId);
+  if (machine === undefined || machine.engine.volumes.has(name)) return false;
+  const former = machines.filter((one) => one.name === machine.name && one.nodeId !== nodeId);
+  // The managers cannot know whether a task on a lost node has started.
+  const mayHaveWritten = ({ task, wasLost }: TaskRecord): boolean =>
+    wasLost &&
+    former.some((one) => one.nodeId === task.nodeId) &&
+    localVolumes(task).some((one) => one.name === name);
+  return machine.engine.pruned.has(name) || records.values().some(mayHaveWritten);
 }
 
 function explanation(
