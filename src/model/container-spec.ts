@@ -104,6 +104,10 @@ export interface Hooks {
   readonly postStart?: HookAction;
   /** Runs before the stop signal, and counts against the stop grace period. */
   readonly preStop?: HookAction;
+  /** Runs before a backup captures the task's volumes. The backup fails if it fails. */
+  readonly preBackup?: HookAction;
+  /** Runs after that capture, also if it failed. */
+  readonly postBackup?: HookAction;
 }
 
 /** Security settings of a container. Absent members: the engine's defaults. */

@@ -17,6 +17,7 @@ import type { DisruptionBudget, IdentityConfig, RestartBackoff, TaskCount } from
 import type { ExposedPort, Selector } from './network/selector.ts';
 import type { ReplicaLimit, SpreadLimit } from './placement/spread.ts';
 import type { Taint, Toleration } from './placement/taints.ts';
+import type { VolumePolicy } from './volumes/policy.ts';
 
 export type * from './container-spec.ts';
 export type { Labels } from './meta.ts';
@@ -319,6 +320,8 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly preemption?: 'never';
   /** Changing it restarts no task. `service.update` keeps it if it is absent, and removes it if it is empty. */
   readonly networkPolicy?: NetworkPolicy;
+  /** Changing them restarts no task. `service.update` keeps them if it is absent, and removes them if it is empty. */
+  readonly volumePolicies?: readonly VolumePolicy[];
 }
 
 export type NodeRole = 'manager' | 'worker';

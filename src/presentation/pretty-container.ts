@@ -105,13 +105,8 @@ export function containerLines(container: ContainerSpec): Line[] {
     line(containerSettings.dns.parts.search, dns?.search.join(', ')),
     line(containerSettings.dns.parts.options, dns?.options.join(', ')),
     line(containerSettings.healthCheck, healthText(container.healthCheck)),
-    line(
-      containerSettings.hooks.parts.postStart,
-      container.hooks?.postStart && actionText(container.hooks.postStart),
-    ),
-    line(
-      containerSettings.hooks.parts.preStop,
-      container.hooks?.preStop && actionText(container.hooks.preStop),
+    ...(['postStart', 'preStop', 'preBackup', 'postBackup'] as const).map((kind) =>
+      line(containerSettings.hooks.parts[kind], container.hooks?.[kind] && actionText(container.hooks[kind])),
     ),
     line(containerSettings.probes.parts.startup, probeText(probes?.startup)),
     line(containerSettings.probes.parts.readiness, probeText(probes?.readiness)),

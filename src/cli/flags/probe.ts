@@ -35,10 +35,12 @@ export function probesOf(flags: FlagReader, before: Probes | undefined): Probes 
 
 /** Applies the hook flags to `before`; undefined if no hook remains. */
 export function hooksOf(flags: FlagReader, before: Hooks | undefined): Hooks | undefined {
-  const hooks: { postStart?: HookAction; preStop?: HookAction } = { ...before };
+  const hooks: Partial<Record<keyof Hooks, HookAction>> = { ...before };
   for (const [kind, flag] of [
     ['postStart', 'post-start'],
     ['preStop', 'pre-stop'],
+    ['preBackup', 'pre-backup'],
+    ['postBackup', 'post-backup'],
   ] as const) {
     const value = flags.text(flag);
     if (value === 'off') delete hooks[kind];

@@ -71,7 +71,7 @@ function hideInContainer(container: ContainerSpec, hide: Hide): ContainerSpec {
   };
   masked = changingProbes(masked, (one) => (one.kind === 'http' ? changing(one, 'headers', values) : one));
   masked = changing(masked, 'hooks', (hooks) =>
-    changing(changing(hooks, 'postStart', hook), 'preStop', hook),
+    Object.fromEntries(Object.entries(hooks).map(([kind, action]) => [kind, action && hook(action)])),
   );
   masked = changing(masked, 'deviceRequests', (all) => all.map((one) => changing(one, 'options', values)));
   return changing(masked, 'artifacts', (all) =>

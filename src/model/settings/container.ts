@@ -1,5 +1,5 @@
 /** The settings of a container: the main one, an init container or a sidecar. */
-import { CONTAINER_SETTINGS_LEVEL, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
+import { CONTAINER_SETTINGS_LEVEL, LEVEL_0_3, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { ContainerSpec } from '../spec.ts';
 import { flag, safeInDocker, type Settings } from './setting.ts';
 import {
@@ -430,6 +430,26 @@ export const containerSettings = {
         flag: flag('health', '--pre-stop <hook>', 'action before the stop signal (syntax of --post-start)'),
         key: 'x-hooks.pre_stop',
         line: { label: 'Pre-stop hook', group: 'Container' },
+      },
+      preBackup: {
+        flag: flag(
+          'health',
+          '--pre-backup <hook>',
+          'action before a backup captures the volumes (syntax of --post-start)',
+        ),
+        key: 'x-hooks.pre_backup',
+        line: { label: 'Pre-backup hook', group: 'Container' },
+        since: { level: LEVEL_0_3, name: 'a backup hook', workers: true },
+      },
+      postBackup: {
+        flag: flag(
+          'health',
+          '--post-backup <hook>',
+          'action after a backup captures the volumes (syntax of --post-start)',
+        ),
+        key: 'x-hooks.post_backup',
+        line: { label: 'Post-backup hook', group: 'Container' },
+        since: { level: LEVEL_0_3, name: 'a backup hook', workers: true },
       },
     },
   },

@@ -4,6 +4,7 @@
  */
 import {
   DEPENDENCIES_LEVEL,
+  LEVEL_0_3,
   ROUTES_LEVEL,
   SCHEDULING_LEVEL,
   WORKLOADS_LEVEL,
@@ -368,5 +369,13 @@ export const serviceSettings = {
         line: { label: 'Allow to', group: 'Network policy' },
       },
     },
+  },
+  // An older client must not end backups.
+  volumePolicies: {
+    key: 'volumes',
+    line: { label: 'Volume policy', group: 'Files and storage' },
+    since: { level: LEVEL_0_3, name: "a volume's policy" },
+    keptIfAbsent: true,
+    access: 'reference',
   },
 } satisfies Settings<ServiceSpec>;

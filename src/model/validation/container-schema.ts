@@ -189,6 +189,11 @@ export const containerSchema = settingsSchema<ContainerSpec, typeof containerSet
       liveness: probe.optional(),
     }).optional(),
     artifacts: list(artifact).optional(),
-    hooks: object<Hooks>({ postStart: hookAction.optional(), preStop: hookAction.optional() }).optional(),
+    hooks: object<Hooks>({
+      postStart: hookAction.optional(),
+      preStop: hookAction.optional(),
+      preBackup: hookAction.optional(),
+      postBackup: hookAction.optional(),
+    }).optional(),
   },
 );

@@ -28,7 +28,7 @@ function checkProbe(probe: Probe, path: string, problems: Problems): void {
 
 /** Checks a container's hooks. */
 export function checkHooks(hooks: Hooks, path: string, problems: Problems): void {
-  for (const kind of ['postStart', 'preStop'] as const) {
+  for (const kind of ['postStart', 'preStop', 'preBackup', 'postBackup'] as const) {
     const action = hooks[kind];
     if (action !== undefined) checkAction(action, `${path}.${kind}`, problems);
   }

@@ -42,6 +42,7 @@ import { restartSettings, taskSettings } from '../settings/task.ts';
 import { updateSettings } from '../settings/update.ts';
 import { settingsSchema, valueSchema } from './settings-schema.ts';
 import { PORT_MAX } from '../network/port-syntax.ts';
+import { volumePolicySchema } from './workload/volume-policies.ts';
 
 const texts = list(text);
 const labels = record(text);
@@ -179,5 +180,6 @@ export const serviceSpecSchema = settingsSchema<ServiceSpec, typeof serviceSetti
     routes: list(routeSchema).optional(),
     selector: workload.selectorSchema.optional(),
     networkPolicy: workload.networkPolicySchema.optional(),
+    volumePolicies: list(volumePolicySchema).optional(),
   },
 );

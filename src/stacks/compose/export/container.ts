@@ -59,7 +59,13 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
     pid: spec.pid,
     'x-hooks':
       spec.hooks &&
-      (section({ post_start: hookKeys(spec.hooks.postStart), pre_stop: hookKeys(spec.hooks.preStop) }) ?? {}),
+      (section({
+        post_start: hookKeys(spec.hooks.postStart),
+        pre_stop: hookKeys(spec.hooks.preStop),
+        pre_backup: hookKeys(spec.hooks.preBackup),
+        post_backup: hookKeys(spec.hooks.postBackup),
+      }) ??
+        {}),
     'x-probes':
       probes &&
       Object.fromEntries(Object.entries(probes).map(([kind, probe]) => [kind, probeKeys(probe as Probe)])),

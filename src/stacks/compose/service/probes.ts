@@ -54,7 +54,12 @@ export function readHooks(service: MappingNode, path: string, { warnings }: Load
     if (action !== undefined && others.length === 0) return action;
     throw composeError(node.mark, `${at} needs one of \`http\`, \`tcp\`, \`exec\` and \`sleep\``);
   };
-  return optional(service, path, 'x-hooks', fields(warnings, { postStart: hook, preStop: hook }));
+  return optional(
+    service,
+    path,
+    'x-hooks',
+    fields(warnings, { postStart: hook, preStop: hook, preBackup: hook, postBackup: hook }),
+  );
 }
 
 /** What both a probe and a hook can do. */

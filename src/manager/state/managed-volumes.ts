@@ -1,0 +1,110 @@
+/** Lookups of managed volumes, their backups, operations and policies. Each index is built on its first use. */
+import type { Service, Tables, Task } from '../../model/objects.ts';
+import { isTemplate } from '../../model/task-template.ts';
+import {
+  hasEnded,
+  type ManagedVolume,
+  type VolumeBackup,
+  type VolumeOperation,
+} from '../../model/volumes/objects.ts';
+import { nameInSlot, type VolumePolicy } from '../../model/volumes/policy.ts';
+import { reverseIndex } from './reverse-index.ts';
+import type { StateView } from './view.ts';
+import { volumeIndex } from './volume-index.ts';
+
+/** Finds the objects of a table that have a key, ordered by id. */
+function lookup<T extends keyof Tables>(
+  table: T,
+  keysOf: (object: Tables[T]) => Iterable<string>,
+): (view: StateView, key: string) => Tables[T][] {
+  const index = reverseIndex(table, keysOf);
+  return (view, key) => {
+    if (view.count(table) === 0) return [];
+    const ids: string[] = [...view.derived(index).ids.get(key)];
+    return ids.sort().flatMap((id) => view.get(table, id) ?? []);
+  };
+}
+
+/** Keys that no volume's name can be. */
+const ANY = '*';
+const TEMPLATE = '{{';
+
+export const managedVolumesNamed = lookup('managedVolume', ({ name }) => [name]);
+/** The volumes that a node owns. */
+export const managedVolumesOn = lookup('managedVolume', ({ nodeId }) => [nodeId]);
+
+const backups = lookup('volumeBackup', ({ volumeId }) => [volumeId]);
+const operations = lookup('volumeOperation', (one) =>
+  hasEnded(one) ? [] : [ANY, ...one.volumes.map(({ id }) => id)],
+);
+const services = lookup('service', ({ spec, pendingDelete }) =>
+  pendingDelete
+    ? []
+    : (spec.volumePolicies ?? []).flatMap(({ source }) => [ANY, isTemplate(source) ? TEMPLATE : source]),
+);
+
+export function managedVolume(view: StateView, name: string, nodeId: string): ManagedVolume | undefined {
+  return managedVolumesNamed(view, name).find((volume) => volume.nodeId === nodeId);
+}
+
+/** Newest first. */
+export function backupsOf(view: StateView, volumeId: string): VolumeBackup[] {
+  return backups(view, volumeId).sort((a, b) => b.at - a.at);
+}
+
+/** The newest backup that was not found damaged, at `target` or at any. */
+export function lastGoodBackup(view: StateView, volumeId: string, target?: string): VolumeBackup | undefined {
+  return backupsOf(view, volumeId).find(
+    (one) => (one.verified?.error ?? '') === '' && one.target === (target ?? one.target),
+  );
+}
+
+export function openOperationOf(view: StateView, volumeId: string): VolumeOperation | undefined {
+  return operations(view, volumeId)[0];
+}
+
+export function openOperations(view: StateView): VolumeOperation[] {
+  return operations(view, ANY);
+}
+
+export function servicesWithPolicies(view: StateView): Service[] {
+  return services(view, ANY);
+}
+
+/** The policies of a task's service, each with the name that its volume has in the task's slot. */
+export function taskPolicies(view: StateView, task: Task): { name: string; policy: VolumePolicy }[] {
+  const service = view.get('service', task.serviceId);
+  if (service === undefined || service.pendingDelete) return [];
+  return (service.spec.volumePolicies ?? []).map((policy) => ({
+    name: nameInSlot(policy.source, service, task.slot),
+    policy,
+  }));
+}
+
+/** The services that state a policy for the volumes of a name. */
+export function policySources(view: StateView, name: string): { service: Service; policy: VolumePolicy }[] {
+  const candidates = new Set([...services(view, name), ...services(view, TEMPLATE)]);
+  return [...candidates].flatMap((service) => {
+    const policy = service.spec.volumePolicies?.find(({ source }) =>
+      namesVolume(view, service, source, name),
+    );
+    return policy === undefined ? [] : { service, policy };
+  });
+}
+
+function namesVolume(view: StateView, service: Service, source: string, name: string): boolean {
+  if (!isTemplate(source)) return source === name;
+  if (!name.startsWith(source.slice(0, source.indexOf(TEMPLATE)))) return false;
+  const isIts = (slot: number): boolean => nameInSlot(source, service, slot) === name;
+  const records = view.derived(volumeIndex).records(name);
+  return (
+    records.some(({ user }) => user !== undefined && isIts(user.slot)) ||
+    [...view.tasksOfService(service.id)].some(({ slot }) => isIts(slot))
+  );
+}
+
+/** What the services that mount a volume ask for together; undefined once none asks for anything. */
+export function policyOf(view: StateView, { name }: Pick<ManagedVolume, 'name'>): VolumePolicy | undefined {
+  const policies = policySources(view, name).map(({ policy }) => policy);
+  return policies.length === 0 ? undefined : (Object.assign({}, ...policies) as VolumePolicy);
+}
