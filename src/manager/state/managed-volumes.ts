@@ -43,13 +43,15 @@ const services = lookup('service', ({ spec, pendingDelete }) =>
     : (spec.volumePolicies ?? []).flatMap(({ source }) => [ANY, isTemplate(source) ? TEMPLATE : source]),
 );
 
+/** One that was removed counts only while the node has no other of that name. */
 export function managedVolume(view: StateView, name: string, nodeId: string): ManagedVolume | undefined {
-  return managedVolumesNamed(view, name).find((volume) => volume.nodeId === nodeId);
+  const here = managedVolumesNamed(view, name).filter((volume) => volume.nodeId === nodeId);
+  return here.find(({ removed }) => removed !== true) ?? here.sort((a, b) => b.epoch - a.epoch)[0];
 }
 
 /** Newest first. */
 export function backupsOf(view: StateView, volumeId: string): VolumeBackup[] {
-  return backups(view, volumeId).sort((a, b) => b.at - a.at);
+  return backups(view, volumeId).sort((a, b) => (b.index ?? 0) - (a.index ?? 0) || b.at - a.at);
 }
 
 /** The newest backup that was not found damaged, at `target` or at any. */

@@ -6,6 +6,8 @@ import type { CapturePolicy, Retention } from './policy.ts';
 export interface Failure {
   readonly at: number;
   readonly message: string;
+  /** Failures in a row. Absent: 1. */
+  readonly count?: number;
 }
 
 /** A place for restic repositories. Only `backupTarget.key` returns `key`, and no method returns `credentials`. */
@@ -43,6 +45,13 @@ export interface StandbyCopy extends Capture {
   readonly epoch: number;
 }
 
+export interface FormerMachine {
+  readonly hostname: string;
+  readonly engineId: string;
+  /** It can join again only after this. */
+  readonly lostAt: number;
+}
+
 /** The data of one local volume, once it has a policy or had an operation. It outlives its service and its node. */
 export interface ManagedVolume {
   readonly id: string;
@@ -65,6 +74,16 @@ export interface ManagedVolume {
   readonly copies: readonly StandbyCopy[];
   /** Nodes that may have outdated data under the volume's name. No task mounts it there until that is set aside. */
   readonly formerNodes: readonly NodeId[];
+  /** By id, what identifies the machines of `formerNodes` if they join again. */
+  readonly formerMachines?: Readonly<Record<string, FormerMachine>>;
+  /** Nodes that may have a staging directory or a repository that nothing needs. */
+  readonly scratchNodes?: readonly NodeId[];
+  /** Snapshots that retention has given up, and that are still at their targets. */
+  readonly expired?: readonly Pick<VolumeBackup, 'target' | 'path' | 'snapshot'>[];
+  /** The displaced tasks of its location records when the data came onto the node. A later one means other data. */
+  readonly displacedTasks?: readonly string[];
+  /** Its data was deleted or given up. Later data of that name is another volume, which cannot displace its backups. */
+  readonly removed?: true;
   /** By kind of operation, the last failure since a success. */
   readonly failures: Partial<Readonly<Record<OperationKind, Failure>>>;
 }
@@ -76,6 +95,8 @@ export interface VolumeBackup extends Capture {
   readonly target: string;
   /** The repository's path below the target. */
   readonly path: string;
+  /** The log index at which it was recorded, which orders backups whatever the clocks did. */
+  readonly index?: number;
   /** `error` is '' if it was intact. */
   readonly verified?: { readonly at: number; readonly error: string };
 }
@@ -105,6 +126,8 @@ export interface VolumeOperation {
   readonly toNode: NodeId;
   /** The volumes' epoch afterwards, if it replaces or moves them. */
   readonly epoch?: number;
+  /** For a restore: it creates its volume, under a new name. */
+  readonly isNew?: true;
   /** For a backup: overrides the policies' targets. */
   readonly target?: string;
   readonly capture: CapturePolicy;
