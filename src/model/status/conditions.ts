@@ -128,10 +128,19 @@ export interface ScalingCondition extends Condition<'ScalingLimited', 'MaxReplic
   readonly hint: string;
 }
 
+/** The data of a volume, or the cluster's own state, is at risk. The message names it. */
+export interface VolumeCondition
+  extends Condition<
+    'BackupOverdue' | 'CopyStale' | 'VolumeLost',
+    'Missing' | 'TooOld' | 'NodeDown' | 'NodeRemoved'
+  > {
+  readonly hint: string;
+}
+
 /** A service's conditions. The first is always its health. */
 export type ServiceConditions = readonly [
   HealthCondition,
-  ...(UpdateCondition | PortCondition | RouteCondition)[],
+  ...(UpdateCondition | PortCondition | RouteCondition | VolumeCondition)[],
 ];
 
 /** A task as the API returns it. */

@@ -27,6 +27,8 @@ export interface BackupTarget {
   readonly clusterBackup?: { readonly at: number; readonly index: number; readonly snapshot: string };
   /** Since the last success. */
   readonly clusterFailure?: Failure;
+  /** The types of its conditions that have had their alert. */
+  readonly alerted?: readonly string[];
 }
 
 /** A volume's content at one moment, as a restic snapshot. */
@@ -74,6 +76,8 @@ export interface ManagedVolume {
   readonly copies: readonly StandbyCopy[];
   /** Nodes that may have outdated data under the volume's name. No task mounts it there until that is set aside. */
   readonly formerNodes: readonly NodeId[];
+  /** The types of its conditions that have had their alert. */
+  readonly alerted?: readonly string[];
   /** By id, what identifies the machines of `formerNodes` if they join again. */
   readonly formerMachines?: Readonly<Record<string, FormerMachine>>;
   /** Nodes that may have a staging directory or a repository that nothing needs. */

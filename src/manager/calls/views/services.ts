@@ -14,6 +14,7 @@ import type { ApiContext } from '../context.ts';
 import { Serving } from './routes.ts';
 import { selectionStatusOf, selectorHealth } from './selectors.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
+import { serviceVolumeConditions } from '../../state/volume-conditions.ts';
 
 export type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
 
@@ -40,7 +41,11 @@ export function viewOf(
     nodes,
     context.nowMs(),
   );
-  const all: ServiceConditions = [...conditions, ...serving.conditionsOf(service)];
+  const all: ServiceConditions = [
+    ...conditions,
+    ...serving.conditionsOf(service),
+    ...serviceVolumeConditions(context.view, service, context.nowMs()),
+  ];
   const { selector } = service.spec;
   if (selector === undefined || service.pendingDelete) return { ...counted, conditions: all };
   const selection = selectionStatusOf(context.view, service);

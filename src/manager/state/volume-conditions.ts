@@ -1,0 +1,196 @@
+/**
+ * The one rule for when data is at risk. It goes by the age of the last success, so a backup that never starts is as
+ * overdue as one that fails. Viewers read the texts, so they quote no error.
+ */
+import { counted } from '../../base/counted.ts';
+import { nextTime, parseCron } from '../../model/cron.ts';
+import { roughDuration } from '../../model/history/event.ts';
+import { isNodeUp, type Service } from '../../model/objects.ts';
+import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
+import type { VolumeCondition } from '../../model/status/conditions.ts';
+import type { BackupTarget, ManagedVolume, StandbyCopy } from '../../model/volumes/objects.ts';
+import type { BackupPolicy, CopiesPolicy } from '../../model/volumes/policy.ts';
+import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
+import type { StateView } from './view.ts';
+import { volumeIndex } from './volume-index.ts';
+
+/** A backup or copy may be late by one period, within these limits. */
+const GRACE_MS_MIN = 60_000;
+export const GRACE_MS_MAX = 3_600_000;
+
+/** A condition that holds from `fromMs` on, unless the state changes. */
+export interface Risk {
+  readonly fromMs: number;
+  readonly condition: VolumeCondition;
+}
+
+export function holding(risks: readonly Risk[], nowMs: number): VolumeCondition[] {
+  return risks.filter(({ fromMs }) => fromMs <= nowMs).map(({ condition }) => condition);
+}
+
+export function volumeConditions(view: StateView, volume: ManagedVolume, nowMs: number): VolumeCondition[] {
+  return holding(volumeRisks(view, volume, nowMs), nowMs);
+}
+
+export function targetConditions(target: BackupTarget, nowMs: number): VolumeCondition[] {
+  return holding(targetRisks(target, nowMs), nowMs);
+}
+
+/** Those of the volumes that the service's tasks mount or wait for. */
+export function serviceVolumeConditions(view: StateView, service: Service, nowMs: number): VolumeCondition[] {
+  if (view.count('managedVolume') === 0) return [];
+  const tasks = [...view.tasksOfService(service.id)];
+  const records = view.derived(volumeIndex).ofService.get(service.spec.name);
+  const volumes = new Set([
+    ...tasks.flatMap((task) =>
+      localVolumes(task).flatMap(({ name }) => managedVolume(view, name, task.nodeId) ?? []),
+    ),
+    ...records.flatMap((record) => managedVolume(view, volumeName(record), record.nodeId) ?? []),
+  ]);
+  return [...volumes].flatMap((volume) => volumeConditions(view, volume, nowMs));
+}
+
+/** A lost volume has no other condition: nothing could back it up. */
+export function volumeRisks(view: StateView, volume: ManagedVolume, nowMs: number): Risk[] {
+  if (volume.removed === true) return [];
+  const node = view.get('node', volume.nodeId);
+  if (node === undefined || node.status.state === 'down')
+    return isWanted(view, volume) ? [lossOf(view, volume, nowMs)] : [];
+  const { backup, copies } = policyOf(view, volume) ?? {};
+  return [
+    ...(backup === undefined ? [] : backupRisks(view, volume, backup, nowMs)),
+    ...(copies === undefined ? [] : [copyRisk(view, volume, copies, nowMs)]),
+  ];
+}
+
+export function targetRisks({ id, meta, cluster, clusterBackup }: BackupTarget, nowMs: number): Risk[] {
+  if (cluster === undefined) return [];
+  const hint = `run "swarmd backup-target save ${id}" to try now and see any error`;
+  return [
+    {
+      fromMs: overdueAt(cluster.schedule, 'UTC', clusterBackup?.at ?? meta.createdAt),
+      condition: { ...overdue('the cluster', id, clusterBackup?.at, nowMs), hint },
+    },
+  ];
+}
+
+/** The copies on other nodes that are up, newest first. */
+export function reachableCopies(view: StateView, volume: ManagedVolume): StandbyCopy[] {
+  return copiesOf(view, volume).filter(({ nodeId }) => {
+    const node = view.get('node', nodeId);
+    return node !== undefined && isNodeUp(node);
+  });
+}
+
+function copiesOf(view: StateView, volume: ManagedVolume): StandbyCopy[] {
+  return volume.copies
+    .filter(({ nodeId }) => nodeId !== volume.nodeId && view.get('node', nodeId) !== undefined)
+    .sort((a, b) => b.at - a.at);
+}
+
+/** False once a person has given the data up, or its service has gone on without it. */
+function isWanted(view: StateView, volume: ManagedVolume): boolean {
+  const { name, nodeId } = volume;
+  const index = view.derived(volumeIndex);
+  if (index.requiredOn(name, nodeId).length > 0) return true;
+  const isOnlyTrace = index.records(name).length === 0 && managedVolumesNamed(view, name).length === 1;
+  return isOnlyTrace && policyOf(view, volume) !== undefined;
+}
+
+function graceMs(periodMs: number): number {
+  return Math.min(Math.max(periodMs, GRACE_MS_MIN), GRACE_MS_MAX);
+}
+
+function overdueAt(schedule: string, timeZone: string, lastMs: number): number {
+  const cron = parseCron(schedule);
+  if (!cron.ok) return -Infinity;
+  const dueMs = nextTime(cron.value, timeZone, lastMs);
+  return dueMs + graceMs(nextTime(cron.value, timeZone, dueMs) - dueMs);
+}
+
+function ageText(atMs: number, nowMs: number): string {
+  return `${roughDuration(Math.max(0, nowMs - atMs))} old`;
+}
+
+function overdue(
+  subject: string,
+  target: string,
+  lastMs: number | undefined,
+  nowMs: number,
+): Omit<VolumeCondition, 'hint'> {
+  const type = 'BackupOverdue';
+  return lastMs === undefined
+    ? { type, reason: 'Missing', message: `${subject} has no good backup at ${target}` }
+    : {
+        type,
+        reason: 'TooOld',
+        message: `the last good backup of ${subject} at ${target} is ${ageText(lastMs, nowMs)}`,
+      };
+}
+
+function backupRisks(
+  view: StateView,
+  volume: ManagedVolume,
+  { to, schedule, timeZone = 'UTC' }: BackupPolicy,
+  nowMs: number,
+): Risk[] {
+  if (schedule === undefined) return [];
+  const { id, name, hostname, meta } = volume;
+  const lastMs = lastGoodBackup(view, id, to)?.at;
+  const hint = `run "swarmd volume backup ${name}" to try now and see any error`;
+  return [
+    {
+      fromMs: overdueAt(schedule, timeZone, lastMs ?? meta.createdAt),
+      condition: { ...overdue(`volume ${name} on ${hostname}`, to, lastMs, nowMs), hint },
+    },
+  ];
+}
+
+function copyRisk(
+  view: StateView,
+  volume: ManagedVolume,
+  { count, everyMs, failover }: CopiesPolicy,
+  nowMs: number,
+): Risk {
+  const { name, hostname, meta } = volume;
+  const copies = copiesOf(view, volume);
+  const oldest = copies[count - 1];
+  // A copy that is too old to fail over to is stale, whatever the grace.
+  const ageMaxMs = Math.min(everyMs + graceMs(everyMs), failover?.maxLossMs ?? Infinity);
+  const subject = `volume ${name} on ${hostname}`;
+  return {
+    fromMs: (oldest?.at ?? meta.createdAt) + ageMaxMs,
+    condition: {
+      type: 'CopyStale',
+      reason: oldest === undefined ? 'Missing' : 'TooOld',
+      message:
+        oldest === undefined
+          ? `${subject} has a standby copy on ${copies.length} of ${counted(count, 'node')}`
+          : `a standby copy of ${subject} is ${ageText(oldest.at, nowMs)}`,
+      hint: `each copy needs another node that could run the tasks; "swarmd volume inspect ${name}" shows the last error`,
+    },
+  };
+}
+
+function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
+  const { id, name, hostname, nodeId } = volume;
+  const isRemoved = view.get('node', nodeId) === undefined;
+  const [copy] = reachableCopies(view, volume);
+  const backup = lastGoodBackup(view, id);
+  const ways = [
+    'bring the machine back',
+    ...(copy ? [`run "swarmd volume failover ${name}" for a copy that is ${ageText(copy.at, nowMs)}`] : []),
+    ...(backup
+      ? [`run "swarmd volume restore ${name}" for a backup that is ${ageText(backup.at, nowMs)}`]
+      : []),
+  ];
+  return {
+    fromMs: -Infinity,
+    condition: {
+      type: 'VolumeLost',
+      reason: isRemoved ? 'NodeRemoved' : 'NodeDown',
+      message: `volume ${name} is on ${hostname}, which ${isRemoved ? 'was removed' : 'is down'}`,
+      hint: ways.join(', or '),
+    },
+  };
+}
