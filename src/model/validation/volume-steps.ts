@@ -1,0 +1,61 @@
+/** The schema of the steps that the leader sends to a node. Ids and names become paths there. */
+import * as z from 'zod';
+import type { Result } from '../../base/result.ts';
+import type { StepName, StepRequest, Steps } from '../volumes/steps.ts';
+import { integer, list, nonEmptyText, number, parse, record, text } from './schema.ts';
+
+const name = z.string().regex(/^[A-Za-z0-9][\w.-]{0,254}$/, 'is not a valid name');
+const snapshot = z.string().regex(/^\w[\w-]*$/, 'is not the id of a snapshot');
+const snapshots = list(snapshot);
+const volume = z.object({
+  id: name,
+  name,
+  runtime: z.enum(['docker', 'process']),
+  labels: record(text),
+  epoch: integer(0),
+});
+const remote = z.object({
+  url: nonEmptyText,
+  path: nonEmptyText,
+  password: nonEmptyText,
+  credentials: record(text),
+});
+const destination = remote.extend({ mayCreate: z.boolean() });
+const item = z.object({ volume, key: nonEmptyText, remote: destination.exactOptional(), keep: snapshots });
+const atTarget = z.object({ volume, remote, snapshots, isWriter: z.boolean() });
+
+const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
+  capture: z.object({
+    items: list(item),
+    capture: z.object({ mode: z.enum(['pause', 'stop', 'live']), maxPauseMs: number(0) }),
+    runsHooks: z.boolean(),
+  }),
+  upload: z.object({ item: item.extend({ remote: destination }), snapshot }),
+  pull: z.object({
+    volume,
+    from: z.object({ nodeId: name, hostname: text, address: text }),
+    snapshot,
+    keep: snapshots,
+  }),
+  stage: z.object({
+    volume,
+    source: z.union([remote, z.object({ key: nonEmptyText })]),
+    snapshot,
+    sizeBytes: number(0),
+  }),
+  activate: z.object({ items: list(z.object({ volume, snapshot })) }),
+  setAside: z.object({ volume }),
+  discard: z.object({ volume, keepsRepository: z.boolean() }),
+  forget: atTarget,
+  verify: atTarget,
+  measure: z.object({ names: list(text), withinMs: number(0) }),
+};
+
+const envelope = z.object({ step: z.enum(Object.keys(schemas) as StepName[]), params: z.unknown() });
+
+export function readStepRequest(value: unknown): Result<StepRequest> {
+  const outer = parse(envelope, value);
+  if (!outer.ok) return outer;
+  const params = parse<unknown>(schemas[outer.value.step], outer.value.params);
+  return params.ok ? { ok: true, value: { ...outer.value, params: params.value } as StepRequest } : params;
+}
