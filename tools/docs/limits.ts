@@ -155,8 +155,7 @@ import {
 } from '../../src/pki/certificate-authority.ts';
 import { defaultLimits, RESERVED_FILES, socketsMax } from '../../src/rpc/limits.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../src/worker/core/probes.ts';
-import { RESERVED_BYTES } from '../../src/worker/images/store.ts';
-import { FETCH_SILENCE_MS } from '../../src/worker/images/transfer.ts';
+import { FETCH_SILENCE_MS, RESERVED_BYTES } from '../../src/worker/verified-files.ts';
 import { PULL_SILENCE_MS } from '../../src/worker/runtime/docker/image.ts';
 import {
   LOG_PAGE_CHARACTERS_MAX,

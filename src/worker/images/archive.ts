@@ -4,7 +4,8 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { SwarmdError } from '../../base/errors.ts';
 import { hexOf } from '../../model/images/reference.ts';
-import { CONFIG_BYTES_MAX, type ImageStore, type Incoming, parseConfig } from './store.ts';
+import type { Incoming } from '../verified-files.ts';
+import { CONFIG_BYTES_MAX, type ImageStore, parseConfig } from './store.ts';
 
 /** The bytes of a file, decompressed if they are gzip or zstd: the containerd store exports layers as it got them. */
 async function* uncompressed(file: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {

@@ -1,12 +1,14 @@
 /** The engine's part in cluster images. Archives are streamed in both directions, so this speaks HTTP itself. */
 import { type IncomingMessage, request } from 'node:http';
+import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../model/images/reference.ts';
+import { tarEntries } from '../runtime/artifacts/entries.ts';
 import { ENGINE_SLOW_CALL_MS, engineAddress } from '../runtime/docker/engine.ts';
 import { engineOutage } from '../runtime/docker/errors.ts';
-import { pullFailure } from '../runtime/docker/image.ts';
+import { pullFailure, withTag } from '../runtime/docker/image.ts';
 
 /** An engine says nothing while it prepares an export or unpacks layers. */
 const ARCHIVE_SILENCE_MS = 30 * 60_000;
@@ -36,10 +38,11 @@ async function sendTo(
   path: string,
   signal: AbortSignal,
   body?: AsyncIterable<Uint8Array>,
+  bodyType = 'application/x-tar',
 ): Promise<IncomingMessage> {
   const { socketPath, host: hostname, port } = engineAddress(host);
   const timeout = /^\/images\/(get|load)\?/.test(path) ? ARCHIVE_SILENCE_MS : ENGINE_SLOW_CALL_MS;
-  const headers = { connection: 'keep-alive', ...(body && { 'content-type': 'application/x-tar' }) };
+  const headers = { connection: 'keep-alive', ...(body && { 'content-type': bodyType }) };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const options = { socketPath, hostname, port, method, path, headers, signal, timeout, agent: false };
     const call = request(options, resolve);
@@ -69,6 +72,40 @@ export async function requestText(
   return await text(await sendTo(host, method, path, signal));
 }
 
+/** The engine reports a failure among its lines of progress, after the status 200. */
+async function followProgress(response: IncomingMessage): Promise<void> {
+  const failure = (await text(response))
+    .split('\n')
+    .map(pullFailure)
+    .find((one) => one !== null);
+  if (failure !== undefined) throw new SwarmdError('RUNTIME', `the engine says: ${failure}`);
+}
+
+/** Yields a file of an image, which is pulled if the engine lacks it. Nothing of the image runs. */
+export async function* readImageFile(
+  host: string,
+  image: string,
+  path: string,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  const send = sendTo.bind(null, host);
+  if ((await imageEngine(host).inspect(image, signal)) === null)
+    await followProgress(
+      await send('POST', `/images/create?fromImage=${encodeURIComponent(withTag(image))}`, signal),
+    );
+  const options = Readable.from([
+    JSON.stringify({ Image: image, Entrypoint: [path], NetworkDisabled: true }),
+  ]);
+  const created = await text(await send('POST', '/containers/create', signal, options, 'application/json'));
+  const container = `/containers/${(JSON.parse(created) as { Id: string }).Id}`;
+  try {
+    const archive = await send('GET', `${container}/archive?path=${encodeURIComponent(path)}`, signal);
+    for await (const { content } of tarEntries(archive)) yield* content?.chunks ?? [];
+  } finally {
+    await requestText(host, 'DELETE', `${container}?v=1`, AbortSignal.timeout(ENGINE_SLOW_CALL_MS));
+  }
+}
+
 export function imageEngine(host: string): ImageEngine {
   const send = sendTo.bind(null, host);
   const ask = requestText.bind(null, host);
@@ -88,9 +125,7 @@ export function imageEngine(host: string): ImageEngine {
     },
     save: (id, signal) => send('GET', `/images/get?names=${id}`, signal),
     async load(archive, signal) {
-      const lines = (await text(await send('POST', '/images/load?quiet=1', signal, archive))).split('\n');
-      const failure = lines.map(pullFailure).find((one) => one !== null);
-      if (failure !== undefined) throw new SwarmdError('RUNTIME', `the engine says: ${failure}`);
+      await followProgress(await send('POST', '/images/load?quiet=1', signal, archive));
     },
     async tag(id, name, signal) {
       const [repo = '', tag = ''] = name.split(':');

@@ -6,32 +6,21 @@
  * - An image's config is stored before its layers, so that the layers of an interrupted fetch are kept.
  * - No layer is deleted while an image is being written.
  */
-import { createHash, hash, randomUUID } from 'node:crypto';
-import { createWriteStream } from 'node:fs';
-import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
+import { hash } from 'node:crypto';
+import { mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
-import { ignoreMissing, SwarmdError, systemErrorCode } from '../../base/errors.ts';
+import { hasCode, ignoreMissing, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import type { ImageReport } from '../../model/images/messages.ts';
 import { hexOf, isDigest } from '../../model/images/reference.ts';
 import type { Platform } from '../../model/objects.ts';
+import { type Incoming, readVerified, receiveFile, requireRoom } from '../verified-files.ts';
 
 export const CONFIG_BYTES_MAX = 8 * 1024 * 1024;
-/** Free space that images leave alone: a manager that cannot write its log exits. */
-export const RESERVED_BYTES = 512 * 1024 * 1024;
-const IO_BYTES = 1024 * 1024;
 
 export interface ImageConfig {
   readonly platform: Platform;
   /** The digests of the uncompressed layers, lowest first. */
   readonly layers: readonly string[];
-}
-
-/** A file that was received, and is not part of the store yet. */
-export interface Incoming {
-  readonly path: string;
-  readonly digest: string;
-  readonly bytes: number;
 }
 
 /** Null if the bytes are not an image's config. */
@@ -78,7 +67,12 @@ export class ImageStore {
     const present = new Set(await this.#list('layers'));
     this.#layers = present.intersection(needed);
     for (const layer of present.difference(needed)) await rm(this.#path('layers', layer), { force: true });
-    await rm(join(this.#directory, 'incoming'), { recursive: true, force: true });
+    await rm(this.incoming, { recursive: true, force: true });
+  }
+
+  /** The directory of temporary files. */
+  get incoming(): string {
+    return join(this.#directory, 'incoming');
   }
 
   get report(): ImageReport {
@@ -117,30 +111,13 @@ export class ImageStore {
     return sizes.reduce((sum, size) => sum + size, 0);
   }
 
-  /**
-   * Yields a config or a layer. A damaged one is deleted, and CORRUPT is thrown in place of its last chunk.
-   * @param buffer gives the memory for each chunk. A reader that is done with a chunk when it asks for the next may
-   *   give the same every time.
-   */
-  async *read(blob: string, buffer = (): Buffer => Buffer.allocUnsafe(IO_BYTES)): AsyncGenerator<Buffer> {
-    const sum = createHash('sha256');
-    let chunk: Buffer;
+  /** Yields a config or a layer, as {@link readVerified} does. A damaged one is deleted. */
+  async *read(blob: string, buffer?: () => Buffer): AsyncGenerator<Buffer> {
     try {
-      await using file = await open(this.#pathOf(blob));
-      let { size: left } = await file.stat();
-      for (;;) {
-        const read = await file.read(buffer());
-        chunk = read.buffer.subarray(0, read.bytesRead);
-        sum.update(chunk);
-        left -= chunk.length;
-        if (left <= 0 || chunk.length === 0) break;
-        yield chunk;
-      }
+      yield* readVerified(this.#pathOf(blob), blob, buffer);
     } catch (error) {
-      throw await this.#lost(blob, error);
+      throw await (hasCode(error, 'CORRUPT') ? this.#discard(blob, 'damaged') : this.#lost(blob, error));
     }
-    if (sum.digest('hex') !== hexOf(blob)) throw await this.#discard(blob, 'damaged');
-    if (chunk.length > 0) yield chunk;
   }
 
   /** Runs `work`, which may call {@link receive}, {@link addConfig} and {@link addLayer}. */
@@ -158,31 +135,12 @@ export class ImageStore {
 
   /** Throws RESOURCE_EXHAUSTED unless the disk has room for `bytes`. */
   async requireRoom(bytes: number): Promise<void> {
-    const { bavail, bsize } = await statfs(this.#directory);
-    if (bavail * bsize - bytes >= RESERVED_BYTES) return;
-    const megabytes = Math.ceil((bytes + RESERVED_BYTES) / 1e6);
-    throw new SwarmdError('RESOURCE_EXHAUSTED', `the image needs ${megabytes} MB free in ${this.#directory}`);
+    await requireRoom(this.#directory, bytes, 'the image');
   }
 
   /** Writes bytes to a temporary file. */
   async receive(source: AsyncIterable<Uint8Array>): Promise<Incoming> {
-    const path = join(this.#directory, 'incoming', randomUUID());
-    const sum = createHash('sha256');
-    let bytes = 0;
-    async function* counted(): AsyncGenerator<Uint8Array> {
-      for await (const chunk of source) {
-        sum.update(chunk);
-        bytes += chunk.length;
-        yield chunk;
-      }
-    }
-    try {
-      await pipeline(counted, createWriteStream(path, { mode: 0o600, flush: true, highWaterMark: IO_BYTES }));
-    } catch (error) {
-      await rm(path, { force: true });
-      throw error;
-    }
-    return { path, digest: `sha256:${sum.digest('hex')}`, bytes };
+    return await receiveFile(this.incoming, source);
   }
 
   async addConfig({ path, digest, bytes }: Incoming): Promise<ImageConfig> {

@@ -3,7 +3,6 @@
  * Invariants: a holder is not trusted, and only bytes that have the expected digest are stored; a layer that the store
  * has, or that another fetch is receiving, is not requested.
  */
-import { rm } from 'node:fs/promises';
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import {
@@ -13,14 +12,8 @@ import {
   READ_METHOD,
 } from '../../model/images/messages.ts';
 import type { RpcConnection, RpcStream } from '../../rpc/types.ts';
-import { CONFIG_BYTES_MAX, type ImageStore, type Incoming } from './store.ts';
-
-/** A holder that sends nothing for this long is given up. */
-export const FETCH_SILENCE_MS = 60_000;
-/** Layers of one image that are received at once. Each stream has its own window. */
-const STREAMS = 3;
-/** Just under a stream's window, so that the next message is sent while one is being stored. */
-const MESSAGE_BYTES = 252 * 1024;
+import { fetchAll, fetchFile, type Incoming, messagesOf, sendChunks } from '../verified-files.ts';
+import { CONFIG_BYTES_MAX, type ImageStore } from './store.ts';
 
 /** Sends a config or a layer of a stored image. The store holds cluster images only. */
 export async function sendBlob(
@@ -30,9 +23,7 @@ export async function sendBlob(
 ): Promise<void> {
   if (!store.isWhole(image) || (blob !== image && store.config(image)?.layers.includes(blob) !== true))
     throw new SwarmdError('NOT_FOUND', 'it has no copy');
-  // A write encodes its message at once. New buffers would cost a full garbage collection every few dozen megabytes.
-  const buffer = Buffer.allocUnsafe(MESSAGE_BYTES);
-  for await (const chunk of store.read(blob, () => buffer)) await stream.write(chunk);
+  await sendChunks(stream, (buffer) => store.read(blob, buffer));
 }
 
 export interface FetcherDependencies {
@@ -110,17 +101,7 @@ export class ImageFetcher {
         if ((received += bytes) > sizeBytes) throw tooLong();
         onProgress(received);
       };
-      const waiting = [...new Set(layers)];
-      const lane = async (): Promise<void> => {
-        for (let layer = waiting.shift(); layer !== undefined; layer = waiting.shift())
-          await this.#fetchLayer({ ...base, onBytes }, layer);
-      };
-      const lanes = Array.from({ length: STREAMS }, lane);
-      await Promise.all(lanes).catch(async (error: unknown) => {
-        connection.close('the fetch failed');
-        await Promise.allSettled(lanes);
-        throw error;
-      });
+      await fetchAll(connection, new Set(layers), (layer) => this.#fetchLayer({ ...base, onBytes }, layer));
     } finally {
       connection.close('the fetch is over');
     }
@@ -139,27 +120,8 @@ export class ImageFetcher {
   async #receive({ image, connection, signal, onBytes }: Attempt, blob: string): Promise<Incoming> {
     const { clock } = this.#dependencies;
     const stream = connection.openStream(READ_METHOD, { image, blob } satisfies BlobRequest, { signal });
-    stream.end();
-    const giveUp = (): void => stream.destroy(new SwarmdError('TIMEOUT', 'it stopped sending'));
-    let silence = clock.setTimer(FETCH_SILENCE_MS, giveUp);
-    async function* chunks(): AsyncGenerator<Uint8Array> {
-      for await (const message of stream) {
-        if (!(message instanceof Uint8Array) || message.length === 0) throw wrongBytes(blob);
-        silence.cancel();
-        silence = clock.setTimer(FETCH_SILENCE_MS, giveUp);
-        onBytes(message.length);
-        yield message;
-      }
-    }
-    const file = await this.#store.receive(chunks()).finally(() => silence.cancel());
-    if (file.digest === blob) return file;
-    await rm(file.path, { force: true });
-    throw wrongBytes(blob);
+    return await fetchFile(messagesOf(stream, clock), blob, this.#store.incoming, onBytes);
   }
-}
-
-function wrongBytes(blob: string): SwarmdError {
-  return new SwarmdError('CORRUPT', `it sent bytes that do not have the digest ${blob}`);
 }
 
 function tooLong(): SwarmdError {

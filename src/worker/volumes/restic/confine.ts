@@ -1,0 +1,105 @@
+/**
+ * The command that runs restic in a mount namespace with a root of its own (ADR 101).
+ * Invariants: that root has no /proc, and of the host only programs, libraries and what is listed; the process keeps
+ * its id throughout, and is killed when the daemon dies.
+ */
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { shellQuote } from '../../../base/shell-word.ts';
+
+export interface Mount {
+  readonly source: string;
+  readonly target: string;
+  readonly options: string;
+  readonly isFile?: boolean;
+}
+
+/** What a run of restic needs. The needs of its repositories and its volume add up. */
+export interface Needs {
+  readonly args?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  /** Shell commands that run first, on the host's files. A hung file system blocks them, and not the daemon. */
+  readonly checks?: readonly string[];
+  readonly mounts?: readonly Mount[];
+  /** Contents by path. They stay in memory. */
+  readonly files?: Readonly<Record<string, string>>;
+}
+
+export const TOOLS_PATH = '/usr/sbin:/usr/bin:/sbin:/bin';
+/** The line of output that precedes restic's own. */
+export const CONFINED = 'confined';
+/** The exit codes of checks. */
+export const EXIT_UNAVAILABLE = 120;
+export const EXIT_REFUSED = 121;
+
+const PROGRAM_DIRECTORIES = ['/bin', '/lib', '/lib64', '/usr/bin', '/usr/lib', '/usr/lib64', '/nix/store'];
+const [uid, gid] = [process.getuid?.() ?? 0, process.getgid?.() ?? 0];
+
+export function check(condition: string, message: string, exitCode: number): string {
+  return `${condition} || { printf '%s\\n' ${shellQuote(message)} >&2; exit ${exitCode}; }`;
+}
+
+export function hostFile(source: string, target = source): Mount {
+  return { source, target, options: 'bind,ro', isFile: true };
+}
+
+/** Tasks can make devices and links. `nosymfollow` is ignored before Linux 5.10 and util-linux 2.38. */
+export function volumeNeeds(source: string, target: string, mode: 'ro' | 'rw'): Needs {
+  const path = shellQuote(source);
+  const checks = [check(`[ -d ${path} ]`, `cannot open the directory ${source}`, EXIT_REFUSED)];
+  // A user namespace shows every other owner as nobody.
+  if (uid !== 0) {
+    const isAllOwn = `[ -z "$(find ${path}/ \\( ! -uid ${uid} -o ! -gid ${gid} \\) -print -quit)" ]`;
+    const refusal = `${source} has files of other users or groups; run the daemon as root`;
+    checks.push(check(isAllOwn, refusal, EXIT_REFUSED));
+  }
+  return { checks, mounts: [{ source, target, options: `bind,${mode},nodev,nosuid,nosymfollow` }] };
+}
+
+/** `root` is an empty directory, which any number of runs may share. */
+export function confinedCommand(
+  program: string,
+  root: string,
+  needs: readonly Needs[],
+): { readonly argv: readonly [string, ...string[]]; readonly env: Record<string, string> } {
+  const mounts: Mount[] = [
+    ...PROGRAM_DIRECTORIES.filter(existsSync).map((path) => ({
+      source: path,
+      target: path,
+      options: 'rbind,ro',
+    })),
+    hostFile(program, '/restic'),
+    hostFile('/dev/null'),
+    hostFile('/dev/urandom'),
+    ...needs.flatMap((one) => one.mounts ?? []),
+  ];
+  const files = needs.flatMap((one) => Object.entries(one.files ?? {}));
+  files.push(['/etc/passwd', `${uid === 0 ? 'root' : 'swarmd'}:x:${uid}:${gid}::/tmp:/bin/sh`]);
+  const directories = [
+    '/tmp',
+    ...mounts.map(({ target, isFile }) => (isFile ? dirname(target) : target)),
+    ...files.map(([path]) => dirname(path)),
+  ];
+  const at = (path: string): string => shellQuote(root + path);
+  const script = [
+    'umask 077',
+    ...needs.flatMap((one) => one.checks ?? []),
+    `mount -n -t tmpfs -o mode=700 tmpfs ${at('')}`,
+    `mkdir -p ${directories.map(at).join(' ')}`,
+    ...files.map(([path], index) => `printf '%s\\n' "$FILE_${index}" >${at(path)}; unset FILE_${index}`),
+    ...mounts.filter(({ isFile }) => isFile).map(({ target }) => `: >${at(target)}`),
+    ...mounts.map(
+      ({ source, target, options }) => `mount -n -o ${options} ${shellQuote(source)} ${at(target)}`,
+    ),
+    `echo ${CONFINED}`,
+    `exec chroot ${at('')} /restic "$@"`,
+  ].join('\n');
+  const env: Record<string, string> = { PATH: TOOLS_PATH, HOME: '/tmp' };
+  for (const one of needs) Object.assign(env, one.env);
+  for (const [index, [, content]] of files.entries()) env[`FILE_${index}`] = content;
+  // As a slave, the namespace does not keep file systems busy that the host unmounts.
+  const unshare = ['unshare', '--mount', '--propagation=slave'];
+  if (uid !== 0) unshare.push('--map-current-user', '--keep-caps');
+  const args = needs.flatMap((one) => one.args ?? []);
+  return { argv: ['setpriv', '--pdeathsig=KILL', ...unshare, 'sh', '-ec', script, 'restic', ...args], env };
+}

@@ -1,0 +1,133 @@
+/** What restic needs to reach a repository. Secrets travel in its environment, never in its arguments. */
+import { existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { invalidArgument } from '../../../base/errors.ts';
+import { shellQuote } from '../../../base/shell-word.ts';
+import type { Labels } from '../../../model/meta.ts';
+import type { RemoteRepository } from '../../../model/volumes/steps.ts';
+import { checkTarget, repositoryUrl, type TargetAddress } from '../../../model/volumes/target.ts';
+import { check, EXIT_REFUSED, EXIT_UNAVAILABLE, hostFile, type Needs } from './confine.ts';
+import { EXIT_NO_REPOSITORY } from './failures.ts';
+
+/** A repository of the node, which has no other writer. */
+export interface LocalRepository {
+  readonly directory: string;
+  readonly password: string;
+}
+
+export type Repository = LocalRepository | RemoteRepository;
+
+/** `recover` also deletes the unfinished files of a killed restic. `source` reads the second repository of a command. */
+export type Access = 'read' | 'write' | 'create' | 'recover' | 'source';
+
+const CA_BUNDLES = [
+  '/etc/ssl/certs/ca-certificates.crt',
+  '/etc/pki/tls/certs/ca-bundle.crt',
+  '/etc/ssl/ca-bundle.pem',
+  '/etc/ssl/cert.pem',
+];
+
+const SSH_CONFIG = `BatchMode yes
+IdentityFile /ssh/key
+IdentitiesOnly yes
+UserKnownHostsFile /ssh/known_hosts
+StrictHostKeyChecking yes
+CheckHostIP no
+UpdateHostKeys no
+ConnectTimeout 15
+ServerAliveInterval 10
+LogLevel ERROR
+# The key is gone before restic reads a volume, so no link leads to it.
+PermitLocalCommand yes
+LocalCommand rm /ssh/key`;
+
+export function nameOf(repository: Repository): string {
+  return 'directory' in repository ? repository.directory : repositoryUrl(repository);
+}
+
+export function isOverNetwork(repository: Repository): boolean {
+  return 'url' in repository && !repository.url.startsWith('/');
+}
+
+export function secretsOf(repository: Repository): string[] {
+  const credentials = Object.entries('url' in repository ? repository.credentials : {});
+  return [
+    repository.password,
+    ...credentials.filter(([name]) => /KEY|TOKEN/.test(name)).map(([, value]) => value),
+  ];
+}
+
+export function repositoryNeeds(repository: Repository, access: Access): Needs[] {
+  const [prefix, mountPoint] = access === 'source' ? ['RESTIC_FROM', '/source'] : ['RESTIC', '/repository'];
+  const at = (location: string): Needs => ({
+    env: { [`${prefix}_REPOSITORY`]: location, [`${prefix}_PASSWORD`]: repository.password },
+  });
+  if ('directory' in repository)
+    return [at(mountPoint), directoryNeeds(resolve(repository.directory), mountPoint, access)];
+  const { url, path, credentials } = repository;
+  const checked = checkTarget(url, credentials);
+  if (!checked.ok) throw invalidArgument(checked.reason);
+  if (!path.split('/').every((part) => /^\w[\w.-]*$/.test(part)))
+    throw invalidArgument(`invalid path of a repository: ${JSON.stringify(path)}`);
+  const address = checked.value;
+  const whole = join(address.path, path);
+  if (address.kind === 'directory')
+    return [at(mountPoint), presenceNeeds(address.path), directoryNeeds(whole, mountPoint, access)];
+  const resolver: Needs = {
+    mounts: ['/etc/resolv.conf', '/etc/hosts'].filter(existsSync).map((file) => hostFile(file)),
+    files: { '/etc/nsswitch.conf': 'passwd: files\nhosts: files dns' },
+  };
+  return address.kind === 's3'
+    ? [at(`s3:${address.endpoint}/${whole}`), resolver, s3Needs(credentials)]
+    : [at(`sftp:target:${whole}`), resolver, sftpNeeds(address, credentials)];
+}
+
+/** The mount point of a disk that is not mounted looks like an empty target. */
+function presenceNeeds(directory: string): Needs {
+  const checks = [
+    check(`[ -d ${shellQuote(directory)}/. ]`, `this node has no directory ${directory}`, EXIT_UNAVAILABLE),
+  ];
+  for (let path = directory; path !== '/'; path = dirname(path)) {
+    const find = `findmnt --mountpoint ${shellQuote(path)} >/dev/null 2>&1`;
+    checks.push(
+      check(`! ${find} --fstab || ${find}`, `${path} is in /etc/fstab, but not mounted`, EXIT_UNAVAILABLE),
+    );
+  }
+  return { checks };
+}
+
+function directoryNeeds(source: string, target: string, access: Access): Needs {
+  const path = shellQuote(source);
+  // Only ENOENT means that there is none.
+  const requireConfig = `error=$(stat ${path}/config 2>&1) || case $error in
+    *': No such file or directory') exit ${EXIT_NO_REPOSITORY};;
+    *) printf '%s\\n' "$error" >&2; exit ${EXIT_UNAVAILABLE};; esac`;
+  const checks = [access === 'create' ? `mkdir -p ${path} || exit ${EXIT_UNAVAILABLE}` : requireConfig];
+  if (access === 'recover') checks.push(`find ${path}/data -type f -name '*-tmp-*' -delete || :`);
+  const mode = access === 'read' || access === 'source' ? 'ro' : 'rw';
+  return { checks, mounts: [{ source, target, options: `bind,${mode}` }] };
+}
+
+function s3Needs({ CA_CERTIFICATE: authority, ...keys }: Labels): Needs {
+  const bundle = [process.env['SSL_CERT_FILE'] ?? '', ...CA_BUNDLES].find(existsSync);
+  const env: Record<string, string> = { SSL_CERT_FILE: '/etc/authorities.pem', ...keys };
+  env['AWS_DEFAULT_REGION'] ??= keys['AWS_REGION'] ?? '';
+  for (const [name, value = ''] of Object.entries(process.env))
+    if (/^(https?|no)_proxy$/i.test(name)) env[name] = value;
+  // The S3 library retries in silence. restic's own retries can be watched.
+  const args = ['--option=s3.retries=1', '--stuck-request-timeout=1m'];
+  if (authority) return { args, env, files: { '/etc/authorities.pem': authority } };
+  return { args, env, mounts: bundle === undefined ? [] : [hostFile(bundle, '/etc/authorities.pem')] };
+}
+
+function sftpNeeds({ user, host, port }: TargetAddress & { kind: 'sftp' }, credentials: Labels): Needs {
+  return {
+    args: ['--option=sftp.args=-F /ssh/config'],
+    checks: [check('command -v ssh >/dev/null', "SFTP needs OpenSSH's client on this node", EXIT_REFUSED)],
+    files: {
+      '/ssh/config': `HostName ${host.replace(/^\[|\]$/g, '')}\nPort ${port}\nUser ${user}\n${SSH_CONFIG}`,
+      '/ssh/key': credentials['SSH_PRIVATE_KEY'] ?? '',
+      '/ssh/known_hosts': credentials['SSH_KNOWN_HOSTS'] ?? '',
+    },
+  };
+}

@@ -1,0 +1,74 @@
+/** One run of restic. Its output is handled line by line, and it has ended when the promise settles. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { onAbort } from '../../../base/abort.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { errorMessage } from '../../../base/errors.ts';
+import { CONFINED, confinedCommand, EXIT_UNAVAILABLE, type Needs } from './confine.ts';
+import { Failures } from './failures.ts';
+
+/** For an interrupted restic to remove its lock. */
+const STOP_GRACE_MS = 2_000;
+const SETUP_MS_MAX = 60_000;
+
+export interface Run {
+  readonly program: string;
+  readonly root: string;
+  readonly needs: readonly Needs[];
+  /** The repository's, for errors. */
+  readonly name: string;
+  readonly secrets: readonly string[];
+  readonly onLine?: ((line: string) => void) | undefined;
+}
+
+export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted();
+  const { argv, env } = confinedCommand(run.program, run.root, run.needs);
+  const child = spawn(argv[0], argv.slice(1), {
+    env,
+    cwd: '/',
+    detached: true,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
+  const failures = new Failures(run.secrets);
+  let wasConfined = false;
+  let isStopping = false;
+  let exit: number | string | undefined;
+  const kill = (): void => {
+    if (child.pid !== undefined && child.exitCode === null && child.signalCode === null)
+      process.kill(-child.pid, 'SIGKILL');
+    child.stdout.destroy();
+    child.stderr.destroy();
+  };
+  let timer = clock.setTimer(SETUP_MS_MAX, () => {
+    failures.add('a file system does not answer', clock.monotonicMs());
+    exit = EXIT_UNAVAILABLE;
+    kill();
+  });
+  const stop = (): void => {
+    if (isStopping) return;
+    isStopping = true;
+    timer.cancel();
+    timer = clock.setTimer(wasConfined ? STOP_GRACE_MS : 0, kill);
+    if (wasConfined) child.kill('SIGINT');
+  };
+  createInterface(child.stdout).on('line', (line) => {
+    if (isStopping) return;
+    if (wasConfined) return run.onLine?.(line);
+    wasConfined = line === CONFINED;
+    if (wasConfined) timer.cancel();
+  });
+  createInterface(child.stderr).on('line', (line) => {
+    failures.add(line, clock.monotonicMs());
+    if (failures.isHopeless) stop();
+  });
+  using _listener = onAbort(signal, stop);
+  await once(child, 'close').catch((error: unknown) =>
+    failures.add(errorMessage(error), clock.monotonicMs()),
+  );
+  timer.cancel();
+  signal.throwIfAborted();
+  exit ??= child.signalCode ?? child.exitCode ?? 1;
+  if (exit !== 0 || isStopping) throw failures.toError(run.name, exit, wasConfined);
+}
