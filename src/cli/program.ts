@@ -57,6 +57,7 @@ import { registerLog, registerSnapshot } from './commands/snapshot.ts';
 import { registerStack } from './commands/stack/stack.ts';
 import { registerStats } from './commands/stats.ts';
 import { registerSwarm } from './commands/swarm.ts';
+import { registerBackupTarget } from './commands/backup-target.ts';
 import { registerWebhook } from './commands/history/webhook.ts';
 import { formatHelp } from './help/format.ts';
 import { withConnectionFlags } from './connection/host.ts';
@@ -126,6 +127,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerQuota(program, run);
   registerAudit(program, run);
   registerWebhook(program, run);
+  registerBackupTarget(program, run);
   registerEvents(program, run);
   registerTimeline(program, run);
   registerDiff(program, run);

@@ -17,6 +17,8 @@ import { retireForceRemoved, retirements } from './cluster/membership/force-remo
 import { recordingRollbacks, withAudit } from './records/audit/changes.ts';
 import { AuditPruner } from './records/audit/pruner.ts';
 import { Autoscaler } from './controllers/autoscaling/autoscaler.ts';
+import type { ClusterArchive } from './controllers/backup-targets/archive.ts';
+import { ClusterSaver } from './controllers/backup-targets/saver.ts';
 import { CertificateKeeper } from './controllers/certificates/keeper.ts';
 import { acmeOrdering } from './controllers/certificates/ordering.ts';
 import { ControlLoop } from './planning/control-loop.ts';
@@ -34,7 +36,7 @@ import { clusterLevel, reportedLevel } from './state/feature-levels.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 import { StackSupervisor } from './controllers/stacks/supervisor.ts';
 import { StateChecks } from './cluster/state-checks.ts';
-import type { StoreStateMachine } from './state/state-machine.ts';
+import { type StoreStateMachine, takeCheckpoint } from './state/state-machine.ts';
 import { type SenderDependencies, WebhookSender } from './controllers/webhooks/sender.ts';
 import { CanaryAnalyzer } from './controllers/canary/analyzer.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
@@ -60,6 +62,7 @@ export interface LeadershipDependencies extends Omit<DispatcherDependencies, 'st
   /** @see ControlLoopDependencies */
   readonly lastClockOffsetMs: number | null;
   readonly repositories?: Repositories;
+  readonly archive?: ClusterArchive;
 }
 
 /** A part of the leader that runs from its construction to the end of the term. */
@@ -77,6 +80,7 @@ const MEMBERSHIP_ATTEMPT_MS = 10_000;
 export class Leadership {
   readonly dispatcher: DispatcherServer;
   readonly autoscaler: Autoscaler;
+  readonly saver: ClusterSaver | undefined;
   readonly frameworks: FrameworkLeader;
   /** What the leader needs to plan and apply stacks by itself. */
   readonly stacks: StackContext;
@@ -121,7 +125,9 @@ export class Leadership {
       withoutPlanning,
     };
     this.frameworks = new FrameworkLeader(this.stacks, dependencies);
-    const { repositories } = dependencies;
+    const { repositories, archive, raft } = dependencies;
+    const checkpoint = () => takeCheckpoint(stateMachine, raft.status());
+    this.saver = archive && new ClusterSaver(this.stacks, { ...dependencies, archive, checkpoint });
     const raiser = new LevelRaiser(dependencies);
     this.#controllers = [
       new Following({ ...this.stacks, connectionOf, repositories }, dependencies),
@@ -133,6 +139,7 @@ export class Leadership {
       new CanaryAnalyzer({ ...dependencies, view: store, sampler }),
       this.autoscaler,
       raiser,
+      ...(this.saver ? [this.saver] : []),
       new StateChecks({ ...dependencies, store }),
       this.frameworks,
     ];

@@ -443,6 +443,7 @@ export class Manager {
       leaving: this.#leaving,
       events: this.history,
       frameworks: this.#leadership?.frameworks,
+      saver: this.#leadership?.saver,
       samples: this.samples,
       history: this.history,
       withLocks: (claims, run) => this.#writes.run(claims, run),

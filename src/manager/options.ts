@@ -9,6 +9,7 @@ import type { ListenProbe } from './cluster/dispatcher/manager-probes.ts';
 import type { Repositories } from './calls/repositories.ts';
 import type { SamplesAssembly } from './records/samples/samples.ts';
 import type { Action } from './state/actions.ts';
+import type { ClusterArchive } from './controllers/backup-targets/archive.ts';
 
 export interface ManagerOptions {
   readonly dataDir: string;
@@ -45,4 +46,6 @@ export interface ManagerDependencies extends Pick<SamplesAssembly, 'historyCiphe
   readonly isListening?: ListenProbe;
   /** Reads the git repositories that stacks follow. */
   readonly repositories?: Repositories;
+  /** Without it, the cluster is not saved to backup targets. */
+  readonly archive?: ClusterArchive;
 }

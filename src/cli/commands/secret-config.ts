@@ -33,13 +33,14 @@ export function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind
   registerRemove(parent, run, kind);
 }
 
-async function readContent(cli: CliEnv, file: string, kind: Kind): Promise<Uint8Array> {
+/** Reads a file, or standard input for `-`. */
+export async function readContent(cli: CliEnv, file: string, kind?: Kind): Promise<Uint8Array> {
   if (file === '-') return cli.readStdin();
   try {
     return readFileSync(resolve(cli.cwd, file));
   } catch (error) {
     const ofText = `; to pass text, use a pipe: printf %s TEXT | swarmd ${kind} create NAME -`;
-    const isText = systemErrorCode(error) === 'ENOENT';
+    const isText = kind !== undefined && systemErrorCode(error) === 'ENOENT';
     throw new UsageError(`${fileProblem(file, error)}${isText ? ofText : ''}`, '', 1);
   }
 }

@@ -33,6 +33,7 @@ import { frameworkHandlers } from '../controllers/frameworks/methods.ts';
 import { quotaHandlers } from './quotas.ts';
 import { stackHandlers } from './stacks.ts';
 import { certificateHandlers } from '../controllers/certificates/methods.ts';
+import { backupTargetHandlers } from '../controllers/backup-targets/methods.ts';
 import { webhookHandlers } from '../controllers/webhooks/methods.ts';
 import { sampleHandlers } from '../records/samples/methods.ts';
 import { statsHandlers } from './stats.ts';
@@ -40,6 +41,7 @@ import { routeHandlers } from './routes.ts';
 import { volumeHandlers } from './volumes.ts';
 
 export const handlers: Required<Handlers> = {
+  ...backupTargetHandlers,
   ...certificateHandlers,
   ...containerHandlers,
   ...deployHandlers,

@@ -1,5 +1,6 @@
 /** The contracts of all API methods, by name. */
 import { accessContracts } from './access.ts';
+import { backupTargetContracts } from './backup-targets.ts';
 import { clusterContracts } from './cluster.ts';
 import { frameworkContracts } from './frameworks.ts';
 import { recordContracts } from './records.ts';
@@ -9,6 +10,7 @@ import { stackContracts } from './stacks.ts';
 
 export const methodContracts: typeof clusterContracts &
   typeof accessContracts &
+  typeof backupTargetContracts &
   typeof serviceContracts &
   typeof stackContracts &
   typeof resourceContracts &
@@ -16,6 +18,7 @@ export const methodContracts: typeof clusterContracts &
   typeof frameworkContracts = {
   ...clusterContracts,
   ...accessContracts,
+  ...backupTargetContracts,
   ...serviceContracts,
   ...stackContracts,
   ...resourceContracts,

@@ -26,6 +26,7 @@ import { frameworkShapes, subscribeParamsSchema } from './methods/frameworks.ts'
 import { quotaShapes } from './methods/quota.ts';
 import { resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
+import { backupTargetShapes } from './methods/backup-target.ts';
 import { webhookShapes } from './methods/webhook.ts';
 import { grantShapes } from './methods/grant.ts';
 import { at, pastShapes } from './methods/past.ts';
@@ -326,6 +327,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   ...eventShapes,
   ...sampleShapes,
   ...webhookShapes(once),
+  ...backupTargetShapes(once),
   ...certificateShapes(once),
   ...pastShapes,
   ...summaryShapes,

@@ -21,12 +21,21 @@ export interface BackupTarget {
   readonly key: string;
   /** By the names that target.ts allows, such as `AWS_ACCESS_KEY_ID`. */
   readonly credentials: Labels;
+  /** When the credentials were last replaced. */
+  readonly rotatedAt?: number;
   /** Absent: it takes volumes only. */
   readonly cluster?: { readonly schedule: string; readonly keep: Retention };
   /** `index` is the log index of the saved state. */
-  readonly clusterBackup?: { readonly at: number; readonly index: number; readonly snapshot: string };
+  readonly clusterBackup?: {
+    readonly at: number;
+    readonly index: number;
+    readonly snapshot: string;
+    readonly missingImages?: readonly string[];
+  };
   /** Since the last success. */
   readonly clusterFailure?: Failure;
+  /** When the cluster came back from a backup. Earlier backups are the former cluster's, which may still run. */
+  readonly recoveredAt?: number;
   /** The types of its conditions that have had their alert. */
   readonly alerted?: readonly string[];
 }
@@ -88,6 +97,8 @@ export interface ManagedVolume {
   readonly displacedTasks?: readonly string[];
   /** Its data was deleted or given up. Later data of that name is another volume, which cannot displace its backups. */
   readonly removed?: true;
+  /** The cluster came back from a backup, and this data has yet to. */
+  readonly awaitsRecovery?: true;
   /** By kind of operation, the last failure since a success. */
   readonly failures: Partial<Readonly<Record<OperationKind, Failure>>>;
 }

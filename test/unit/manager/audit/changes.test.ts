@@ -175,9 +175,9 @@ it('masks every field that a table does not list, with the keys inside it', () =
 
 /** Methods that change the state, but need more than a cluster in memory. Those with secrets are in following.test.ts and sign-in.test.ts;
  * canary-stacks.test.ts has the promotion, and ../frameworks/access.test.ts the calls of frameworks.
- * project-data.test.ts deletes volumes. */
+ * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. */
 const ELSEWHERE =
-  /^(?:source\.|framework\.|image\.|oidc\.|network\.(?:dis)?connect$|volume\.remove$|webhook\.test$|service\.promote$|certificate\.retry$)/;
+  /^(?:source\.|backup-target\.|framework\.|image\.|oidc\.|network\.(?:dis)?connect$|volume\.remove$|webhook\.test$|service\.promote$|certificate\.retry$)/;
 
 it('every method leaves a record, and none has a secret that was sent or made', async () => {
   const root = await createCertificateAuthority({ clusterId: 'cluster', nowMs: 1_000 });

@@ -1,0 +1,251 @@
+/** The API methods of backup targets. Invariant: only `backup-target.key` returns a secret. */
+import { abortable } from '../../../base/abort.ts';
+import { counted } from '../../../base/counted.ts';
+import { errorMessage, failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { randomBase36 } from '../../../base/random.ts';
+import type { ApiParams, ApiResult } from '../../../model/api.ts';
+import type { BackupTargetView, RepositoryAccess } from '../../../model/api/backup-targets.ts';
+import { parseCron } from '../../../model/cron.ts';
+import { type Labels, NEW_META } from '../../../model/meta.ts';
+import { checkFileObjectName } from '../../../model/validation/names.ts';
+import type { BackupTarget } from '../../../model/volumes/objects.ts';
+import { DEFAULT_RETENTION } from '../../../model/volumes/policy.ts';
+import { checkTarget, parseCredentials, repositoryOf, repositoryUrl } from '../../../model/volumes/target.ts';
+import { commit, commitLatest } from '../../calls/commit.ts';
+import type { ApiContext } from '../../calls/context.ts';
+import { findSecret } from '../../calls/lookup.ts';
+import { required } from '../../calls/required.ts';
+import type { Action } from '../../state/actions.ts';
+import {
+  backupsOf,
+  managedVolumesNamed,
+  openOperations,
+  servicesWithPolicies,
+} from '../../state/managed-volumes.ts';
+import type { StateView } from '../../state/view.ts';
+import type { ClusterSaver } from './saver.ts';
+import { unsavedSince } from './schedule.ts';
+
+export interface TargetContext extends ApiContext {
+  /** Only on the leader. */
+  readonly saver?: ClusterSaver | undefined;
+}
+
+const TARGETS_MAX = 16;
+/** 258 bits. */
+const KEY_LENGTH = 50;
+
+function saverOf({ saver }: TargetContext): ClusterSaver {
+  if (saver !== undefined) return saver;
+  throw new SwarmdError('NO_LEADER', 'this manager is not the leader any more; try again');
+}
+
+function findTarget(view: StateView, name: string): BackupTarget {
+  const target = view.get('backupTarget', name);
+  if (target !== undefined) return target;
+  throw new SwarmdError('NOT_FOUND', `backup target ${name} not found; swarmd backup-target ls lists them`);
+}
+
+function inspectTarget({ view }: ApiContext, { name }: { readonly name: string }): BackupTargetView {
+  const { key: _key, credentials, ...shown } = findTarget(view, name);
+  return { ...shown, credentialNames: Object.keys(credentials) };
+}
+
+function credentialsIn(view: StateView, secret: string): Labels {
+  return required(parseCredentials(Buffer.from(findSecret(view, secret).spec.data, 'base64').toString()));
+}
+
+function withSchedule(target: BackupTarget, schedule: string | undefined): BackupTarget {
+  if (schedule === undefined) return target;
+  const { cluster, clusterFailure: _failure, ...volumesOnly } = target;
+  if (schedule === '') return volumesOnly;
+  const cron = parseCron(schedule);
+  if (!cron.ok) throw invalidArgument(`invalid schedule: ${cron.reason}`);
+  return { ...target, cluster: { schedule, keep: cluster?.keep ?? DEFAULT_RETENTION } };
+}
+
+function requireNew(view: StateView, { id, url, key }: BackupTarget): void {
+  const problems: string[] = [];
+  checkFileObjectName(id, 'name', problems);
+  if (!/^[!-~][ -~]{14,1022}[!-~]$/.test(key))
+    problems.push('a key must be one line of 16 to 1024 ASCII characters');
+  if (problems[0] !== undefined) throw invalidArgument(problems[0]);
+  const same = [...view.all('backupTarget')].find((one) => one.id === id || one.url === url);
+  if (same !== undefined)
+    throw new SwarmdError('ALREADY_EXISTS', `backup target ${same.id} already exists, at ${same.url}`);
+  if (view.count('backupTarget') >= TARGETS_MAX)
+    throw new SwarmdError(
+      'RESOURCE_EXHAUSTED',
+      `a cluster has at most ${TARGETS_MAX} backup targets; remove one first`,
+    );
+}
+
+async function createTarget(
+  context: TargetContext,
+  params: ApiParams<'backup-target.create'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'backup-target.create'>> {
+  const { view, random } = context;
+  const { name, key = randomBase36(random, KEY_LENGTH), clusterSchedule = '@daily' } = params;
+  const credentials = params.credentials === undefined ? {} : credentialsIn(view, params.credentials);
+  const { kind } = required(checkTarget(params.url, credentials));
+  const url = params.url.replace(/\/$/, '');
+  const object = withSchedule({ id: name, meta: NEW_META, url, key, credentials }, clusterSchedule);
+  requireNew(view, object);
+  const wasUsed = await saverOf(context).archive.open(object, signal);
+  // Not cancellable: nothing else has the key of the new repository.
+  await commit(context, [{ kind: 'create', table: 'backupTarget', object }], new AbortController().signal);
+  const warnings: string[] = [];
+  if (kind === 'directory')
+    warnings.push(
+      `${url} must be shared storage that every node mounts at this path; on a node's own disk, backups are lost with that node`,
+    );
+  if (wasUsed)
+    warnings.push(
+      'the target was used before. Its earlier backups stay, but this cluster does not list them; "swarmd init --from-backup" brings them back',
+    );
+  return { ...inspectTarget(context, params), warnings };
+}
+
+async function updateTarget(
+  context: TargetContext,
+  { name, credentials: secret, clusterSchedule }: ApiParams<'backup-target.update'>,
+  signal: AbortSignal,
+): Promise<BackupTargetView> {
+  const { view } = context;
+  const credentials = secret === undefined ? undefined : credentialsIn(view, secret);
+  const updated = (): BackupTarget => ({
+    ...withSchedule(findTarget(view, name), clusterSchedule),
+    ...(credentials && { credentials, rotatedAt: context.nowMs() }),
+  });
+  if (credentials !== undefined) {
+    required(checkTarget(updated().url, credentials));
+    await saverOf(context).archive.open(updated(), signal);
+  }
+  const build = (): Action[] => {
+    const object = updated();
+    return [{ kind: 'update', table: 'backupTarget', object, expect: object.meta.version }];
+  };
+  await commitLatest(context, build, signal);
+  return inspectTarget(context, { name });
+}
+
+async function removeTarget(
+  context: ApiContext,
+  { name, force = false }: ApiParams<'backup-target.remove'>,
+  signal: AbortSignal,
+): Promise<null> {
+  const { view } = context;
+  const { id } = findTarget(view, name);
+  const users = servicesWithPolicies(view)
+    .filter(({ spec }) => spec.volumePolicies?.some(({ backup }) => backup?.to === id))
+    .map(({ spec }) => spec.name);
+  if (users.length > 0)
+    throw failedPrecondition(
+      `backup target ${id} is in use by ${users.sort().join(', ')}; change x-backup first`,
+    );
+  const backups = [...view.all('volumeBackup')].filter(({ target }) => target === id);
+  const volumeIds = new Set(backups.map(({ volumeId }) => volumeId));
+  const running = openOperations(view).find(
+    ({ target, volumes }) =>
+      target === id ||
+      volumes.some(
+        (one) => volumeIds.has(one.id) || view.get('volumeBackup', one.backupId ?? '')?.target === id,
+      ),
+  );
+  if (running !== undefined)
+    throw failedPrecondition(
+      `the ${running.kind} of volume ${running.volumes[0]?.name} may need backup target ${id}; wait for it, or cancel it`,
+    );
+  if (backups.length > 0 && !force)
+    throw failedPrecondition(
+      `backup target ${id} has ${counted(backups.length, 'backup')} of volumes, which nothing can read without its key; keep what "swarmd backup-target key ${id}" prints, then repeat with --force`,
+    );
+  const forgotten = backups.map(
+    (one): Action => ({ kind: 'delete', table: 'volumeBackup', id: one.id, expect: null }),
+  );
+  await commit(context, [{ kind: 'delete', table: 'backupTarget', id, expect: null }, ...forgotten], signal);
+  return null;
+}
+
+function revealKey(
+  { view }: ApiContext,
+  { name, volume }: ApiParams<'backup-target.key'>,
+): ApiResult<'backup-target.key'> {
+  const target = findTarget(view, name);
+  if (volume === undefined) return { key: target.key };
+  const byPath = new Map<string, RepositoryAccess>();
+  for (const { id, hostname } of managedVolumesNamed(view, volume)) {
+    for (const { path, snapshot, at, verified, target: place } of backupsOf(view, id)) {
+      if (place !== name || byPath.has(path) || verified?.error) continue;
+      const remote = repositoryOf(target, path);
+      byPath.set(path, {
+        repository: repositoryUrl(remote),
+        password: remote.password,
+        hostname,
+        snapshot,
+        at,
+      });
+    }
+  }
+  if (byPath.size === 0)
+    throw new SwarmdError('NOT_FOUND', `backup target ${name} has no intact backup of volume ${volume}`);
+  return { repositories: [...byPath.values()].sort((a, b) => a.at - b.at) };
+}
+
+async function saveCluster(
+  context: TargetContext,
+  params: ApiParams<'backup-target.save'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'backup-target.save'>> {
+  const { id } = findTarget(context.view, params.name);
+  await abortable(signal, () => saverOf(context).save(id));
+  const target = inspectTarget(context, params);
+  const missing = target.clusterBackup?.missingImages ?? [];
+  return { ...target, warnings: missing.map((name) => `image ${name} was left out: no node provided it`) };
+}
+
+async function flush(
+  context: TargetContext,
+  _params: unknown,
+  signal: AbortSignal,
+): Promise<ApiResult<'backup-target.flush'>> {
+  const { view } = context;
+  const targets = [...view.all('backupTarget')].filter(({ cluster }) => cluster !== undefined);
+  if (targets.length === 0)
+    return {
+      warnings: [
+        "no target takes the cluster's state, so only restic can restore this backup if the cluster is lost",
+      ],
+    };
+  const saves = targets
+    .filter((target) => unsavedSince(view, target) < Infinity)
+    .map(({ id }) =>
+      saverOf(context)
+        .save(id)
+        .then(
+          () => [],
+          (error: unknown) => [
+            `a recovery from ${id} would not find this backup yet, because the cluster was not saved: ${errorMessage(error)}`,
+          ],
+        ),
+    );
+  return { warnings: (await abortable(signal, () => Promise.all(saves))).flat() };
+}
+
+function listTargets(context: ApiContext): ApiResult<'backup-target.list'> {
+  return Array.from(context.view.all('backupTarget'), ({ id }) =>
+    context.caller.role === 'admin' ? inspectTarget(context, { name: id }) : { id },
+  );
+}
+
+export const backupTargetHandlers = {
+  'backup-target.create': { run: createTarget, visibility: 'closed' },
+  'backup-target.update': { run: updateTarget, visibility: 'closed' },
+  'backup-target.save': { run: saveCluster, visibility: 'closed' },
+  'backup-target.flush': { run: flush, visibility: 'public' },
+  'backup-target.list': { run: listTargets, visibility: 'public' },
+  'backup-target.inspect': { run: inspectTarget, visibility: 'closed' },
+  'backup-target.key': { run: revealKey, visibility: 'closed' },
+  'backup-target.remove': { run: removeTarget, visibility: 'closed', repeated: null },
+} as const;

@@ -1,0 +1,141 @@
+/**
+ * Saves the cluster to its backup targets, for one term of leadership.
+ * Invariants: a target has one save at a time, and at most one waiting; without a target there is no timer.
+ */
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { SnapshotInPieces } from '../../../model/api.ts';
+import type { BackupTarget } from '../../../model/volumes/objects.ts';
+import { commitLatest } from '../../calls/commit.ts';
+import type { ApiContext } from '../../calls/context.ts';
+import type { Action, Change } from '../../state/actions.ts';
+import type { ClusterArchive } from './archive.ts';
+import { saveDueAt } from './schedule.ts';
+
+export interface SaverDependencies {
+  readonly archive: ClusterArchive;
+  checkpoint(): SnapshotInPieces;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Nodes, which have the images, need a moment to connect to a new leader. */
+const SLEEP_MIN_MS = 1_000;
+/** A clock that was set is noticed after this long. */
+const SLEEP_MAX_MS = 600_000;
+/** Pruning locks the repository, so it does not follow every save. */
+const PRUNE_INTERVAL_MS = 3_600_000;
+
+export class ClusterSaver {
+  readonly archive: ClusterArchive;
+  readonly #context: ApiContext;
+  readonly #dependencies: SaverDependencies;
+  readonly #abort = new AbortController();
+  /** By target: the end of its work, the save that has not begun, and the monotonic time of its last pruning. */
+  readonly #busy = new Map<string, Promise<void>>();
+  readonly #waiting = new Map<string, Promise<void>>();
+  readonly #prunedAt = new Map<string, number>();
+  #timer: Timer | null = null;
+
+  constructor(context: ApiContext, dependencies: SaverDependencies) {
+    this.archive = dependencies.archive;
+    this.#context = context;
+    this.#dependencies = dependencies;
+    this.#arm();
+  }
+
+  changed(changes: readonly Change[]): void {
+    if (changes.some(({ table }) => table === 'backupTarget' || table === 'volumeBackup')) this.#arm();
+  }
+
+  async stop(): Promise<void> {
+    this.#abort.abort(new SwarmdError('NO_LEADER', 'this manager is not the leader any more; try again'));
+    this.#timer?.cancel();
+    await Promise.all(this.#busy.values());
+  }
+
+  /** Resolves once the target has a state that is no older than this call. */
+  save(name: string): Promise<void> {
+    return this.#waiting.getOrInsertComputed(name, () => {
+      const saved = Promise.resolve(this.#busy.get(name)).then(() => {
+        this.#waiting.delete(name);
+        return this.#save(name);
+      });
+      const ended = saved
+        .then(() => this.#prune(name))
+        .catch((error: unknown) => {
+          if (this.#abort.signal.aborted) return;
+          const fields = { target: name, error: errorMessage(error) };
+          this.#dependencies.log.warn("failed to save or prune the cluster's backups", fields);
+        })
+        .finally(() => {
+          if (this.#busy.get(name) === ended) this.#busy.delete(name);
+          this.#arm();
+        });
+      this.#busy.set(name, ended);
+      return saved;
+    });
+  }
+
+  #arm(): void {
+    const { view, nowMs } = this.#context;
+    this.#timer?.cancel();
+    const due = [...view.all('backupTarget')]
+      .filter(({ id, cluster }) => cluster !== undefined && !this.#busy.has(id))
+      .map((target) => ({ id: target.id, at: saveDueAt(view, target) }));
+    if (due.length === 0 || this.#abort.signal.aborted) return;
+    const delayMs = Math.min(SLEEP_MAX_MS, ...due.map(({ at }) => at - nowMs()));
+    this.#timer = this.#dependencies.clock.setTimer(Math.max(SLEEP_MIN_MS, delayMs), () => {
+      for (const { id, at } of due) if (at <= nowMs() && !this.#busy.has(id)) void this.save(id);
+      this.#arm();
+    });
+  }
+
+  async #save(name: string): Promise<void> {
+    const { view, nowMs } = this.#context;
+    const { signal } = this.#abort;
+    signal.throwIfAborted();
+    const target = view.get('backupTarget', name);
+    if (target?.cluster === undefined)
+      throw failedPrecondition(
+        `backup target ${name} takes volumes only; give it a --cluster-schedule with "swarmd backup-target update"`,
+      );
+    try {
+      const [state, at, images] = [this.#dependencies.checkpoint(), nowMs(), [...view.all('image')]];
+      const content = { state, at, images: images.map(({ id }) => id) };
+      const { snapshot, missing } = await this.archive.save(target, content, signal);
+      const missingImages = images.filter(({ id }) => missing.includes(id)).map(({ pushedAs }) => pushedAs);
+      const clusterBackup = {
+        at,
+        index: state.index,
+        snapshot,
+        ...(missing.length > 0 && { missingImages }),
+      };
+      await this.#record(target, { clusterBackup });
+    } catch (error) {
+      signal.throwIfAborted();
+      await this.#record(target, { clusterFailure: { at: nowMs(), message: errorMessage(error) } });
+      throw error;
+    }
+  }
+
+  #record({ id, meta }: BackupTarget, outcome: Partial<BackupTarget>): Promise<void> {
+    const build = (): Action[] => {
+      const current = this.#context.view.get('backupTarget', id);
+      if (current?.meta.createdAt !== meta.createdAt) return [];
+      const { clusterFailure: _earlier, ...rest } = current;
+      const object = { ...rest, ...outcome };
+      return [{ kind: 'update', table: 'backupTarget', object, expect: current.meta.version }];
+    };
+    return commitLatest(this.#context, build, this.#abort.signal);
+  }
+
+  async #prune(name: string): Promise<void> {
+    const target = this.#context.view.get('backupTarget', name);
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    if (target === undefined || nowMs < (this.#prunedAt.get(name) ?? -Infinity) + PRUNE_INTERVAL_MS) return;
+    this.#prunedAt.set(name, nowMs);
+    await this.archive.prune(target, this.#abort.signal);
+  }
+}

@@ -1,0 +1,31 @@
+/** When the cluster is saved to a target. It follows from the state alone, so a new leader misses nothing. */
+import { nextTime, parseCron } from '../../../model/cron.ts';
+import type { BackupTarget } from '../../../model/volumes/objects.ts';
+import type { StateView } from '../../state/view.ts';
+
+/** The backups of volumes that end within this time share one save. */
+export const COALESCE_MS = 15_000;
+export const RETRY_MS = 60_000;
+
+/** The time of the oldest record of a volume's backup that the target's saved state lacks; Infinity if it has all. */
+export function unsavedSince(view: StateView, { clusterBackup }: BackupTarget): number {
+  let since = Infinity;
+  for (const { meta } of view.all('volumeBackup'))
+    if (meta.version > (clusterBackup?.index ?? 0)) since = Math.min(since, meta.updatedAt);
+  return since;
+}
+
+/** Infinity for never. */
+export function saveDueAt(view: StateView, target: BackupTarget): number {
+  const { cluster, clusterBackup, clusterFailure } = target;
+  const cron = parseCron(cluster?.schedule ?? '');
+  if (!cron.ok) return Infinity;
+  if (clusterFailure !== undefined) return clusterFailure.at + RETRY_MS;
+  if (clusterBackup === undefined) return 0;
+  // A recovery does not make up for missed times, so a short drill saves nothing.
+  const scheduled = nextTime(cron.value, 'UTC', Math.max(clusterBackup.at, target.recoveredAt ?? 0));
+  // A recovery reads volumes from the other targets with the saved credentials.
+  const rotations = Array.from(view.all('backupTarget'), ({ rotatedAt = 0 }) => rotatedAt);
+  const changedAt = Math.min(unsavedSince(view, target), ...rotations.filter((at) => at > clusterBackup.at));
+  return Math.min(scheduled, changedAt + COALESCE_MS);
+}

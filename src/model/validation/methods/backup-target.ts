@@ -1,0 +1,45 @@
+/** The parameters of the methods that manage backup targets. The methods validate the values. */
+import * as z from 'zod';
+
+const optional = (about: string): z.ZodType<string | undefined> => z.string().describe(about).optional();
+const name = z.string().describe('The name of the backup target.');
+const settings = {
+  name,
+  credentials: optional('A secret with KEY=VALUE lines, which are copied.'),
+  clusterSchedule: optional('When the cluster is saved, as a cron expression in UTC; empty for never.'),
+};
+
+/** @param once the schema of an idempotency key. */
+export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
+  'backup-target.create': {
+    summary: 'Creates a backup target, if the leader reaches it and the key fits what is there.',
+    parameters: {
+      ...settings,
+      url: z.string().describe('`s3:ENDPOINT/BUCKET`, `sftp:USER@HOST:/PATH` or an absolute directory.'),
+      key: optional('The key that encrypts its backups; absent for a new one.'),
+    },
+  },
+  'backup-target.update': {
+    summary: 'Changes the given settings. New credentials are tried first.',
+    parameters: settings,
+  },
+  'backup-target.save': { summary: "Saves the cluster's state and images now.", parameters: { name } },
+  'backup-target.flush': {
+    summary: 'Waits until the saved states of the cluster name every backup of a volume, or warns.',
+    parameters: {},
+  },
+  'backup-target.list': { summary: 'Lists backup targets. Only admins get more than names.', parameters: {} },
+  'backup-target.inspect': { summary: 'Returns a backup target without its secrets.', parameters: { name } },
+  'backup-target.key': {
+    summary: "Returns a target's key, or the repositories and passwords of one volume.",
+    parameters: { name, volume: optional('The name of a volume.') },
+  },
+  'backup-target.remove': {
+    summary: 'Removes a backup target and its key. Its files stay.',
+    parameters: {
+      name,
+      force: z.boolean().describe('Also forget the backups of volumes that it has.').optional(),
+      once,
+    },
+  },
+});
