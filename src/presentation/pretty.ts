@@ -27,6 +27,7 @@ import { serviceSettings, endpointSettings } from '../model/settings/service.ts'
 import { limitSettings, resourceSettings, placementSettings } from '../model/settings/placement.ts';
 import { taskSettings } from '../model/settings/task.ts';
 import { type Line, line, pairsText, withPlainLines } from './setting-lines.ts';
+import { volumePolicyText } from './volume-policy.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
@@ -189,6 +190,9 @@ export function serviceLines(
     ),
     ...(spec.routes ?? []).map((route): Line => line(serviceSettings.routes, routeText(route))),
     ...policyLines(spec.networkPolicy ?? {}),
+    ...(spec.volumePolicies ?? []).map(
+      (one): Line => line(serviceSettings.volumePolicies, volumePolicyText(one)),
+    ),
   ];
   return nonEmpty([
     ...(spec.selector === undefined

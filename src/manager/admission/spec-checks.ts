@@ -15,9 +15,15 @@ import { stackOf } from './patterns.ts';
 import type { AdmissionCheck } from './proposal.ts';
 import { cycleWith, takenPort } from './service-conflicts.ts';
 import { refuseUnstartable } from './startable.ts';
+import { checkVolumePolicies } from './volume-policies.ts';
 
 /** Those that do not depend on the caller. */
-export const specChecks: readonly AdmissionCheck[] = [refuseUnstartable, checkNetworkPolicies, quotaRefusal];
+export const specChecks: readonly AdmissionCheck[] = [
+  refuseUnstartable,
+  checkNetworkPolicies,
+  checkVolumePolicies,
+  quotaRefusal,
+];
 
 /** `after`, with the rights of `caller` for what the leader later does about this update. Scaling is no update. */
 export function withUpdater(before: Service, after: Service, caller: Caller | undefined): Service {

@@ -18,10 +18,24 @@ import { mapRouteFiles } from '../../model/routes/files.ts';
 import { required } from './required.ts';
 import { keptSettings } from '../../model/settings/kept.ts';
 import { serviceSettings } from '../../model/settings/service.ts';
+import { mountsOfVolume, withImpliedSettings } from '../../model/volumes/policy-rules.ts';
 
 /** Parses the spec that a client sent for a new service, or for one that has the spec `current`. */
 export function requestedSpec(sent: ServiceSpec, current?: ServiceSpec): ServiceSpec {
-  return required(parseServiceSpec(current === undefined ? sent : withKeptSettings(sent, current)));
+  if (current === undefined) return required(parseServiceSpec(sent));
+  const complete = (spec: ServiceSpec): ServiceSpec => {
+    const mounted = withoutUnmountedPolicies(spec, current);
+    return sent.volumePolicies === undefined ? withImpliedSettings(mounted) : mounted;
+  };
+  return required(parseServiceSpec(withKeptSettings(sent, current), complete));
+}
+
+/** A policy goes with its mount, since neither flags nor Docker's clients can remove it. The update warns of that. */
+function withoutUnmountedPolicies(spec: ServiceSpec, current: ServiceSpec): ServiceSpec {
+  const volumePolicies = spec.volumePolicies?.filter(
+    ({ source }) => mountsOfVolume(spec, source).length > 0 || mountsOfVolume(current, source).length === 0,
+  );
+  return volumePolicies === undefined ? spec : { ...spec, volumePolicies };
 }
 
 /** Resolves the names of pushed images in a parsed spec, for clients that do not know them, such as Docker's. */

@@ -18,10 +18,15 @@ export function checkSchedule(schedule: ScheduleConfig, path: string, problems: 
       `${path}.startDeadlineMs: must be ${leastS} s or more, so that a new leader can begin a run that is due`,
     );
   }
-  if (isTimeZone(timeZone)) return;
+  const problem = timeZoneProblem(timeZone);
+  if (problem !== null) problems.push(`${path}.timeZone: ${problem}`);
+}
+
+export function timeZoneProblem(timeZone: string): string | null {
+  if (isTimeZone(timeZone)) return null;
   const near = nearZone(timeZone);
   const help = near === null ? 'write a name such as Europe/Paris, or UTC' : `did you mean ${near}?`;
-  problems.push(`${path}.timeZone: unknown time zone "${timeZone}"; ${help}`);
+  return `unknown time zone "${timeZone}"; ${help}`;
 }
 
 /** Suggests the zone closest to a misspelled zone or city name. */

@@ -19,11 +19,15 @@ import { checkCanary } from './workload/canary.ts';
 import { checkExposedPorts, checkSelectorService } from './workload/selector.ts';
 import { checkRollout } from './workload/rollout.ts';
 import { GANG_SIZE_MAX } from '../workload/jobs.ts';
+import { withCheckedVolumePolicies } from './workload/volume-policies.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
-export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
+export function parseServiceSpec(
+  value: unknown,
+  complete = (spec: ServiceSpec): ServiceSpec => spec,
+): Parsed<ServiceSpec> {
   const spec = parse(serviceSpecSchema, value);
-  return spec.ok ? validateServiceSpec(spec.value) : spec;
+  return spec.ok ? validateServiceSpec(complete(spec.value)) : spec;
 }
 
 /** Checks the rules that span fields of a service spec, and normalizes its routes. */
@@ -48,7 +52,8 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkNodePorts(spec, problems);
   checkAutoUpdate(spec, problems);
   checkShares(spec, problems);
-  return resultOf(withCheckedRoutes(withCheckedPolicy(spec, problems), problems), problems);
+  const checked = withCheckedVolumePolicies(withCheckedPolicy(spec, problems), problems);
+  return resultOf(withCheckedRoutes(checked, problems), problems);
 }
 
 function checkAutoUpdate({ autoUpdate, task }: ServiceSpec, problems: Problems): void {

@@ -51,7 +51,18 @@ export interface VolumePolicy {
 export const DEFAULT_CAPTURE: CapturePolicy = { mode: 'pause', maxPauseMs: 10_000 };
 export const DEFAULT_RETENTION: Retention = { last: 10, daily: 7, weekly: 4, monthly: 6 };
 
+export const DEFAULT_COPIES: CopiesPolicy = { count: 1, everyMs: 5 * 60_000 };
+
+/** The most standby copies of a volume. */
 export const COPIES_MAX = 5;
+/** The shortest interval between standby copies. */
+export const COPY_INTERVAL_MS_MIN = 1_000;
+/** The longest interval between standby copies, wait before a failover, and loss that one may accept. */
+export const COPY_TIME_MS_MAX = 14 * 86_400_000;
+/** The highest `max_pause`. */
+export const PAUSE_MS_MAX = 10 * 60_000;
+/** The most volumes with a policy in one service. */
+export const VOLUME_POLICIES_MAX = 32;
 /** The most backups that one policy keeps. Each is a replicated record. */
 export const KEPT_BACKUPS_MAX = 500;
 

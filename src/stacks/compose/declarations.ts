@@ -26,6 +26,7 @@ import type { MappingNode, Mark, YamlNode } from './yaml/tree.ts';
 import { PROJECT_LABEL } from '../../model/stack/project.ts';
 import { compact } from '../../base/compact.ts';
 import { projectNetwork } from './project/networks.ts';
+import { readVolumePolicy } from './volume-policies.ts';
 
 /** A declared network: its name in the cluster and, unless external, what to create. */
 export interface DeclaredNetwork extends NamedObject {
@@ -200,7 +201,10 @@ export function readVolumes(root: MappingNode, context: LoadContext): Map<string
       ...naming,
       driverOptions: optional(node, path, 'driver_opts', textMap) ?? {},
       labels: optional(node, path, 'labels', textMap) ?? {},
-      ...compact({ driver: optional(node, path, 'driver', text) }),
+      ...compact({
+        driver: optional(node, path, 'driver', text),
+        policy: readVolumePolicy(naming.name, node, path, context.warnings),
+      }),
     };
   });
 }

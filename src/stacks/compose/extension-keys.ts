@@ -14,6 +14,7 @@ import {
   rootKeys,
   serviceKeys,
   updateKeys,
+  volumeKeys,
   volumeOptionKeys,
 } from './service/keys.ts';
 import { allEntries } from '../../model/settings/entries.ts';
@@ -40,6 +41,7 @@ const PLACES: readonly Place[] = [
   [volumeOptionKeys, 'volumes[].volume.', ['x-gid', 'x-memory', 'x-mode', 'x-scope', 'x-uid']],
   [portKeys, 'ports[].', ['x-dynamic', 'x-proxy-protocol']],
   [fileReferenceKeys, 'secrets[].', ['x-variable']],
+  [volumeKeys, '', ['x-backup', 'x-capture', 'x-copies', 'x-single-writer']],
 ];
 
 /** Why extension `key` has no effect in a mapping of `table`; null if it has one or is not swarmd's. */
@@ -51,6 +53,6 @@ export function extensionWarning(table: KeyTable, key: string): string | null {
   const places = PLACES.filter(([, , keys]) => keys.includes(meant));
   const place = places.at(-1);
   if (place === undefined || (key === meant && places.some(([own]) => own === table))) return null;
-  const where = `${place[1]}${meant} of the service`;
+  const where = `${place[1]}${meant} of ${place[0] === volumeKeys ? 'the top-level volume' : 'the service'}`;
   return key === meant ? `ignored here; write ${where}` : `ignored; did you mean ${where}?`;
 }

@@ -6,6 +6,7 @@ import type { Warnings } from './yaml/reader.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
 import { composeError } from './compose-error.ts';
 import type { Mark } from './yaml/tree.ts';
+import type { VolumePolicy } from '../../model/volumes/policy.ts';
 
 /** A volume under top-level `volumes`. */
 export interface StackVolume {
@@ -13,6 +14,7 @@ export interface StackVolume {
   readonly name: string;
   readonly external: boolean;
   readonly driver?: string;
+  readonly policy?: { readonly value: VolumePolicy; readonly mark: Mark };
   readonly driverOptions: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
 }

@@ -58,6 +58,7 @@ import { readClassicPlacement } from './service/classic-placement.ts';
 import { linkSharingServices, type ReadService, withNamesAtOwners } from './service/sharing.ts';
 import { withSelectedPorts } from './service/selector.ts';
 import { withProjectNetworking } from './project/networks.ts';
+import { applyVolumePolicies } from './volume-policies.ts';
 
 export interface StackSource {
   /** Name shown in errors. */
@@ -162,7 +163,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   const declared: Declared = { networks, volumes: readVolumes(root, context), secrets, configs };
   const fallback = networks.get('default')?.spec ?? defaultNetwork(stack, context.isProject);
   const fallbackName = networks.get('default')?.name ?? fallback.name;
-  const { services, binds, places } = readServices(root, context, declared, fallbackName);
+  const { services, binds, places } = readServices(root, context, declared, fallbackName, disabled.size > 0);
   const used = new Set(
     services.flatMap((service) => service.task.networks.map((network) => network.target as string)),
   );
@@ -312,6 +313,7 @@ function readServices(
   context: LoadContext,
   declared: Declared,
   defaultNetworkName: string,
+  hasDisabled: boolean,
 ): Pick<StackPlan, 'services' | 'binds'> & { readonly places: ReadonlyMap<string, string> } {
   const node = get(root, 'services');
   if (node === undefined) {
@@ -355,6 +357,7 @@ function readServices(
   }
   readClassicPlacement(read, context);
   linkSharingServices(read, context);
+  applyVolumePolicies(read, declared, root, { warnings: context.warnings, hasDisabled });
   const specs = withSelectedPorts(withDependencies(read, context), mapping(node, 'services'), context);
   const named = withNamesAtOwners(withExtraNames(specs, mapping(node, 'services'), context));
   const places = new Map(

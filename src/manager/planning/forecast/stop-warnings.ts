@@ -16,6 +16,7 @@ import { resumesFailure } from '../update/start.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
 import { isOfProject, parseAnonymous } from '../../../model/stack/project.ts';
+import { policyWarnings } from './policy-warnings.ts';
 
 /** Judges by the new spec, also while dependencies hold it back. */
 function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: Service): boolean {
@@ -29,6 +30,7 @@ export function serviceStopWarnings(view: StateView, services: readonly Service[
     ...services.flatMap((next) => [...noNodeWarnings(view, next), ...resumeWarnings(view, next)]),
     ...newFenceWarnings(view, services),
     ...anonymousVolumeWarnings(view, services),
+    ...policyWarnings(view, services),
   ];
 }
 

@@ -4,13 +4,31 @@ import {
   type BackupPolicy,
   type CapturePolicy,
   COPIES_MAX,
+  COPY_INTERVAL_MS_MIN,
+  COPY_TIME_MS_MAX,
+  PAUSE_MS_MAX,
+  protectsData,
+  VOLUME_POLICIES_MAX,
   type CopiesPolicy,
   DEFAULT_CAPTURE,
   KEPT_BACKUPS_MAX,
   type Retention,
   type VolumePolicy,
 } from '../../volumes/policy.ts';
-import { integer, nonEmptyText, object } from '../schema.ts';
+import { integer, nonEmptyText, object, type Problems } from '../schema.ts';
+import { isLocalStorage } from '../../placement/local-volumes.ts';
+import { formatDuration } from '../../quantities.ts';
+import type { ServiceSpec } from '../../spec.ts';
+import {
+  fenceDemand,
+  mountsOfVolume,
+  needsFence,
+  secondWriterProblem,
+  writesVolume,
+} from '../../volumes/policy-rules.ts';
+import { isFenced } from '../../workload/exclusivity.ts';
+import { timeZoneProblem } from '../schedule.ts';
+import { parseCron } from '../../cron.ts';
 
 const kept = integer(0, KEPT_BACKUPS_MAX).optional();
 const duration = z.number().min(0);
@@ -46,3 +64,80 @@ export const volumePolicySchema = object<VolumePolicy>({
   }).optional(),
   singleWriter: z.literal(true).optional(),
 });
+
+function rangeProblem(what: string, ms: number | undefined, min: number, max: number): string | null {
+  if (ms === undefined || (ms >= min && ms <= max)) return null;
+  return `${what} must be from ${formatDuration(min)} to ${formatDuration(max)}, not ${formatDuration(ms)}`;
+}
+
+function backupProblem({ schedule, timeZone, keep }: BackupPolicy): string | null {
+  const total = keep && Object.values<number>({ ...keep }).reduce((sum, count) => sum + count, 0);
+  if (total !== undefined && (total < 1 || total > KEPT_BACKUPS_MAX))
+    return `it must keep from 1 to ${KEPT_BACKUPS_MAX} backups, not ${total}`;
+  if (schedule === undefined) return timeZone === undefined ? null : 'a time zone needs a schedule';
+  const cron = parseCron(schedule);
+  return cron.ok ? timeZoneProblem(timeZone ?? 'UTC') : cron.reason;
+}
+
+function copiesProblem({ count, everyMs, failover }: CopiesPolicy): string | null {
+  if (count > COPIES_MAX) return `a volume has at most ${COPIES_MAX} copies, not ${count}`;
+  if (failover !== undefined && failover.maxLossMs <= everyMs)
+    return `the accepted loss must exceed the interval of ${formatDuration(everyMs)}, or a copy may be too old to fail over to`;
+  return (
+    rangeProblem('the interval', everyMs, COPY_INTERVAL_MS_MIN, COPY_TIME_MS_MAX) ??
+    rangeProblem('the wait before a failover', failover?.afterMs, 0, COPY_TIME_MS_MAX) ??
+    rangeProblem('the accepted loss', failover?.maxLossMs, everyMs, COPY_TIME_MS_MAX)
+  );
+}
+
+/** What is wrong with the policy's own values. */
+export function policyProblems({ backup, copies, capture }: VolumePolicy): [part: string, problem: string][] {
+  return Object.entries({
+    backup: backup && backupProblem(backup),
+    copies: copies && copiesProblem(copies),
+    capture: rangeProblem('the longest pause', capture?.maxPauseMs, 1, PAUSE_MS_MAX),
+  }).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
+}
+
+/** Why the volume cannot have the policy, as a predicate of its name. */
+function mountProblem(spec: ServiceSpec, policy: VolumePolicy): string | null {
+  const { source } = policy;
+  const volumes = mountsOfVolume(spec, source).map(({ volume = {} }) => volume);
+  if (volumes.length === 0) return 'is not a named volume that the service mounts';
+  // Without replicas, the slot may be the node's id.
+  if (
+    /\.Node\.|\.Task\.(ID|Name)/.test(source) ||
+    (spec.mode.kind !== 'replicated' && source.includes('.Task.Slot'))
+  )
+    return 'has another name on each node or in each task, so it cannot have a policy';
+  if (protectsData(policy) || policy.capture !== undefined) {
+    if (!volumes.every((one) => isLocalStorage(one) && one.driverOptions?.['device'] === undefined))
+      return 'has a driver or device of its own, and only plain local volumes are backed up or copied';
+  }
+  if (policy.copies !== undefined && spec.mode.kind.startsWith('global'))
+    return 'exists on every node of a global service, so no node could take a copy over; use a backup';
+  const second = policy.singleWriter === true ? secondWriterProblem(spec, source) : null;
+  return second && `has a single writer, but ${second}`;
+}
+
+/** Checks the policies, and drops an empty list. */
+export function withCheckedVolumePolicies(spec: ServiceSpec, problems: Problems): ServiceSpec {
+  if (spec.volumePolicies === undefined) return spec;
+  const { volumePolicies: policies, ...rest } = spec;
+  if (policies.length > VOLUME_POLICIES_MAX)
+    problems.push(`volumePolicies: at most ${VOLUME_POLICIES_MAX} volumes of a service can have a policy`);
+  for (const [index, policy] of policies.slice(0, VOLUME_POLICIES_MAX).entries()) {
+    const [at, { source }] = [`volumePolicies[${index}]`, policy];
+    for (const [part, problem] of policyProblems(policy)) problems.push(`${at}.${part}: ${problem}`);
+    const isRepeated = policies.findIndex((one) => one.source === source) < index;
+    const problem = isRepeated ? 'has two policies' : mountProblem(spec, policy);
+    if (problem !== null) problems.push(`${at}: volume ${source} ${problem}`);
+    if (protectsData(policy) && spec.task.placement.volumeAffinity !== 'required')
+      problems.push(
+        `task.placement.volumeAffinity: must be required, because volume ${source} has backups or copies`,
+      );
+    if (needsFence(policy) && writesVolume(spec, source) && !isFenced(spec.task))
+      problems.push(`task.whenCutOff: the service writes volume ${source}, and ${fenceDemand(policy)}`);
+  }
+  return policies.length === 0 ? rest : spec;
+}

@@ -5,7 +5,8 @@ import { STACK_LABEL } from '../../../model/objects.ts';
 import type { ConfigSpec, Mount, NetworkSpec } from '../../../model/spec.ts';
 import { splitVersion } from '../../plan/file-versions.ts';
 import type { ExportedStack } from './running-stack.ts';
-import { type Keys, section, unless, without } from './values.ts';
+import { duration, type Keys, section, unless, without } from './values.ts';
+import type { VolumePolicy } from '../../../model/volumes/policy.ts';
 
 /** One top-level section, which gives every distinct declaration a key of its own. */
 class Section {
@@ -25,8 +26,8 @@ class Section {
     return this.#declare(name, wanted, settings, (key) => `${prefix}${key}`);
   }
 
-  external(name: string): string {
-    return this.#declare(name, unless(name, 'default'), { external: true }, (key) => key);
+  external(name: string, settings: Keys = {}): string {
+    return this.#declare(name, unless(name, 'default'), { external: true, ...settings }, (key) => key);
   }
 
   /** The section of the file; undefined if it is empty. */
@@ -65,12 +66,14 @@ export class Declarations {
   readonly #inlineSecrets: ReadonlyMap<string, ConfigSpec>;
   /** The configs of the stack by their name without a version. */
   readonly #versions: ReadonlyMap<string, readonly ConfigSpec[]>;
+  readonly #policies: readonly VolumePolicy[];
   readonly #configKeys = new Map<string, string>();
   /** For each config that is declared without its version, the name that the file gives it. */
   readonly unversioned = new Map<string, string>();
 
-  constructor({ name, networks, configs, inlineSecrets = [] }: ExportedStack) {
+  constructor({ name, services, networks, configs, inlineSecrets = [] }: ExportedStack) {
     this.stack = name;
+    this.#policies = services.flatMap(({ volumePolicies = [] }) => volumePolicies);
     this.#networks = new Section(name);
     this.#volumes = new Section(name);
     this.#secrets = new Section(name);
@@ -98,11 +101,13 @@ export class Declarations {
 
   volume(mount: Mount): string {
     const { source = '', volume = {} } = mount;
-    if (!this.isOwnVolume(mount)) return this.#volumes.external(source);
+    const policy = policyKeys(Object.assign({}, ...this.#policies.filter((one) => one.source === source)));
+    if (!this.isOwnVolume(mount)) return this.#volumes.external(source, policy);
     return this.#volumes.own(source, {
       driver: volume.driver,
       driver_opts: without(volume.driverOptions),
       labels: without(volume.labels, STACK_LABEL),
+      ...policy,
     });
   }
 
@@ -136,6 +141,21 @@ export class Declarations {
       configs: this.#configs.keys,
     };
   }
+}
+
+function policyKeys({ backup, copies, capture, singleWriter }: Partial<VolumePolicy>): Keys {
+  const failover = copies?.failover && {
+    after: duration(copies.failover.afterMs),
+    max_loss: duration(copies.failover.maxLossMs),
+  };
+  return {
+    'x-backup':
+      backup &&
+      section({ to: backup.to, schedule: backup.schedule, time_zone: backup.timeZone, keep: backup.keep }),
+    'x-copies': copies && section({ count: copies.count, every: duration(copies.everyMs), failover }),
+    'x-capture': capture && { mode: capture.mode, max_pause: duration(capture.maxPauseMs) },
+    'x-single-writer': singleWriter,
+  };
 }
 
 function payloadKeys({ data, templating, labels }: ConfigSpec): Keys {

@@ -1,0 +1,152 @@
+/** `x-backup`, `x-copies`, `x-capture` and `x-single-writer` of top-level volumes. Each service that mounts one gets them. */
+import { compact } from '../../base/compact.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { parseServiceSpec } from '../../model/validation/service.ts';
+import { policyProblems } from '../../model/validation/workload/volume-policies.ts';
+import {
+  mountsOfVolume,
+  namesOf,
+  needsFence,
+  policyConflict,
+  withImpliedSettings,
+  writersOf,
+} from '../../model/volumes/policy-rules.ts';
+import {
+  type BackupPolicy,
+  type CopiesPolicy,
+  DEFAULT_CAPTURE,
+  DEFAULT_COPIES,
+  type VolumePolicy,
+} from '../../model/volumes/policy.ts';
+import { checkSpec } from './check-specs.ts';
+import { composeError } from './compose-error.ts';
+import type { Declared, StackVolume } from './load-context.ts';
+import type { ReadService } from './service/sharing.ts';
+import {
+  bool,
+  choice,
+  durationMs,
+  fields,
+  get,
+  integer,
+  optional,
+  type Reader,
+  text,
+  warn,
+  type Warnings,
+  wrongKind,
+} from './yaml/reader.ts';
+import type { MappingNode } from './yaml/tree.ts';
+
+export function readVolumePolicy(
+  source: string,
+  node: MappingNode,
+  path: string,
+  warnings: Warnings,
+): StackVolume['policy'] {
+  const capture = optional(
+    node,
+    path,
+    'x-capture',
+    fields(warnings, { mode: choice(['pause', 'stop', 'live']), maxPause: durationMs }),
+  );
+  const value = compact({
+    source,
+    backup: optional(node, path, 'x-backup', backupReader(warnings)),
+    copies: optional(node, path, 'x-copies', copiesReader(warnings)),
+    capture: capture && {
+      mode: capture.mode ?? DEFAULT_CAPTURE.mode,
+      maxPauseMs: capture.maxPause ?? DEFAULT_CAPTURE.maxPauseMs,
+    },
+    singleWriter: optional(node, path, 'x-single-writer', bool) || undefined,
+  });
+  for (const [part, problem] of policyProblems(value))
+    throw composeError((get(node, `x-${part}`) ?? node).mark, `${path}.x-${part}: ${problem}`);
+  return Object.keys(value).length === 1 ? undefined : { value, mark: node.mark };
+}
+
+function backupReader(warnings: Warnings): Reader<BackupPolicy> {
+  const count = integer(0);
+  const keep = fields(warnings, {
+    last: count,
+    hourly: count,
+    daily: count,
+    weekly: count,
+    monthly: count,
+    yearly: count,
+  });
+  return (node, path) => {
+    const { to = '', ...rest } = fields(warnings, { to: text, schedule: text, timeZone: text, keep })(
+      node,
+      path,
+    );
+    if (to === '')
+      throw composeError(node.mark, `${path} needs the name of a backup target, such as to: offsite`);
+    return { to, ...rest };
+  };
+}
+
+function copiesReader(warnings: Warnings): Reader<CopiesPolicy> {
+  const failover: Reader<CopiesPolicy['failover']> = (node, path) => {
+    if (node.kind === 'scalar' && node.value === 'manual') return undefined;
+    if (node.kind !== 'mapping')
+      throw wrongKind(node, path, 'manual, or a rule such as { after: 2m, max_loss: 15m }');
+    const { after, maxLoss } = fields(warnings, { after: durationMs, maxLoss: durationMs })(node, path);
+    if (after === undefined || maxLoss === undefined)
+      throw composeError(
+        node.mark,
+        `${path} needs both \`after\` and \`max_loss\`, because a failover loses the latest writes`,
+      );
+    return { afterMs: after, maxLossMs: maxLoss };
+  };
+  return (node, path) => {
+    const given = fields(warnings, { count: integer(1), every: durationMs, failover })(node, path);
+    const { count = DEFAULT_COPIES.count, every = DEFAULT_COPIES.everyMs } = given;
+    return compact({ count, everyMs: every, failover: given.failover });
+  };
+}
+
+/** Changes the specs of `services`, whose shares must be linked. */
+export function applyVolumePolicies(
+  services: readonly ReadService[],
+  { volumes }: Declared,
+  root: MappingNode,
+  { warnings, hasDisabled }: { readonly warnings: Warnings; readonly hasDisabled: boolean },
+): void {
+  const users = () => services.map(({ key, spec }) => ({ id: key, spec }));
+  const seen = new Map<string, VolumePolicy>();
+  // By name, so that the order of the declarations is no change.
+  for (const [key, { name, policy }] of [...volumes].sort(([, a], [, b]) => (a.name < b.name ? -1 : 1))) {
+    if (policy === undefined || deepEqual(seen.get(name), policy.value)) continue;
+    const { value, mark } = policy;
+    const error = (problem: string): Error => composeError(mark, `volumes.${key}: ${problem}`);
+    if (seen.has(name)) throw error(`another declaration of ${name} has a different policy; keep one`);
+    seen.set(name, value);
+    const holders = users().filter(({ spec }) => mountsOfVolume(spec, name).length > 0);
+    if (holders.length === 0) {
+      if (!hasDisabled)
+        throw error(
+          'no service mounts it, so its policy would have no effect; mount it, or remove the policy',
+        );
+      warn(
+        warnings,
+        mark,
+        `volumes.${key}`,
+        'its policy is not deployed: no service of the active profiles mounts it',
+      );
+    }
+    const fenced = needsFence(value) ? holders.flatMap((one) => writersOf(users(), namesOf(one, name))) : [];
+    for (const service of services) {
+      let { spec } = service;
+      if (fenced.some(({ id }) => id === service.key))
+        spec = { ...spec, task: { whenCutOff: 'stop', ...spec.task } };
+      if (holders.some(({ id }) => id === service.key))
+        spec = withImpliedSettings({ ...spec, volumePolicies: [...(spec.volumePolicies ?? []), value] });
+      if (spec !== service.spec)
+        checkSpec(parseServiceSpec(spec), root, ['services', service.key], spec.task);
+      service.spec = spec;
+    }
+    const [conflict] = holders.flatMap((one) => policyConflict(users(), one, value, ({ id }) => id) ?? []);
+    if (conflict !== undefined) throw error(conflict);
+  }
+}
