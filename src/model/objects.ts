@@ -353,6 +353,10 @@ export interface Task {
     /** The leader's time of the request, or of the last progress. */
     readonly at: number;
     readonly isDone: boolean;
+    /** Set if the task itself runs, and this operation moves its volumes to that node. */
+    readonly operationId?: string;
+    /** Why such a pull failed. */
+    readonly error?: string;
   };
 }
 

@@ -333,6 +333,8 @@ export interface NodeSpec extends DockerEcho {
   readonly availability: NodeAvailability;
   /** The drain ignores disruption budgets. It is dropped when the drain ends. */
   readonly forceDrain?: boolean;
+  /** The drain moves local volumes to other nodes, and their tasks run until then. It ends with the drain. */
+  readonly moveVolumes?: boolean;
   /** Absent if there are none. `node.update` keeps them if it is absent, and removes them if it is empty. */
   readonly taints?: readonly Taint[];
 }

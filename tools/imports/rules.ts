@@ -122,7 +122,7 @@ export const importRules: readonly ImportRule[] = [
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
   {
-    files: ['manager/planning/forecast/**'],
+    files: ['manager/planning/{forecast,volumes}/**'],
     mayImport: [...PLANNERS, 'manager/admission/volume-origins.ts'],
     pure: true,
   },

@@ -7,6 +7,7 @@ import { holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
+import { liveVolumes } from './managed-volumes.ts';
 
 /** The nodes that have anonymous volumes of the task's slot. */
 export function anonymousHolders(view: StateView, task: Task): readonly ClusterNode[] {
@@ -19,6 +20,12 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
     last !== undefined &&
     (last.status.container?.hasLastingVolumes ??
       (reporters.length === 0 && declaresLasting(task) && declaresLasting(last)));
+  const moved = liveVolumes(view, prefix).find(({ left, formerNodes }) => left ?? formerNodes.length > 0);
+  const owner = view.get('node', moved?.nodeId ?? '');
+  // Reports and earlier tasks still name the node that they came from.
+  const isCurrent =
+    last === undefined || last.nodeId === owner?.id || last.meta.createdAt <= (moved?.left?.lastTaskAt ?? 0);
+  if (owner !== undefined && isCurrent) return [currentHolder(view, owner, prefix)];
   const node = hasAny ? view.get('node', last.nodeId) : undefined;
   return [...new Set([...reporters, ...(node ? [node] : [])].map((one) => currentHolder(view, one, prefix)))];
 }

@@ -210,6 +210,15 @@ export class DirtySet implements Follower, Scope {
         for (const { id, launch } of this.#view.all('service'))
           if (launch?.frameworkId === change.id) this.services.add(id);
         break;
+      case 'managedVolume':
+        if (change.before !== null && change.before.nodeId !== change.after?.nodeId) this.markAll();
+        break;
+      case 'volume':
+        // A drain may have kept tasks on the node for this data.
+        if (this.#view.get('node', change.before?.nodeId ?? '')?.spec.moveVolumes === true)
+          for (const task of this.#view.tasksOfNode(change.before?.nodeId as NodeId))
+            this.services.add(task.serviceId);
+        break;
       case 'cluster':
         this.markAll();
         break;

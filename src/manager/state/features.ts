@@ -64,6 +64,12 @@ export const features: readonly Feature[] = [
       'object' in action && action.table === 'node' && action.object.spec.forceDrain !== undefined,
   },
   {
+    name: 'a drain that moves volumes',
+    level: LEVEL_0_3,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'node' && action.object.spec.moveVolumes !== undefined,
+  },
+  {
     name: 'the origin of a task',
     level: TASK_ORIGIN_LEVEL,
     isUsedBy: (action) =>

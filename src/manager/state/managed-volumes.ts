@@ -11,6 +11,7 @@ import { nameInSlot, type VolumePolicy } from '../../model/volumes/policy.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
+import { anonymousPattern, parseAnonymous } from '../../model/stack/project.ts';
 
 /** Finds the objects of a table that have a key, ordered by id. */
 function lookup<T extends keyof Tables>(
@@ -44,6 +45,18 @@ const services = lookup('service', ({ spec, pendingDelete }) =>
 );
 
 /** One that was removed counts only while the node has no other of that name. */
+const mountable = lookup('managedVolume', ({ name }) => {
+  const anonymous = parseAnonymous(name);
+  return anonymous === null ? [name] : [name, anonymous.prefix, anonymousPattern(anonymous.serviceId)];
+});
+
+/** The volumes of a name that have data or are getting it back. A prefix or pattern of anonymous volumes finds those. */
+export function liveVolumes(view: StateView, key: string): ManagedVolume[] {
+  return mountable(view, key).filter(
+    ({ id, removed }) => removed !== true || openOperationOf(view, id)?.kind === 'restore',
+  );
+}
+
 export function managedVolume(view: StateView, name: string, nodeId: string): ManagedVolume | undefined {
   const here = managedVolumesNamed(view, name).filter((volume) => volume.nodeId === nodeId);
   return here.find(({ removed }) => removed !== true) ?? here.sort((a, b) => b.epoch - a.epoch)[0];

@@ -1,13 +1,14 @@
-/** The pulls that nodes make for tasks that are not assigned yet, and what their reports change. */
+/** The pulls that nodes make for tasks that are not assigned yet or whose volumes move, and what their reports change. */
 import type { NodeId } from '../../model/ids.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
-import { compareTaskStates, isDesired } from '../../model/task-state.ts';
+import { compareTaskStates, isDesired, hasEnded } from '../../model/task-state.ts';
 import type { Change, TaskPatch } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
 /** The node that is to pull for the task now, if any. */
 export function prepullingNode(task: Task | null): NodeId | undefined {
   if (task?.prepull === undefined || task.prepull.isDone || !isDesired(task)) return undefined;
+  if (task.prepull.operationId !== undefined) return hasEnded(task) ? undefined : task.prepull.nodeId;
   return compareTaskStates(task.status.state, 'assigned') < 0 ? task.prepull.nodeId : undefined;
 }
 
@@ -20,6 +21,10 @@ export function prepullPatch(
 ): TaskPatch | null {
   if (prepullingNode(task) !== nodeId) return null;
   const { state, at, message, error } = report;
+  if (task.prepull?.operationId !== undefined) {
+    const isDone = state === 'ready' || state === 'rejected';
+    return { prepull: { ...task.prepull, at: nowMs, isDone, ...(state === 'rejected' && { error }) } };
+  }
   if (state === 'rejected') return { nodeId, status: { state, at, message, error } };
   return { prepull: { nodeId, at: nowMs, isDone: state === 'ready' } };
 }

@@ -35,6 +35,16 @@ export class SharerIndex implements Follower {
       .filter(({ pendingDelete }) => !pendingDelete);
   }
 
+  /** The service, its providers and sharers, and theirs in turn. */
+  linkedWith(service: Service): Service[] {
+    const linked = new Set([service]);
+    for (const one of linked) {
+      for (const sharer of this.sharersOf(one.spec.name)) linked.add(sharer);
+      for (const name of providerNames(groupSpec(one))) linked.add(this.#view.byName('service', name) ?? one);
+    }
+    return [...linked];
+  }
+
   /** Whether the service is a provider or a sharer. */
   includes(service: Service): boolean {
     return groupSpec(service).shares !== undefined || this.#isProvider(service.spec.name);

@@ -29,6 +29,17 @@ export function isPinnedTo({ placement }: ServiceSpec['task'], nodeId: string): 
   return placement.constraints.includes(PIN + nodeId);
 }
 
+/** The spec with other nodes in its pins; the same object if none changes. */
+export function withPins(spec: ServiceSpec['task'], nodeFor: (id: string) => string): ServiceSpec['task'] {
+  const { placement } = spec;
+  const constraints = placement.constraints.map((one) =>
+    one.startsWith(PIN) ? PIN + nodeFor(one.slice(PIN.length)) : one,
+  );
+  return constraints.every((one, index) => one === placement.constraints[index])
+    ? spec
+    : { ...spec, placement: { ...placement, constraints } };
+}
+
 const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;
 
 /** How the names of a slot's anonymous volumes start. A digest of the target follows. */

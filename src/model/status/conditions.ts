@@ -57,7 +57,7 @@ export type TaskCondition =
   /** The task was ended through no fault of its own. */
   | Condition<'Evicted', 'NodeChanged' | 'NodeLost' | 'Preempted'>
   /** The task keeps running on a drained node. */
-  | Condition<'DrainHeld', 'DisruptionBudget'>
+  | Condition<'DrainHeld', 'DisruptionBudget' | 'AwaitingVolume'>
   | Condition<'Warning', 'TaskWarning'>;
 
 export type TaskReason = TaskCondition['reason'];

@@ -1,6 +1,7 @@
 /** Why a task was created in the place of another. The planner records it, because the other task may soon be deleted. */
 import type { NodeId, TaskId } from '../ids.ts';
 import type { TaskState } from '../task-state.ts';
+import type { OperationKind } from '../volumes/objects.ts';
 import type { DownReason } from './node-status.ts';
 import { type Preemptor, preemptedText } from '../placement/priority.ts';
 
@@ -14,6 +15,8 @@ export type OriginReason =
   | { readonly kind: 'provider'; readonly service: string }
   /** The services that share with each other had to move to another node together. */
   | { readonly kind: 'group' }
+  /** An operation on its volumes needed it stopped. */
+  | { readonly kind: 'volume'; readonly operation: OperationKind; readonly operationId: string }
   /** Its gang started again, because `slot` needed a new task. */
   | { readonly kind: 'gang'; readonly slot: number };
 

@@ -77,6 +77,8 @@ export const AWAITS_PREPULL_MESSAGE = 'waiting for its image to be pulled';
 
 /** Prefix of the status of a pending task whose volume is still in use by the task it replaces. */
 export const AWAITS_VOLUME_MESSAGE = 'waiting for the previous user of its volume to stop';
+/** Followed by the operation that holds the volume. */
+export const VOLUME_HELD_MESSAGE = 'waiting for its volume';
 
 /** Prefix of the status of a pending task that shares with a service whose task has no node. */
 export const AWAITS_PROVIDER_MESSAGE = 'waiting for the service that it shares with';
@@ -100,6 +102,7 @@ export function pendingReasonOf(
   if (message === AWAITS_GANG_MESSAGE) return 'AwaitingGang';
   if (message === AWAITS_PLACE_MESSAGE) return 'AwaitingPredecessor';
   if (message.startsWith(AWAITS_PROVIDER_MESSAGE)) return 'AwaitingProvider';
+  if (message.startsWith(VOLUME_HELD_MESSAGE)) return 'AwaitingVolume';
   return message.startsWith(AWAITS_VOLUME_MESSAGE) ? 'AwaitingVolume' : 'Scheduling';
 }
 

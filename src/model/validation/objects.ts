@@ -67,6 +67,7 @@ export const nodeSpecSchema = object<NodeSpec>({
   availability: z.enum(['active', 'pause', 'drain']).default('active'),
   dockerEcho: text.optional(),
   forceDrain: z.boolean().optional(),
+  moveVolumes: z.boolean().optional(),
   taints: list(taintSchema).optional(),
 });
 

@@ -23,6 +23,7 @@ import { planFollowing } from '../sharing/follow.ts';
 import { placeGroups } from '../sharing/place-groups.ts';
 import { planCanaries, planCanaryEnds } from '../update/canaries.ts';
 import { preemptor } from '../preemption/preempt.ts';
+import { planVolumeHolds } from '../volumes/hold.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -56,6 +57,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'reaper', plan: planReaping },
   { name: 'networks', plan: planNetworkRemoval },
   { name: 'enforcer', plan: planEnforcement },
+  { name: 'volume-holds', plan: planVolumeHolds },
   { name: 'dependencies', plan: planDependencies },
   // Before the orchestrators, which would replace a moved task that failed while the original still runs.
   { name: 'rebalance', plan: planRebalancing },

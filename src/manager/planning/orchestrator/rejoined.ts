@@ -1,38 +1,35 @@
 /**
- * Moves the constraints of a project's services to the new id of a machine that has rejoined (ADR 97).
+ * Moves the constraints of a project's services to the new id of a machine that has rejoined (ADR 97), or to the node
+ * that their volumes went to (ADR 101). A spec that a rollback brings back is corrected before any other planner sees it.
  * Invariants:
  * - A host name is no proof: a reinstalled machine would start them on empty directories.
  * - This is no update. The id changes in every copy of a spec, and versions and statuses stay, so nothing that has
  *   finished runs again.
  */
-import { deepEqual } from '../../../base/deep-equal.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import { isOfProject, isPinnedTo, PIN } from '../../../model/stack/project.ts';
+import { isOfProject, isPinnedTo, withPins, anonymousPattern } from '../../../model/stack/project.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { engineSuccessor } from '../../state/volume-index.ts';
+import { engineSuccessor, volumeIndex } from '../../state/volume-index.ts';
 import { finishPlan, newPlanBuilder, updateService } from './plan-builder.ts';
+import { liveVolumes } from '../../state/managed-volumes.ts';
+import { immovablePath } from '../../../model/placement/host-paths.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
+import { isPerSlotRecord, localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
 
 export function planRejoined(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   const successors = new Map<string, string>();
   const successorOf = (id: string): string =>
     successors.getOrInsertComputed(id, () => engineSuccessor(view, id)?.id ?? id);
-  const moved = (spec: TaskSpec): TaskSpec => {
-    const { placement } = spec;
-    const constraints = placement.constraints.map((one) =>
-      one.startsWith(PIN) ? PIN + successorOf(one.slice(PIN.length)) : one,
-    );
-    return deepEqual(constraints, placement.constraints)
-      ? spec
-      : { ...spec, placement: { ...placement, constraints } };
-  };
   // A new node marks no service.
   for (const service of context.scope?.nodes.size === 0 ? servicesOf(view, context) : view.all('service')) {
     if (service.pendingDelete || !isOfProject(service.spec)) continue;
+    const moved = (spec: TaskSpec): TaskSpec =>
+      withPins(spec, (id) => ownerAfter(view, service, id) ?? successorOf(id));
     const next = withTaskSpecs(service, moved);
     if (next === service || wouldRunAgain(view, service)) continue;
     for (const task of view.tasksOfService(service.id)) {
@@ -44,11 +41,25 @@ export function planRejoined(view: StateView, context: PlanContext): Plan {
     }
     updateService(builder, next);
     builder.notes.push({
-      message: 'service follows a rejoined node',
+      message: 'service follows its data to another node',
       fields: { service: service.spec.name },
     });
   }
   return finishPlan(builder);
+}
+
+/** The node that has the volumes which the service, or one that it shares with, had on node `id`. */
+function ownerAfter(view: StateView, service: Service, id: string): string | undefined {
+  if (view.count('managedVolume') === 0 || immovablePath(service.spec) !== undefined) return undefined;
+  const linked = view.derived(sharerIndex).linkedWith(service);
+  const records = linked
+    .flatMap(({ spec }) => view.derived(volumeIndex).ofService.get(spec.name))
+    .filter(({ abandoned }) => abandoned !== true);
+  const names = linked.flatMap((one) => [anonymousPattern(one.id), ...localVolumeSources(one.spec.task)]);
+  const mounted = records.filter((one) => isPerSlotRecord(one) || names.includes(volumeName(one)));
+  const volumes = [...names, ...mounted.map(volumeName)].flatMap((name) => liveVolumes(view, name));
+  if ([...mounted, ...volumes].some(({ nodeId }) => nodeId === id)) return undefined;
+  return volumes.find(({ left }) => left?.nodeIds.some((former) => former === id))?.nodeId;
 }
 
 /** The same object if `change` changes none of them. */

@@ -17,6 +17,7 @@ import type { StateView } from '../../state/view.ts';
 import { isDue } from './deadline.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
+import { awaitsMove } from '../../state/volume-holds.ts';
 
 /** Why the task needs a successor; null when it does not. A task without a node waits for the scheduler. */
 export function restartCause(view: StateView, task: Task): StopCause | null {
@@ -24,7 +25,7 @@ export function restartCause(view: StateView, task: Task): StopCause | null {
   if (task.nodeId === '') return null;
   const node = view.get('node', task.nodeId);
   if (isLost(node)) return 'node-lost';
-  return isDrained(node) ? 'drain' : null;
+  return isDrained(node) && !awaitsMove(view, task, node) ? 'drain' : null;
 }
 
 /** Whether the task died while its start was still delayed. */

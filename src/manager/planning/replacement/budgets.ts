@@ -91,7 +91,8 @@ export function chargedTasks(
   together: Rule['together'] = rules[cause].together,
 ): readonly Task[] {
   if (!rules[cause].isBudgeted || !isLive(task)) return [];
-  if (cause === 'drain' && view.get('node', task.nodeId)?.spec.forceDrain === true) return [];
+  const mayBeForced = cause === 'drain' || cause === 'volume';
+  if (mayBeForced && view.get('node', task.nodeId)?.spec.forceDrain === true) return [];
   // A gang has no budget, so only sharing can lead to another one.
   return view.derived(sharerIndex).mayLink(task) ? withCompanions(view, task, together) : [task];
 }

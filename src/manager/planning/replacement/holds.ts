@@ -13,12 +13,13 @@ import { goneAt, isExclusive, lastRival, reachableVolume } from './claims.ts';
 import { recoveryCondition } from './recovery.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
 import { AWAITS_PREPULL_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../../model/status/texts.ts';
+import { awaitsMove } from '../../state/volume-holds.ts';
 
 export function withHolds(view: StateView, task: TaskView): TaskView {
   const message = drainHold(view, task);
   const hold: TaskCondition | null =
     message === null
-      ? startCondition(view, task)
+      ? (startCondition(view, task) ?? moveCondition(view, task))
       : { type: 'DrainHeld', reason: 'DisruptionBudget', message };
   if (hold === null) return task;
   // Docker's clients know no conditions.
@@ -34,6 +35,12 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
       (reason !== 'Preparing' || hold.reason !== 'AwaitingProvider'),
   );
   return { ...task, status, conditions: [...others, hold] };
+}
+
+function moveCondition(view: StateView, task: Task): TaskCondition | null {
+  if (!keepsRunning(task) || !awaitsMove(view, task, view.get('node', task.nodeId))) return null;
+  const message = `${task.serviceAnnotations.name} stays on the drained node until its volumes have moved`;
+  return { type: 'DrainHeld', reason: 'AwaitingVolume', message };
 }
 
 /** The claim, the pull, the provider or the paused update that keeps the task from starting; null if none does. */
@@ -59,7 +66,7 @@ function providerCondition(view: StateView, task: Task): TaskCondition | null {
 
 function prepullCondition(view: StateView, task: Task): TaskCondition | null {
   const node = view.get('node', prepullingNode(task) ?? '');
-  if (node === undefined) return null;
+  if (node === undefined || task.prepull?.operationId !== undefined) return null;
   const message = `${AWAITS_PREPULL_MESSAGE} on ${node.description.hostname}`;
   return { type: 'Waiting', reason: 'AwaitingPredecessor', message };
 }

@@ -40,6 +40,8 @@ export const rules = {
   eviction: { ...PLAIN, policy: 'condition', keepsUpdate: true },
   preemption: { ...PLAIN, together: 'group', isBudgeted: true, keepsUpdate: true },
   rebalance: { ...PLAIN, isBudgeted: true, overlap: 'if-harmless' },
+  /** Its volume is moved, restored or captured. The planner asks for all the volume's users at once. */
+  volume: { ...PLAIN, isBudgeted: true, delay: 'inherited', keepsUpdate: true },
   /** An update, a rollback or a promotion. They have limits of their own instead of budgets. */
   update: { ...PLAIN, overlap: 'if-asked' },
   /** The task that it shares with was replaced, or their group has to move. */

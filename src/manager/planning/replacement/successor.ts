@@ -16,6 +16,7 @@ import { originOf } from './origins.ts';
 import { endedAt, historyAfter } from './restart-policy.ts';
 import { rules, type StopCause } from './rules.ts';
 import type { TaskRequest } from './task-factory.ts';
+import { awaitsMove } from '../../state/volume-holds.ts';
 
 export function inheritance(
   builder: PlanBuilder,
@@ -68,7 +69,8 @@ export function delayAfter(
 }
 
 /** Whether the task's node is lost or drained, in which case its successor skips the restart delay. */
-export function isNodeGone(view: StateView, { nodeId }: Task): boolean {
+export function isNodeGone(view: StateView, task: Task): boolean {
+  const { nodeId } = task;
   const node = view.get('node', nodeId);
-  return nodeId !== '' && (isLost(node) || isDrained(node));
+  return nodeId !== '' && (isLost(node) || (isDrained(node) && !awaitsMove(view, task, node)));
 }

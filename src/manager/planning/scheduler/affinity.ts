@@ -26,6 +26,8 @@ export interface SchedulingContext {
   service(id: ServiceId): Service | undefined;
   /** Names an object that the task depends on, and that a worker below level 6 cannot handle. */
   newerObjectOf(task: Task): string | undefined;
+  /** Whether a paused or drained node takes the task, because its volumes have not moved. */
+  mayReturn(task: Task, info: NodeInfo): boolean;
   /** Services with a required anti-affinity. */
   readonly repellers: ReadonlyMap<ServiceId, Service>;
 }

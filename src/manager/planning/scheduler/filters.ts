@@ -42,6 +42,8 @@ export interface FilterInputs {
   readonly terms?: readonly PreparedTerm[];
   /** The nodes that its volumes restrict it to. */
   readonly holders?: ReadonlySet<NodeInfo> | undefined;
+  /** Whether a paused or drained node takes it all the same. */
+  readonly mayReturn?: NodeCheck;
   /** That of the task's service, as it is now. */
   readonly policy?: NetworkPolicy | undefined;
   /** @see SchedulingContext.newerObjectOf */
@@ -69,7 +71,10 @@ export function nodesText(count: number): string {
 
 const readyFilter: Filter = {
   name: 'ready',
-  prepare: () => (info) => info.takesTasks,
+  prepare:
+    (_task, { mayReturn } = {}) =>
+    (info) =>
+      info.takesTasks || mayReturn?.(info) === true,
   explain: (count) => `${nodesText(count)} ${phrases.ready}`,
 };
 

@@ -61,7 +61,17 @@ export function preparePipeline(
   const limits = [...replicaLimits, ...spreadLimits];
   const policy = context.service(task.serviceId)?.spec.networkPolicy;
   const newerObject = context.newerObjectOf(task);
-  const inputs: FilterInputs = { policy, newerObject, terms, holders, taints, replicaLimits, spreadLimits };
+  const mayReturn: NodeCheck = (info) => context.mayReturn(task, info);
+  const inputs: FilterInputs = {
+    mayReturn,
+    policy,
+    newerObject,
+    terms,
+    holders,
+    taints,
+    replicaLimits,
+    spreadLimits,
+  };
   const active: ActiveFilter[] = [];
   for (const filter of filters) {
     const check = filter.prepare(task, inputs);

@@ -1,10 +1,9 @@
 /** The order in which pending tasks are placed: by priority, then in groups, the oldest first. */
 import type { ServiceId } from '../../../model/ids.ts';
-import type { Service, Task } from '../../../model/objects.ts';
-import { providerNames } from '../../../model/placement/sharing.ts';
+import type { Task } from '../../../model/objects.ts';
 import { priorityOf } from '../../../model/placement/priority.ts';
 import { priorityIndex } from './priority-index.ts';
-import { groupSpec, sharerIndex } from '../../state/sharer-index.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { gangKey } from './gangs.ts';
 import { versionKey } from './node-info.ts';
@@ -15,12 +14,7 @@ export function effectivePriority(view: StateView, id: ServiceId): number {
   const service = view.get('service', id);
   const sharers = view.derived(sharerIndex);
   if (service === undefined || sharers.isEmpty || !sharers.includes(service)) return priorityOf(service);
-  const linked = new Set<Service>([service]);
-  for (const one of linked) {
-    for (const sharer of sharers.sharersOf(one.spec.name)) linked.add(sharer);
-    for (const name of providerNames(groupSpec(one))) linked.add(view.byName('service', name) ?? one);
-  }
-  return linked.values().reduce((highest, one) => Math.max(highest, priorityOf(one)), -Infinity);
+  return sharers.linkedWith(service).reduce((highest, one) => Math.max(highest, priorityOf(one)), -Infinity);
 }
 
 /** Splits the tasks by priority, the highest first. If all services have the same, it is given as infinite. */

@@ -17,6 +17,7 @@ import {
   AWAITS_VOLUME_MESSAGE,
   gangText,
   withoutNodeCounts,
+  VOLUME_HELD_MESSAGE,
 } from '../../../model/status/texts.ts';
 import { holdsPlace, isDesired } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
@@ -55,6 +56,7 @@ import {
   withoutNomination,
 } from './nominations.ts';
 import { byPriority, groupTasks } from './queue.ts';
+import { volumeHold } from '../../state/volume-holds.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -335,10 +337,15 @@ function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
 }
 
 /**
- * Holds a task back while its predecessor still uses their volume, as on a node that returns after a partition. A task that
- * starts after that very predecessor anyway is assigned, so that it can pull its image meanwhile.
+ * Holds a task back while an operation holds its volume, or its predecessor still uses it, as on a node that returns after
+ * a partition. A task that starts after that very predecessor anyway is assigned, so that it can pull its image meanwhile.
  */
 function awaitsVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
+  const hold = volumeHold(draft.view, task, info.node.id);
+  if (hold !== null) {
+    setWaitingMessage(draft, task, `${VOLUME_HELD_MESSAGE}: ${hold}`);
+    return true;
+  }
   const awaited = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
   const old = stoppingUser(draft.view, task, info, awaited);
   if (old !== undefined) setWaitingMessage(draft, task, `${AWAITS_VOLUME_MESSAGE}: task ${old.id}`);

@@ -26,6 +26,7 @@ import {
 import { NodeOrder, type OrderedNodes } from './node-order.ts';
 import { mayCallSelector } from '../../state/selector-index.ts';
 import { taintIndex } from '../../state/taint-index.ts';
+import { mayReturnTo } from '../../state/volume-holds.ts';
 
 /** Whether a change leaves the task's usage the same, as a status report does. */
 function hasSameUsage(before: Task, after: Task): boolean {
@@ -212,6 +213,10 @@ export class ClusterUsage implements Follower {
     this.#count(info, task, by);
   }
 
+  mayReturn(task: Task, { node }: NodeInfo): boolean {
+    return mayReturnTo(this.#view, task, node);
+  }
+
   changed(change: Change): void {
     switch (change.table) {
       case 'task':
@@ -222,6 +227,10 @@ export class ClusterUsage implements Follower {
         break;
       case 'service':
         this.#serviceChanged(change.before, change.after);
+        break;
+      case 'managedVolume':
+      case 'volumeOperation':
+        this.unschedulable.clear();
         break;
       case 'volume':
         // A task whose data moved or was abandoned may now be schedulable.

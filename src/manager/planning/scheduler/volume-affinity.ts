@@ -31,6 +31,9 @@ import { type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage } from './usage.ts';
 import { holderOf, isDeleted, placedAt, requiredCopies } from './volume-data.ts';
 import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
+import { isOutdatedOn, managedFor } from '../../state/volume-holds.ts';
+import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
+import { holdsTasks } from '../../../model/volumes/objects.ts';
 
 /** The nodes that a task is currently restricted to. */
 export interface VolumeBinding {
@@ -74,7 +77,7 @@ export function hasHome(view: StateView, task: Task): boolean {
 
 /** Whether the placement of the task may differ from that of the other tasks of its service. */
 export function hasKnownVolumes(view: StateView, task: Task): boolean {
-  if (isOfProject(task.serviceAnnotations)) return true;
+  if (isOfProject(task.serviceAnnotations) || managedFor(view, task).length > 0) return true;
   return localVolumes(task).some(({ name, isPerSlot }) => isPerSlot || view.derived(volumeIndex).has(name));
 }
 
@@ -87,6 +90,8 @@ export function volumeBinding(view: StateView, task: Task, time: PlanTime): Volu
   const search = { view, task, time, isRequired: spec.placement.volumeAffinity === 'required' };
   const required = volumes.flatMap((volume) => requiredCopies(view, task, volume));
   const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
+  const managed = bindToManaged(search, required);
+  if (managed !== null) return managed;
   const anonymous = isGivenUp ? null : bindToAnonymous(search, spec.placement.volumeAffinity !== 'preferred');
   // They count as required, so another service's volume, once it is mounted too, does not draw the task away.
   if (
@@ -111,6 +116,35 @@ interface Search {
   readonly task: Task;
   readonly time: PlanTime;
   readonly isRequired: boolean;
+}
+
+/**
+ * Binds to a managed volume, whatever the affinity, while an operation works on it, and if no task has used it yet, as
+ * after a restore under a new name.
+ */
+function bindToManaged({ view, task }: Search, required: readonly VolumeLocation[]): VolumeBinding | null {
+  for (const { id, name, nodeId, hostname } of managedFor(view, task)) {
+    const info = view.derived(clusterUsage).get(nodeId);
+    const operation = openOperationOf(view, id);
+    const isBusy = operation !== undefined && (operation.epoch !== undefined || holdsTasks(operation));
+    const mounted = localVolumes(task).find((one) => one.name === name);
+    const records = view.derived(volumeIndex).records(name);
+    const own = mounted && (view.get('volume', mounted.id) ?? view.get('volume', removedId(mounted.id)));
+    const isAllowed = info === undefined || constraintsHold(requiredOf(task), info.node);
+    const isIts = own ? own.nodeId === nodeId : isAllowed && (task.slot <= 1 || mounted?.isPerSlot !== false);
+    const isUnused = mounted !== undefined && records.length === 0 && liveVolumes(view, name).length === 1;
+    if (!isIts || !(isBusy || (isUnused && info !== undefined))) continue;
+    const apart = required.filter((record) => record.nodeId !== nodeId);
+    if (apart.length > 0 && !isUnused) continue;
+    const holders = [...new Set([info, ...apart.map((one) => holderInfo(view, one))])].flatMap(
+      (one) => one ?? [],
+    );
+    const nodes = new Set(apart.length === 0 ? holders : []);
+    const binding = { names: [name, ...apart.map(volumeName)], holders, nodes, untilMs: null };
+    if (!isBusy) return binding;
+    return { ...binding, reason: `waiting for the ${operation.kind} of volume ${name} of node ${hostname}` };
+  }
+  return null;
 }
 
 function bindRequired(search: Search, records: readonly VolumeLocation[]): VolumeBinding {
@@ -160,6 +194,7 @@ function bindPreferred(search: Search, { info, record }: Home, homes: readonly H
   // A new constraint that excludes the node is a request to move. A node that lost a label is not.
   const added = task.spec.placement.constraints.filter((one) => !record.user?.constraints.includes(one));
   if (!constraintsHold(constraintsOf(added), info.node)) return null;
+  if (info.node.spec.moveVolumes === true) return { ...binding, untilMs: null };
   if (time.nowMs < binding.untilMs || canTake(search, binding.holders)) return binding;
   // The node is only busy until the predecessor has stopped, so wait without a deadline.
   return info.takesTasks && stoppingUser(view, task, info) !== undefined
@@ -211,6 +246,7 @@ function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null
     if (view.get('volume', id)?.unused === true) return [];
     const reporters = view.derived(volumeIndex).reporters.get(name);
     return reporters.flatMap((node) => {
+      if (liveVolumes(view, name).some((one) => isOutdatedOn(view, one, node.id))) return [];
       const info = usage.get(node.id);
       return info !== undefined && isCandidate(task, info, isPerSlot) ? [{ name, info }] : [];
     });

@@ -52,7 +52,7 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { requiredOf } from './filters.ts';
 
-function write(before: VolumeLocation | undefined, object: VolumeLocation): Action {
+export function writeRecord(before: VolumeLocation | undefined, object: VolumeLocation): Action {
   return before === undefined
     ? { kind: 'create', table: 'volume', object }
     : { kind: 'update', table: 'volume', object, expect: before.meta.version };
@@ -95,7 +95,7 @@ function displacement(task: Task, nodeId: NodeId, warning: string): NonNullable<
 export function recordEmptyStart(record: VolumeLocation, task: Task): Action {
   const nodeId = task.nodeId as NodeId;
   const warning = `starts on an empty volume ${volumeName(record)}; its data was abandoned`;
-  return write(record, {
+  return writeRecord(record, {
     ...record,
     nodeId,
     user: userOf(task),
@@ -114,8 +114,8 @@ export function recordPlacement(view: StateView, task: Task, node: ClusterNode, 
       ? before
       : { ...recordOf(view, volume, task, node.id), ...(hasData ? {} : { unused: true as const }) };
     const warning = missingData(view, task, volume, node, nowMs);
-    if (warning === null) return isKept ? [] : [write(before, record)];
-    return [write(before, { ...record, displaced: displacement(task, node.id, warning) })];
+    if (warning === null) return isKept ? [] : [writeRecord(before, record)];
+    return [writeRecord(before, { ...record, displaced: displacement(task, node.id, warning) })];
   });
 }
 
@@ -173,7 +173,8 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
       const isKept = required && service.spec.task.placement.volumeAffinity === 'preferred';
       const { keptAtSpecVersion: _earlier, ...rest } = record;
       const next = { ...rest, required, ...(isKept && { keptAtSpecVersion: service.specVersion }) };
-      if (!deepEqual(record, next) && !actions.has(record.id)) actions.set(record.id, write(record, next));
+      if (!deepEqual(record, next) && !actions.has(record.id))
+        actions.set(record.id, writeRecord(record, next));
     }
     for (const task of lastStarted(view, service)) {
       for (const volume of recordedVolumes(view, task)) {
@@ -189,7 +190,7 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
   for (const task of view.derived(waitingTasks).pending.values()) {
     for (const volume of localVolumes(task)) {
       const record = actions.has(volume.id) ? null : awaitedData(view, volume, task);
-      if (record !== null) actions.set(volume.id, write(undefined, record));
+      if (record !== null) actions.set(volume.id, writeRecord(undefined, record));
     }
   }
   return { actions: [...actions.values()], wakeAt: null, notes: [] };
@@ -249,7 +250,7 @@ function recordStart(view: StateView, volume: LocalVolume, task: Task): Action |
   if (known !== undefined && !isNews(view, task, known, former !== undefined)) return null;
   const { displaced } = before ?? {};
   const record = recordOf(view, volume, task, task.nodeId as NodeId);
-  return write(before, displaced === undefined ? record : { ...record, displaced });
+  return writeRecord(before, displaced === undefined ? record : { ...record, displaced });
 }
 
 /** Whether the start of the task adds to what `known` says. Old tasks stay in the history, and must not undo it. */
@@ -276,12 +277,12 @@ export function retireRecord(
   record: VolumeLocation,
   end: Pick<VolumeLocation, 'removedFrom' | 'machine' | 'abandoned'>,
 ): Action[] {
-  if (record.removedFrom !== undefined) return [write(record, { ...record, ...end })];
+  if (record.removedFrom !== undefined) return [writeRecord(record, { ...record, ...end })];
   const { displaced: _last, unused: _unknown, ...rest } = record;
   const id = removedId(record.id);
   return [
     { kind: 'delete', table: 'volume', id: record.id, expect: record.meta.version },
-    write(view.get('volume', id), { ...rest, id, name: volumeName(record), ...end }),
+    writeRecord(view.get('volume', id), { ...rest, id, name: volumeName(record), ...end }),
   ];
 }
 
@@ -290,7 +291,14 @@ export function recordReleasedClaim(view: StateView, name: string, holder: Task)
   const id = removedId(locationId(name, '', 0));
   const nodeId = holder.nodeId as NodeId;
   const removedFrom = view.get('node', nodeId)?.description.hostname ?? nodeId;
-  return write(view.get('volume', id), { id, meta: NEW_META, nodeId, name, removedFrom, abandoned: true });
+  return writeRecord(view.get('volume', id), {
+    id,
+    meta: NEW_META,
+    nodeId,
+    name,
+    removedFrom,
+    abandoned: true,
+  });
 }
 
 /** The effect of removing a node on its volume records. */
@@ -310,7 +318,7 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
   for (const record of view.all('volume')) {
     if (record.nodeId !== node.id || record.removedFrom !== undefined) continue;
     const holder = currentHolder(view, node, volumeName(record));
-    if (holder !== node) actions.push(write(record, { ...record, nodeId: holder.id }));
+    if (holder !== node) actions.push(writeRecord(record, { ...record, nodeId: holder.id }));
     // A task that was sent to the node may have started without reporting it. No global task outlives its node.
     else if (
       !isPerNodeRecord(record) &&

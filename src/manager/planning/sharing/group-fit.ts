@@ -14,7 +14,7 @@ import { providerNames } from '../../../model/placement/sharing.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { filterPhrases, unschedulableText } from '../../../model/status/texts.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
-import { isDrained, isLost } from '../orchestrator/node-fit.ts';
+import { isNodeGone } from '../replacement/successor.ts';
 import { nodesText } from '../scheduler/filters.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
@@ -96,7 +96,7 @@ function pinnedTo(home: NodeInfo, task: Task): VolumeBinding {
 
 function homeOf(view: StateView, { current }: Member): NodeInfo | undefined {
   const info = view.derived(clusterUsage).get(current?.nodeId ?? '');
-  return info === undefined || isLost(info.node) || isDrained(info.node) ? undefined : info;
+  return current === undefined || isNodeGone(view, current) ? undefined : info;
 }
 
 /** The member's pending task, or one like it that is never stored. */
@@ -122,7 +122,7 @@ function nextTask({ service, slot, current }: Member, waiting: Task): Task {
 }
 
 /** An affinity to another member holds on any node that the group gets, although no task is there yet. */
-function withoutInnerAffinities(task: Task, members: readonly Member[]): Task {
+export function withoutInnerAffinities(task: Task, members: readonly Pick<Member, 'service'>[]): Task {
   const { placement } = task.spec;
   if (placement.affinities === undefined) return task;
   const affinities = placement.affinities.filter(
@@ -184,7 +184,7 @@ export function innerConflict(view: StateView, fit: GroupFit, info: NodeInfo): s
   });
 }
 
-function missingGlobalProvider(
+export function missingGlobalProvider(
   view: StateView,
   groups: Groups,
   task: Task,

@@ -77,6 +77,9 @@ export class GroupRanking {
       replaced,
     };
     const usage = view.derived(clusterUsage);
+    // A shortlist omits paused and drained nodes, to which a group may return for its volumes.
+    const holders = candidates.find(({ binding }) => binding !== null)?.binding?.nodes;
+    if (holders?.values().some(({ takesTasks }) => !takesTasks)) return rankAll([...holders], group);
     // A shortlist knows the preferences of one task only.
     return preferences.length > 0 ? rankAll(usage.nodes, group) : rankFor(usage, [task], pipeline, group);
   }

@@ -16,6 +16,7 @@ import type { PlanContext } from '../../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, isCreatedByUpdate, slotKey } from '../orchestrator/slots.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
+import { VOLUME_HELD_MESSAGE } from '../../../model/status/texts.ts';
 
 /** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
 export interface UpdateProgress {
@@ -147,6 +148,7 @@ export function readProgress(
     let turnAt = isWithWorker(task) ? 0 : roomAt;
     if (task.desiredState === 'ready' && task.status.state === 'ready') turnAt = preparedAt;
     else if (isPrepulled(task)) turnAt = Math.max(turnAt, preparedAt);
+    if (task.status.message.startsWith(VOLUME_HELD_MESSAGE)) turnAt = nowMs;
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)

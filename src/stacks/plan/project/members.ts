@@ -11,7 +11,8 @@ import {
   PIN,
   type StackInventory,
 } from '../../../model/stack/project.ts';
-import { asksForNodes, type HostPath, hostPaths, hostTies, nodeVolumes, replicasOf } from './ties.ts';
+import { asksForNodes, hostTies, nodeVolumes, replicasOf } from './ties.ts';
+import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 
 export interface ProjectFacts {
   readonly nodes: readonly ClusterNode[];

@@ -6,6 +6,7 @@ import type { Mount, ServiceSpec } from '../../../model/spec.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isNamedVolume } from '../../../model/workload/volumes.ts';
+import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 
 function mountsOf({ task }: ServiceSpec): Mount[] {
   return containersOf(task).flatMap(({ mounts }) => mounts);
@@ -37,26 +38,6 @@ export function nodeVolumes(spec: ServiceSpec): string[] {
     .filter(isNamedVolume)
     .filter(({ volume = {} }) => isLocalStorage(volume) || volume.driverOptions?.['type'] === 'tmpfs')
     .flatMap(({ source = '' }) => (isTemplate(source) ? [] : source));
-}
-
-export interface HostPath {
-  readonly path: string;
-  /** Whether the service may keep data there. */
-  readonly isWritten: boolean;
-}
-
-/** Sockets, the kernel's files and the time zone are often mounted without `ro`, and hold no data. */
-const NO_DATA = /\.sock$|^\/(?:dev|proc|sys)(?:\/|$)|^\/etc\/(?:localtime|timezone)$/;
-
-/** The paths of bind mounts, of devices, and of volumes that stand for either. */
-export function hostPaths(spec: ServiceSpec): HostPath[] {
-  const mounted = mountsOf(spec).flatMap(({ type, source = '', readOnly, volume = {} }) => {
-    const device = isLocalStorage(volume) ? volume.driverOptions?.['device'] : undefined;
-    const path = type === 'bind' ? source : device;
-    return path === undefined ? [] : { path, isWritten: !readOnly && !NO_DATA.test(path) };
-  });
-  const devices = containersOf(spec.task).flatMap((one) => one.devices ?? []);
-  return [...mounted, ...devices.map(({ source }) => ({ path: source, isWritten: false }))];
 }
 
 export function usesHostNetwork({ task }: ServiceSpec): boolean {

@@ -3,7 +3,7 @@ import { resolve } from 'node:path/posix';
 import { barePath, containersOf } from '../../../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../../model/spec.ts';
 import type { StackInventory } from '../../../../model/stack/project.ts';
-import { hostPaths } from '../../../../stacks/plan/project/ties.ts';
+import { hostPaths } from '../../../../model/placement/host-paths.ts';
 import { bindError, type BindUse, isOutside, overlaps } from './uses.ts';
 
 /** The path on a node that the deployed stack binds in the place of `use`, if a service may have written there. */

@@ -73,6 +73,8 @@ function originCause(view: StateView, name: string, origin: TaskOrigin): EventCa
       return { kind: 'preemption', message: preemptedText(origin.by) };
     case 'provider':
       return { kind: 'provider', message: `the task of ${origin.service} that it shares with was replaced` };
+    case 'volume':
+      return { kind: 'task-ended', message: `stopped for the ${origin.operation} of a volume` };
     case 'gang':
       return { kind: 'task-ended', message: `slot ${origin.slot} of its gang needed a new task` };
     case 'group':

@@ -1,0 +1,147 @@
+/** Decides whether a node can take a group of volumes with all their users, and chooses one that can. */
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { ok, refuse, type Result } from '../../../base/result.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { immovablePath } from '../../../model/placement/host-paths.ts';
+import { volumeName } from '../../../model/placement/local-volumes.ts';
+import { isOfProject, withPins } from '../../../model/stack/project.ts';
+import { holdsPlace, isLive } from '../../../model/task-state.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
+import { reportedLevel } from '../../state/feature-levels.ts';
+import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
+import type { StateView } from '../../state/view.ts';
+import { mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
+import { eligibilityFilters } from '../scheduler/filters.ts';
+import { compareIds, type NodeInfo } from '../scheduler/node-info.ts';
+import { preparePipeline } from '../scheduler/pipeline.ts';
+import { clusterUsage } from '../scheduler/usage.ts';
+import { locatesData } from '../scheduler/volume-data.ts';
+import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
+import { Groups } from '../sharing/groups.ts';
+import { recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
+
+/** The most nodes whose refusals an error quotes. */
+const QUOTED_MAX = 3;
+
+/** Why the group cannot go to any other node; null if it can. Nothing ties it to a node that was removed. */
+function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
+  const source = view.get('node', nodeId);
+  if (source === undefined) return null;
+  const { hostname } = source.description;
+  if (!isLost(source) && reportedLevel(source) < LEVEL_0_3) return tooOld(source);
+  for (const { service } of users) {
+    const { spec } = service;
+    const path = immovablePath(spec);
+    // The engine would create a project's missing directory, empty.
+    if (path !== undefined && (!isLost(source) || isOfProject(spec)))
+      return `${spec.name} also uses ${path} of node ${hostname}, which cannot move: remove that from the service first`;
+    if (isLost(source)) continue;
+    if (isGlobal(service)) return `${spec.name} is a global service, which has its own volumes on each node`;
+    if (service.launch !== undefined && service.launch.outcome === undefined)
+      return `${spec.name} is a framework's task, which cannot change its node`;
+  }
+  return null;
+}
+
+function tooOld({ description }: ClusterNode): string {
+  return `swarmd on node ${description.hostname} is too old to move volumes: upgrade it first`;
+}
+
+/** A name of the group that belongs to other data on the node, or is about to. */
+function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: ClusterNode): string | undefined {
+  const taken = new Set([
+    ...recordsOn(view, node.id).flatMap((one) =>
+      one.nodeId !== nodeId && locatesData(view, one) ? volumeName(one) : [],
+    ),
+    ...[...view.tasksOfNode(node.id)].filter(holdsPlace).flatMap(mountKeys),
+    ...(node.description.volumes?.other ?? []),
+  ]);
+  return names.find(
+    (name) =>
+      taken.has(mountKey(name)) ||
+      liveVolumes(view, name).some(
+        (one) =>
+          one.nodeId !== nodeId && [one.nodeId, openOperationOf(view, one.id)?.toNode].includes(node.id),
+      ),
+  );
+}
+
+function liveTasks(view: StateView, { service, task }: VolumeUser): Task[] {
+  if (isGlobal(service)) return [];
+  return [...view.tasksOfService(service.id)].filter((one) => one.slot === task.slot && isLive(one));
+}
+
+/** Why the users could not all run on the node. One that has no task now needs no room. */
+function misfit(view: StateView, { users, nodeId }: VolumeGroup, info: NodeInfo): string | null {
+  const usage = view.derived(clusterUsage);
+  return usage.attempt(() => {
+    for (const old of users.flatMap((user) => liveTasks(view, user)).filter(holdsPlace)) {
+      const home = usage.get(old.nodeId);
+      if (home !== undefined) usage.displace(home, old);
+    }
+    for (const user of users) {
+      const { spec } = user.service;
+      const pinned = withPins(user.task.spec, (id) =>
+        id === nodeId && isOfProject(spec) ? info.node.id : id,
+      );
+      const task = withoutInnerAffinities({ ...user.task, spec: pinned }, users);
+      const runs = liveTasks(view, user).length > 0;
+      const failed = preparePipeline(task, usage, undefined, new Set([info]))
+        .failedFilters(info)
+        .find((filter) => runs || eligibilityFilters.includes(filter));
+      const lead = `${spec.name} cannot run on node ${info.node.description.hostname}`;
+      if (failed !== undefined)
+        return `${lead}: ${failed.explain(1, task).replace(/ on 1 node|^1 node /, '')}`;
+      if (!runs) continue;
+      const provider = missingGlobalProvider(view, new Groups(view), task, info);
+      if (provider !== undefined) return `${lead}: it has no task of ${provider}`;
+      usage.place(info, task);
+    }
+    return null;
+  });
+}
+
+/** Why the group cannot go to the node; null if it can. */
+export function destinationRefusal(view: StateView, group: VolumeGroup, nodeId: NodeId): string | null {
+  const info = view.derived(clusterUsage).get(nodeId);
+  if (info === undefined) return `node ${nodeId} is not in the cluster`;
+  const { node } = info;
+  const subject = `node ${node.description.hostname}`;
+  if (nodeId === group.nodeId) return `it is on ${subject} already`;
+  const tie = tieOf(view, group);
+  if (tie !== null) return tie;
+  if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
+  if (!info.takesTasks) return `${subject} has the availability ${node.spec.availability}`;
+  if (reportedLevel(node) < LEVEL_0_3) return tooOld(node);
+  const taken = takenName(view, group, node);
+  if (taken !== undefined) return `${subject} has a volume ${taken} of another replica or service`;
+  return misfit(view, group, info);
+}
+
+/** The first of `among` that can take the group. By default, holders of copies come first, then the least busy nodes. */
+export function chooseDestination(
+  view: StateView,
+  group: VolumeGroup,
+  among: readonly NodeId[] = byPreference(view, group),
+): Result<NodeId> {
+  const refusals = new Set<string>();
+  for (const nodeId of among) {
+    const refusal = destinationRefusal(view, group, nodeId);
+    if (refusal === null) return ok(nodeId);
+    refusals.add(refusal);
+  }
+  return refuse([...refusals].slice(0, QUOTED_MAX).join('; ') || 'there is no other node');
+}
+
+function byPreference(view: StateView, { names, nodeId }: VolumeGroup): NodeId[] {
+  const volumes = names.flatMap((name) => liveVolumes(view, name)).filter((one) => one.nodeId === nodeId);
+  const holders = new Set(volumes.flatMap(({ copies }) => copies.map((copy) => copy.nodeId)));
+  const rank = ({ node, takesTasks }: NodeInfo): number => (takesTasks ? Number(!holders.has(node.id)) : 2);
+  return view
+    .derived(clusterUsage)
+    .nodes.filter(({ node }) => node.id !== nodeId)
+    .sort((a, b) => rank(a) - rank(b) || a.activeTasks - b.activeTasks || compareIds(a, b))
+    .map(({ node }) => node.id);
+}

@@ -1,0 +1,113 @@
+/** Finds the volumes of a node that can only go to another one together, and the slots that go with them. */
+import type { NodeId } from '../../../model/ids.ts';
+import type { Service, Task, VolumeLocation } from '../../../model/objects.ts';
+import { volumeName } from '../../../model/placement/local-volumes.ts';
+import { isOfProject, isPinnedTo, parseAnonymous } from '../../../model/stack/project.ts';
+import { holdsPlace, isLive } from '../../../model/task-state.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
+import { liveVolumes, managedVolumesOn } from '../../state/managed-volumes.ts';
+import { newMemo } from '../../state/memo.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { isOutdatedOn, mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { newTask } from '../replacement/task-factory.ts';
+import { holderOf, locatesData, ownerOf } from '../scheduler/volume-data.ts';
+import { Groups } from '../sharing/groups.ts';
+
+/** A slot that has data on the node, or shares with one that has. It may have no task now. */
+export interface VolumeUser {
+  readonly service: Service;
+  /** What its next task would look like. */
+  readonly task: Task;
+}
+
+export interface VolumeGroup {
+  readonly nodeId: NodeId;
+  /** Sorted. */
+  readonly names: readonly string[];
+  readonly users: readonly VolumeUser[];
+}
+
+interface LinkedUser extends VolumeUser {
+  /** Users that have one in common go together: mount keys, and keys with a space for the other ties. */
+  readonly links: Set<string>;
+}
+
+/** The location records of the node's machine, with those of abandoned data. */
+export function recordsOn(view: StateView, nodeId: NodeId): VolumeLocation[] {
+  return [...view.all('volume')].filter((one) => one.nodeId === nodeId || holderOf(view, one)?.id === nodeId);
+}
+
+/** The local volumes that have data on the node, sorted. */
+export function volumesOn(view: StateView, nodeId: NodeId): string[] {
+  const records = recordsOn(view, nodeId).filter((one) => one.unused !== true && locatesData(view, one));
+  const reported = (view.get('node', nodeId)?.description.volumes?.local ?? []).filter(
+    (name) => !liveVolumes(view, name).some((volume) => isOutdatedOn(view, volume, nodeId)),
+  );
+  const managed = managedVolumesOn(view, nodeId).flatMap(({ name, removed }) => (removed ? [] : name));
+  return [...new Set([...records.map(volumeName), ...reported, ...managed])].sort();
+}
+
+function draftOf(view: StateView, service: Service, slot: number): Task {
+  const task = newTask(view, service, { slot, nodeId: '' }, { nowMs: 0, random: { uint32: () => 0 } });
+  return { ...task, endpointPorts: task.endpointSpec?.ports ?? [] };
+}
+
+function usersOn(view: StateView, nodeId: NodeId, names: readonly string[]): LinkedUser[] {
+  const users = new Map<string, LinkedUser>();
+  const add = (service: Service | undefined, slot: number, more: readonly string[] = []): void => {
+    if (service === undefined || service.pendingDelete) return;
+    const key = `${service.spec.name} ${slot}`;
+    const { links } = users.getOrInsertComputed(key, () => {
+      const task = draftOf(view, service, slot);
+      const pin = isOfProject(service.spec) && isPinnedTo(task.spec, nodeId) ? [`${service.id} pin`] : [];
+      return { service, task, links: new Set([key, ...pin, ...mountKeys(task)]) };
+    });
+    for (const link of more) links.add(link);
+  };
+  for (const task of view.tasksOfNode(nodeId))
+    if (holdsPlace(task) && isLive(task))
+      add(view.get('service', task.serviceId), task.slot, mountKeys(task));
+  for (const record of recordsOn(view, nodeId))
+    if (locatesData(view, record)) add(ownerOf(view, record), record.user?.slot ?? 1);
+  for (const { serviceId, prefix } of names.flatMap((name) => parseAnonymous(name) ?? []))
+    add(view.get('service', serviceId), Number(prefix.split('-').at(-1)));
+  const [groups, sharers] = [new Groups(view), view.derived(sharerIndex)];
+  for (const [key, { service, task }] of users) {
+    if (isGlobal(service) || !sharers.includes(service)) continue;
+    const member = groups.memberOf(task);
+    const paired = member === undefined ? [] : groups.groupOf(member);
+    for (const other of paired) add(other.service, other.slot, [key]);
+    // A service without replicas pairs with nothing now, but will.
+    for (const other of sharers.linkedWith(service))
+      if (isScaledToZero(other) || (isScaledToZero(service) && other.spec.mode.kind === 'replicated'))
+        add(other, Math.max(1, task.slot), [key]);
+  }
+  return [...users].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, user]) => user);
+}
+
+function isScaledToZero({ spec: { mode } }: Service): boolean {
+  return mode.kind === 'replicated' && mode.replicas === 0;
+}
+
+const contents = newMemo<{ readonly present: readonly string[]; readonly users: readonly LinkedUser[] }>();
+
+/** The group of these volumes of the node, which may have been removed. */
+export function volumeGroup(view: StateView, names: readonly string[], nodeId: NodeId): VolumeGroup {
+  const { present, users } = contents(view, nodeId, () => {
+    const all = volumesOn(view, nodeId);
+    return { present: all, users: usersOn(view, nodeId, all) };
+  });
+  const links = new Set(names.map(mountKey));
+  const shared = view.get('node', nodeId)?.description.volumes?.other ?? [];
+  const found = new Set<LinkedUser>();
+  for (const link of links) {
+    for (const user of users) {
+      if (found.has(user) || !user.links.has(link)) continue;
+      found.add(user);
+      for (const next of user.links) if (!shared.includes(next)) links.add(next);
+    }
+  }
+  const linked = present.filter((name) => links.has(mountKey(name)));
+  return { nodeId, names: [...new Set([...names, ...linked])].sort(), users: [...found] };
+}

@@ -1,0 +1,181 @@
+/**
+ * Stops the tasks that use the volumes of an operation, and tells when they have stopped (ADR 101).
+ * Invariants:
+ * - All of them are asked to stop, or none is. Their successors get no node until the hold ends.
+ * - The control loop confirms a hold in the log, so no assignment that it planned earlier can follow.
+ */
+import type { Task } from '../../../model/objects.ts';
+import { localVolumes, writtenVolumes } from '../../../model/placement/local-volumes.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { anonymousPrefix } from '../../../model/stack/project.ts';
+import { holdsPlace, isDesired, isReleased, keepsRunning } from '../../../model/task-state.ts';
+import { holdsTasks, type VolumeOperation } from '../../../model/volumes/objects.ts';
+import { isFenced } from '../../../model/workload/exclusivity.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
+import { runsOnce } from '../../state/dependency-index.ts';
+import { openOperations } from '../../state/managed-volumes.ts';
+import type { Plan, PlanContext, PlanTime } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { isHoldInForce, mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
+import {
+  type BudgetLedger,
+  finishPlan,
+  newLedger,
+  newPlanBuilder,
+  patchTask,
+} from '../orchestrator/plan-builder.ts';
+import { chargedTasks, exceededBudget, spend } from '../replacement/budgets.ts';
+import { goneAt } from '../replacement/claims.ts';
+import { displaceTasks, type Replacement } from '../replacement/replace.ts';
+import { destinationRefusal } from './destination.ts';
+import { volumeGroup } from './group.ts';
+
+function keysOf({ volumes }: VolumeOperation): string[] {
+  return volumes.map(({ name }) => mountKey(name));
+}
+
+/** The tasks on the owner that mount the volumes, their sharers, and the providers that leave the node with them. */
+function usersOf(view: StateView, operation: VolumeOperation): Task[] {
+  const keys = keysOf(operation);
+  const tasks = [...view.tasksOfNode(operation.fromNode)].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const users = new Set(tasks.filter((task) => mountKeys(task).some((key) => keys.includes(key))));
+  const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
+  const leaves = ({ serviceId }: Task): boolean => {
+    const service = view.get('service', serviceId);
+    return operation.toNode !== operation.fromNode && service !== undefined && !isGlobal(service);
+  };
+  for (const user of users)
+    for (const other of tasks)
+      if (uses(other, user) || (holdsPlace(user) && uses(user, other) && leaves(other))) users.add(other);
+  return [...users].filter(holdsPlace);
+}
+
+/** Whether stopping the task would lose its work, or end it for good. */
+function mustFinish(view: StateView, task: Task): boolean {
+  const service = view.get('service', task.serviceId);
+  if (service === undefined) return false;
+  if (service.launch !== undefined || isOneOff(service.spec)) return true;
+  return isReleased(task) && (isJob(service.spec) || runsOnce(view, service));
+}
+
+/** Why the volumes can no longer go to the operation's destination; null if they can. */
+export function relocationRefusal(view: StateView, operation: VolumeOperation): string | null {
+  const { id, kind, fromNode, toNode } = operation;
+  if (fromNode === toNode) return null;
+  const names = operation.volumes.map(({ name }) => name);
+  const group = volumeGroup(view, names, fromNode);
+  const added = kind === 'move' ? group.names.find((name) => !names.includes(name)) : undefined;
+  if (added !== undefined) return `its tasks now also use volume ${added}; move it again`;
+  for (const { prepull, serviceAnnotations } of usersOf(view, operation))
+    if (prepull?.operationId === id && prepull.error !== undefined)
+      return `the destination cannot get the image of ${serviceAnnotations.name}: ${prepull.error}`;
+  return destinationRefusal(view, group, toNode);
+}
+
+/** Why the operation's tasks are not asked to stop yet; null if nothing prevents that. */
+export function holdObstacle(
+  view: StateView,
+  operation: VolumeOperation,
+  ledger: BudgetLedger = newLedger(),
+): string | null {
+  if (isHoldInForce(operation)) return null;
+  const refusal = relocationRefusal(view, operation);
+  if (refusal !== null || isLost(view.get('node', operation.fromNode))) return refusal;
+  const tasks = usersOf(view, operation).filter(isDesired);
+  for (const task of tasks) {
+    const {
+      prepull,
+      serviceAnnotations: { name },
+    } = task;
+    if (mustFinish(view, task)) return `${name} uses the volume, and has not finished`;
+    const isPulled = prepull?.operationId === operation.id && prepull.isDone;
+    if (operation.kind === 'move' && keepsRunning(task) && !isPulled)
+      return `the destination is pulling the image of ${name}`;
+    const isUnnamed =
+      task.status.container?.hasLastingVolumes === true && !keysOf(operation).includes(anonymousPrefix(task));
+    if (operation.kind === 'move' && isUnnamed)
+      return `the anonymous volumes of ${name} are not reported yet`;
+  }
+  const budget = exceededBudget(
+    ledger,
+    view,
+    tasks.flatMap((task) => chargedTasks(view, task, 'volume')),
+  );
+  if (budget === null) return null;
+  const { owner, ready, total, required } = budget;
+  return `the disruption budget of ${owner} allows no stop: ${ready} of ${total} tasks ready, ${required} required`;
+}
+
+export function planVolumeHolds(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  const stops = new Map<Task, Replacement>();
+  for (const operation of openOperations(view)) {
+    const { id: operationId, kind, toNode, meta, phaseSince } = operation;
+    if (kind !== 'move' && !holdsTasks(operation)) continue;
+    const tasks = usersOf(view, operation).filter(isDesired);
+    if (!holdsTasks(operation) || holdObstacle(view, operation, builder.budgets) !== null) {
+      const prepull = { nodeId: toNode, at: context.nowMs, isDone: false, operationId };
+      for (const task of kind === 'move' ? tasks.filter(keepsRunning) : [])
+        if (task.prepull?.operationId !== operationId) patchTask(builder, task, { prepull });
+      continue;
+    }
+    if (!isHoldInForce(operation)) {
+      const object = { ...operation, heldSince: phaseSince };
+      builder.actions.push({ kind: 'update', table: 'volumeOperation', object, expect: meta.version });
+    }
+    // The orchestrators replace the tasks of a lost node.
+    if (isLost(view.get('node', operation.fromNode))) continue;
+    spend(builder.budgets, view, tasks);
+    for (const task of tasks)
+      stops.set(task, { cause: 'volume', reason: { kind: 'volume', operation: kind, operationId } });
+  }
+  displaceTasks(builder, view, stops);
+  return finishPlan(builder);
+}
+
+export interface StopStatus {
+  readonly isStopped: boolean;
+  /** When a fence ends; null if only a change of the state can help. */
+  readonly wakeAt: number | null;
+  /** '' once they have stopped. */
+  readonly waitsFor: string;
+  /** What was taken on a person's word. */
+  readonly notes: readonly string[];
+}
+
+function onlyReads(task: Task, keys: readonly string[]): boolean {
+  const isHeld = ({ name }: { readonly name: string }): boolean => keys.includes(name);
+  if (task.providers !== undefined || keys.includes(anonymousPrefix(task))) return false;
+  return localVolumes(task).some(isHeld) && !writtenVolumes(task).some(isHeld);
+}
+
+/** Whether nothing writes the volumes of an operation that holds its tasks. */
+export function usersStopped(view: StateView, operation: VolumeOperation, time: PlanTime): StopStatus {
+  const waiting = (waitsFor: string, wakeAt: number | null = null): StopStatus => ({
+    isStopped: false,
+    wakeAt,
+    waitsFor,
+    notes: [],
+  });
+  if (!isHoldInForce(operation))
+    return waiting(holdObstacle(view, operation) ?? 'its tasks are being stopped');
+  const { kind, cause, fromNode, toNode } = operation;
+  const node = view.get('node', fromNode);
+  const where = node?.description.hostname ?? 'the removed node';
+  const isGivenUp = isLost(node) && kind !== 'move' && toNode !== fromNode;
+  const notes = new Set<string>();
+  for (const task of usersOf(view, operation)) {
+    const { name } = task.serviceAnnotations;
+    if (!isGivenUp) return waiting(`${name} has not stopped on ${where}`);
+    if (onlyReads(task, keysOf(operation))) continue;
+    const endMs = isFenced(task.spec) ? goneAt(view, task, time) : Infinity;
+    if (endMs <= time.nowMs) continue;
+    if (endMs < Infinity) return waiting(`the lease of ${name} on ${where} has not ended`, endMs);
+    if (cause === 'policy') return waiting(`${name} has no fence, and may still run on ${where}`);
+    notes.add(
+      `${name} may still run on ${where}: turn that machine off, since what it writes now stays there`,
+    );
+  }
+  return { isStopped: true, wakeAt: null, waitsFor: '', notes: [...notes] };
+}

@@ -1,0 +1,94 @@
+/** What volume operations mean for tasks: where a volume may not be mounted, and who stays on a drained node. */
+import type { NodeId } from '../../model/ids.ts';
+import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { localVolumes, localVolumeSources, volumeName } from '../../model/placement/local-volumes.ts';
+import { anonymousPrefix, isOfProject, parseAnonymous } from '../../model/stack/project.ts';
+import { isTemplate } from '../../model/task-template.ts';
+import type { ManagedVolume, VolumeOperation } from '../../model/volumes/objects.ts';
+import { isGlobal } from '../../model/workload/service-mode.ts';
+import { anonymousHolders } from './anonymous-volumes.ts';
+import { liveVolumes, openOperationOf } from './managed-volumes.ts';
+import { sharerIndex } from './sharer-index.ts';
+import type { StateView } from './view.ts';
+import { currentHolder, volumeIndex } from './volume-index.ts';
+
+/** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
+export function mountKeys(task: Task): string[] {
+  const names = localVolumes(task).map(({ name }) => name);
+  return isOfProject(task.serviceAnnotations) ? [...names, anonymousPrefix(task)] : names;
+}
+
+export function mountKey(name: string): string {
+  return parseAnonymous(name)?.prefix ?? name;
+}
+
+/** The managed volumes, on any node, with the names that the task mounts. */
+export function managedFor(view: StateView, task: Task): ManagedVolume[] {
+  return view.count('managedVolume') === 0 ? [] : mountKeys(task).flatMap((key) => liveVolumes(view, key));
+}
+
+/** Whether the planners have asked the operation's tasks to stop, and place none. */
+export function isHoldInForce({ phase, phaseSince, heldSince }: VolumeOperation): boolean {
+  return phase === 'switching' || (phase === 'holding' && heldSince === phaseSince);
+}
+
+/** Whether what the node has under the volume's name is not, or not yet, its data. */
+export function isOutdatedOn(view: StateView, { name, formerNodes }: ManagedVolume, nodeId: string): boolean {
+  return formerNodes.some((id) => {
+    const former = view.get('node', id);
+    return id === nodeId || (former !== undefined && currentHolder(view, former, name).id === nodeId);
+  });
+}
+
+/** What the task must wait for before it is assigned to the node; null if nothing. */
+export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string | null {
+  for (const volume of managedFor(view, task)) {
+    const operation = openOperationOf(view, volume.id);
+    if (operation !== undefined && closes(operation, volume, nodeId))
+      return `the ${operation.kind} of ${volume.name} is in progress`;
+    if (volume.nodeId !== nodeId && isOutdatedOn(view, volume, nodeId))
+      return `the outdated ${volume.name} on its node is being set aside`;
+  }
+  // It may only share with a task that mounts one.
+  const cause = task.origin?.kind === 'volume' ? view.get('volumeOperation', task.origin.operationId) : null;
+  return cause && isHoldInForce(cause) ? `a ${cause.kind} is in progress` : null;
+}
+
+function closes(operation: VolumeOperation, { removed }: ManagedVolume, nodeId: NodeId): boolean {
+  const { kind, fromNode, toNode, isNew } = operation;
+  if (nodeId !== fromNode) return nodeId === toNode;
+  return isHoldInForce(operation) || (kind === 'restore' && (isNew ?? removed) === true);
+}
+
+/** Whether a drain leaves the task on the node until its data, or that of a service that it shares with, has moved. */
+export function awaitsMove(view: StateView, task: Task, node: ClusterNode | undefined): boolean {
+  if (node?.spec.moveVolumes !== true) return false;
+  const service = view.get('service', task.serviceId);
+  if (service === undefined || isGlobal(service) || service.launch !== undefined) return false;
+  const hasNamed = localVolumes(task).some(({ id, name }) => {
+    const own = view.get('volume', id);
+    const records = own === undefined ? view.derived(volumeIndex).records(name) : [own];
+    const isLocal = node.description.volumes?.other.includes(name) !== true;
+    return isLocal && records.some(({ nodeId, abandoned }) => nodeId === node.id && abandoned !== true);
+  });
+  if (hasNamed || anonymousHolders(view, task).some(({ id }) => id === node.id)) return true;
+  const linked = view.derived(sharerIndex).linkedWith(service);
+  return linked.some((other) => other !== service && !isGlobal(other) && hasDataOn(view, other, node));
+}
+
+function hasDataOn(view: StateView, { id, spec }: Service, node: ClusterNode): boolean {
+  if (node.description.volumes?.local.some((name) => parseAnonymous(name)?.serviceId === id)) return true;
+  const sources = localVolumeSources(spec.task);
+  return view
+    .derived(volumeIndex)
+    .ofService.get(spec.name)
+    .filter(({ nodeId, abandoned }) => nodeId === node.id && abandoned !== true)
+    .some((record) => sources.some((source) => isTemplate(source) || source === volumeName(record)));
+}
+
+/** Whether a node that takes no new tasks takes this one, which would still run there but for its volumes' move. */
+export function mayReturnTo(view: StateView, task: Task, node: ClusterNode): boolean {
+  if (node.status.state !== 'ready') return false;
+  if (node.spec.availability === 'drain') return awaitsMove(view, task, node);
+  return task.origin?.kind === 'volume' && task.origin.nodeId === node.id;
+}
