@@ -251,6 +251,7 @@ export function nodeLines(node: NodeView): NonEmptyLines {
     ['Joined:', new Date(node.meta.createdAt).toISOString()],
     ['State:', `${status.state} ${status.message}`.trim()],
     ['Availability:', spec.forceDrain === true ? 'drain (forced)' : spec.availability],
+    ['Volumes:', spec.moveVolumes === true ? 'move to other nodes' : undefined],
     ['Taints:', (spec.taints ?? []).map(taintText).join(', ')],
     ['Address:', status.address],
     ['Role:', spec.role],

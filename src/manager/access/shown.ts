@@ -69,7 +69,7 @@ export function shownPayload<T extends Secret | Config>(scope: CallerScope, obje
 
 export function shownNode(scope: CallerScope, node: NodeView): NodeView {
   if (!scope.isScoped) return node;
-  const { containers: _containers, ...rest } = node;
+  const { containers: _containers, volumesLeft: _left, ...rest } = node;
   const { goneContainers: _gone, volumes, warnings, ...description } = node.description;
   const used = volumes === undefined ? new Set() : volumesInUse(scope, node);
   const own = (names: readonly string[]): string[] => names.filter((name) => used.has(name));

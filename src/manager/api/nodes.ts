@@ -29,6 +29,7 @@ import type { NodeSpec } from '../../model/spec.ts';
 import { afterHeartbeatChange } from '../../model/session/lease.ts';
 import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
+import { drainedGroups, retryMoves } from '../planning/volumes/drain.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   if (context.isPast) return [...context.view.all('node')];
@@ -38,7 +39,10 @@ export function listNodes(context: NodeApiContext): NodeView[] {
 
 export function inspectNode(context: NodeApiContext, ref: string): NodeView {
   const node = findNode(context.view, ref);
-  return context.isPast ? node : nodeView(node, context.raftStatus());
+  if (context.isPast) return node;
+  const shown = nodeView(node, context.raftStatus());
+  if (node.spec.moveVolumes !== true) return shown;
+  return { ...shown, volumesLeft: [...drainedGroups(context.view, node)] };
 }
 
 export async function updateNode(
@@ -47,8 +51,9 @@ export async function updateNode(
   signal: AbortSignal,
 ): Promise<ApiResult<'node.update'>> {
   const node = findNode(context.view, params.ref);
-  // Docker's API and older clients know neither taints nor forced drains, and must not remove them.
-  const { taints = node.spec.taints ?? [], ...rest } = withoutEndedForce({
+  // Docker's API and older clients know neither taints nor the options of a drain, and must not remove them.
+  const { taints = node.spec.taints ?? [], ...rest } = withoutEndedDrain({
+    moveVolumes: node.spec.moveVolumes === true,
     forceDrain: node.spec.forceDrain === true,
     ...required(parseNodeSpec(params.spec)),
   });
@@ -70,13 +75,25 @@ async function writeSpec(
   if (spec.role === 'manager' && node.spec.role === 'worker') return promoteNode(context, node, spec, signal);
   if (spec.role === 'worker' && node.manager !== undefined) return demoteNode(context, node, spec, signal);
   const object = { ...node, spec };
-  await commit(context, [{ kind: 'update', table: 'node', object, expect: node.meta.version }], signal);
+  const isOnlyDrain = isDeepStrictEqual([spec.labels, spec.taints], [node.spec.labels, node.spec.taints]);
+  const asksForMoves = spec.moveVolumes === true && (node.spec.moveVolumes !== true || isOnlyDrain);
+  const retries = asksForMoves ? retryMoves(context.view, node.id) : [];
+  await commit(
+    context,
+    [{ kind: 'update', table: 'node', object, expect: node.meta.version }, ...retries],
+    signal,
+  );
   return inspectNode(context, node.id);
 }
 
-/** Clients send back what they have read, so the next drain would be forced too. */
-function withoutEndedForce({ forceDrain, ...spec }: NodeSpec): NodeSpec {
-  return forceDrain === true && spec.availability === 'drain' ? { ...spec, forceDrain } : spec;
+/** Clients send back what they have read, so the next drain would have the same options. */
+function withoutEndedDrain({ forceDrain, moveVolumes, ...spec }: NodeSpec): NodeSpec {
+  if (spec.availability !== 'drain') return spec;
+  return {
+    ...spec,
+    ...(forceDrain === true && { forceDrain }),
+    ...(moveVolumes === true && { moveVolumes }),
+  };
 }
 
 export async function removeNode(

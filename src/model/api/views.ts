@@ -1,4 +1,5 @@
 /** The results and shared parameters of the methods of clusters, nodes and services. */
+import type { NodeId } from '../ids.ts';
 import type { SelectionStatus } from '../network/selector.ts';
 import type { Cluster, ClusterNode, Service } from '../objects.ts';
 import type { Labels, ServiceSpec } from '../spec.ts';
@@ -13,7 +14,16 @@ export interface NodeView extends ClusterNode {
     readonly reachable: boolean;
     readonly address: string;
   };
+  /** From `node.inspect`, while a drain moves the node's volumes. Not for callers with stack patterns. */
+  readonly volumesLeft?: readonly DrainedGroup[];
 }
+
+/** Volumes that leave a drained node together. `busy`: an operation works on them, usually their move. */
+export type DrainedGroup = { readonly names: readonly string[] } & (
+  | { readonly state: 'waiting'; readonly to: NodeId }
+  | { readonly state: 'busy'; readonly operationId: string }
+  | { readonly state: 'stuck'; readonly reason: string }
+);
 
 /** The leader's last measurement of an autoscaled service. */
 export interface AutoscaleView {
@@ -180,6 +190,8 @@ export interface RemovedNode {
     readonly services: readonly string[];
     /** Its tasks wait until the machine joins again or the volume is abandoned. */
     readonly required?: true;
+    /** The operation that can bring it to another node, from a standby copy or a backup. */
+    readonly recovery?: 'failover' | 'restore';
   }[];
   /** About exclusive tasks that the machine may still run. */
   readonly warnings?: readonly string[];

@@ -264,5 +264,6 @@ export function waitingFor(task: TaskView): string {
 
 /** One message for each disruption budget that keeps some of these tasks on a drained node. */
 export function drainHoldsOf(tasks: readonly TaskView[]): string[] {
-  return [...new Set(tasks.flatMap((task) => findCondition(task, 'DrainHeld')?.message ?? []))];
+  const holds = tasks.flatMap(conditionsOf).filter(({ reason }) => reason === 'DisruptionBudget');
+  return [...new Set(holds.map(({ message }) => message))];
 }

@@ -99,6 +99,8 @@ export interface ManagedVolume {
   readonly removed?: true;
   /** The cluster came back from a backup, and this data has yet to. */
   readonly awaitsRecovery?: true;
+  /** Its earlier owners, and when the last task before the last change of its data was created. */
+  readonly left?: { readonly nodeIds: readonly NodeId[]; readonly lastTaskAt: number };
   /** By kind of operation, the last failure since a success. */
   readonly failures: Partial<Readonly<Record<OperationKind, Failure>>>;
 }
@@ -148,6 +150,8 @@ export interface VolumeOperation {
   readonly capture: CapturePolicy;
   readonly phase: OperationPhase;
   readonly phaseSince: number;
+  /** The `phaseSince` of the hold that the control loop has put into force. */
+  readonly heldSince?: number;
   /** '' unless it failed. */
   readonly error: string;
   /** What the user must know, such as the age of a copy or where replaced data is kept. */

@@ -1,11 +1,13 @@
-/** Tells which disruption budgets hold the drain of a node, and waits for its end. */
+/** Tells which disruption budgets and volumes hold the drain of a node, and waits for its end. */
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import type { NodeView } from '../../../model/api.ts';
 import { drainHoldsOf, type TaskView } from '../../../model/status/conditions.ts';
-import { isTerminalState } from '../../../model/task-state.ts';
+import { isTerminalState, isDesired } from '../../../model/task-state.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
+import type { DrainedGroup } from '../../../model/api/views.ts';
 
 const POLL_MS = 500;
 
@@ -22,7 +24,17 @@ export async function drainHolds(api: ApiConnection, node: NodeView): Promise<st
   return drainHoldsOf(await tasksLeft(api, node));
 }
 
-/** Prints what holds the drain. With `waits`, it goes on until no task is left or the drain is called off. */
+function groupText(group: DrainedGroup): string {
+  const subject = `volume ${group.names.join(', ')}`;
+  return group.state === 'stuck'
+    ? `warning: ${subject} cannot move: ${group.reason}`
+    : `${subject} will move`;
+}
+
+/**
+ * Prints what holds the drain. With `waits`, it goes on until no task is left or the drain is called off, and fails
+ * if volumes stay behind.
+ */
 export async function followDrain(
   cli: CliEnv,
   api: ApiConnection,
@@ -34,11 +46,17 @@ export async function followDrain(
     const tasks = await tasksLeft(api, node);
     const hint = `To ignore budgets: swarmd node update --availability drain --force ${node.description.hostname}`;
     const holds = drainHoldsOf(tasks);
-    for (const line of holds.length === 0 ? [] : [...holds, hint]) {
+    const { volumesLeft: groups = [] } = node;
+    const lines = [...holds, ...(holds.length === 0 ? [] : [hint]), ...groups.map(groupText)];
+    for (const line of lines) {
       if (!printed.has(line)) printError(cli, escapeValue(line));
       printed.add(line);
     }
-    if (!waits || tasks.length === 0) return;
+    if (!waits || tasks.length + groups.length === 0) return;
+    if (groups.length > 0 && groups.every(({ state }) => state === 'stuck') && tasks.every(isDesired))
+      throw failedPrecondition(
+        `node ${node.description.hostname} still has ${groups.flatMap(({ names }) => names).join(', ')}, and the tasks that need them stay there; remove the cause and repeat this command`,
+      );
     await sleep(cli.clock, POLL_MS, cli.interrupt);
     node = await api.call('node.inspect', { ref: node.id });
   }

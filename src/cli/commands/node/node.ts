@@ -176,6 +176,10 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     .list('--taint-rm <taint>', 'remove the taints that match KEY[=VALUE][:EFFECT]')
     .flag('--dry-run', 'with --availability drain: show where its tasks would go; nothing is changed')
     .flag('--force', 'with --availability drain: ignore disruption budgets')
+    .flag(
+      '--move-volumes',
+      'with --availability drain: move its local volumes too; their tasks run until then',
+    )
     .flag('--wait', 'with --availability drain: wait until its tasks have stopped')
     .value('--role <role>', 'worker or manager');
   withConnectionFlags(command).run(run, (args, self) => {
@@ -197,10 +201,13 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       );
     }
     const dryRun = flags.bool('dry-run') === true;
-    for (const name of ['dry-run', 'force', 'wait']) {
+    for (const name of ['dry-run', 'force', 'move-volumes', 'wait']) {
       if (flags.bool(name) === true && availability !== 'drain')
         throw new UsageError(`--${name} requires --availability drain`, fullName(self));
     }
+    const moveVolumes = flags.bool('move-volumes');
+    if (dryRun && moveVolumes === true)
+      throw new UsageError('--dry-run cannot forecast --move-volumes', fullName(self));
     return withApi(self, cli, async (api) => {
       if (dryRun) {
         const node = await inspectNode(api, args[0] ?? '');
@@ -217,6 +224,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
           ...before,
           availability: availability ?? before.availability,
           ...(flags.bool('force') === true && { forceDrain: true }),
+          ...(moveVolumes !== undefined && { moveVolumes }),
           role: role ?? before.role,
           labels: { ...Object.fromEntries(kept), ...added },
           ...(changesTaints && { taints: changeTaints(flags, before.taints ?? []) }),
@@ -262,7 +270,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
         const removed = await api.call('node.remove', { ref: node.id, force });
         printLine(cli, ref);
         printWarnings(cli, removed?.warnings);
-        for (const { name, services, required } of removed?.volumes ?? []) {
+        for (const { name, services, required, recovery } of removed?.volumes ?? []) {
           const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
           printError(
             cli,
@@ -270,6 +278,11 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
               ? `warning: the data of volume ${name}${users} stays on ${node.description.hostname}, and tasks keep waiting for it: join that machine again or, ${abandonAdvice([name])}`
               : `warning: abandoned volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
           );
+          if (recovery !== undefined)
+            printError(
+              cli,
+              `To continue from its ${recovery === 'failover' ? 'standby copy' : 'backup'}: swarmd volume ${recovery} ${name} --node ${node.id}`,
+            );
         }
       }),
     );

@@ -7,6 +7,7 @@ import { warningNote } from '../../../model/status/texts.ts';
 import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
 import { volumeWarnings } from '../../planning/scheduler/volume-records.ts';
 import type { StateView } from '../../state/view.ts';
+import { lastGoodBackup, managedVolume } from '../../state/managed-volumes.ts';
 
 /**
  * Adds a warning for each volume whose data the task was placed away from. This is done on read, because workers
@@ -48,6 +49,19 @@ export function dataLeftOn(
     name,
     services: [...(users.get(name) ?? [])].toSorted(),
     ...(required.has(name) && { required: true as const }),
+    ...recoveryOf(view, name, node),
   }));
   return volumes.length === 0 ? null : { volumes };
+}
+
+function recoveryOf(
+  view: StateView,
+  name: string,
+  node: ClusterNode,
+): Pick<RemovedNode['volumes'][number], 'recovery'> {
+  const volume = managedVolume(view, name, node.id);
+  if (volume === undefined) return {};
+  if (volume.copies.some(({ nodeId }) => view.get('node', nodeId) !== undefined))
+    return { recovery: 'failover' };
+  return lastGoodBackup(view, volume.id) === undefined ? {} : { recovery: 'restore' };
 }

@@ -17,6 +17,7 @@ import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
 import { isOfProject, parseAnonymous } from '../../../model/stack/project.ts';
 import { policyWarnings } from './policy-warnings.ts';
+import { awaitsMove } from '../../state/volume-holds.ts';
 
 /** Judges by the new spec, also while dependencies hold it back. */
 function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: Service): boolean {
@@ -75,7 +76,7 @@ export function nodeStopWarnings(
   nowMs: number,
 ): string[] {
   const leaves = (node: ClusterNode, task: Task): boolean =>
-    isDrained(node) || nodeMismatch(node, task) !== null;
+    isDrained(node) ? !awaitsMove(store, task, node) : nodeMismatch(node, task) !== null;
   const evicted = [...store.tasksOfNode(after.id)].filter(
     (task) => isAvailable(store, task) && leaves(after, task) && !leaves(before, task),
   );

@@ -15,6 +15,7 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { withCompanions } from './companions.ts';
 import { type Rule, rules, type StopCause } from './rules.ts';
+import { awaitsMove } from '../../state/volume-holds.ts';
 
 function readySlots(
   ledger: BudgetLedger,
@@ -100,7 +101,7 @@ export function chargedTasks(
 /** Which budget keeps the task on its drained node, and why; null if none does. */
 export function drainHold(view: StateView, task: Task, together?: Rule['together']): string | null {
   const node = view.get('node', task.nodeId);
-  if (!isDrained(node) || isLost(node)) return null;
+  if (!isDrained(node) || isLost(node) || awaitsMove(view, task, node)) return null;
   const budget = exceededBudget(newLedger(), view, chargedTasks(view, task, 'drain', together));
   if (budget === null) return null;
   const { owner, ready, total, required } = budget;

@@ -3,6 +3,7 @@
  * Invariants: one group moves at a time, so each destination is chosen knowing the last; a move that failed is repeated
  * only when a person asks again, since each attempt may stop the tasks.
  */
+import type { DrainedGroup } from '../../../model/api/views.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
 import { volumeName } from '../../../model/placement/local-volumes.ts';
@@ -15,12 +16,6 @@ import { isLost } from '../orchestrator/node-fit.ts';
 import { locatesData } from '../scheduler/volume-data.ts';
 import { chooseDestination } from './destination.ts';
 import { recordsOn, volumeGroup, volumesOn } from './group.ts';
-
-export type DrainedGroup = { readonly names: readonly string[] } & (
-  | { readonly state: 'waiting'; readonly to: NodeId }
-  | { readonly state: 'busy'; readonly operationId: string }
-  | { readonly state: 'stuck'; readonly reason: string }
-);
 
 /** The groups that services have or had on the node. Volumes that no task ever used are not swarmd's to move. */
 export function* drainedGroups(view: StateView, node: ClusterNode): Generator<DrainedGroup> {
