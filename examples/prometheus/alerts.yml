@@ -52,3 +52,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The certificate of {{ $labels.instance }} was not renewed; its log says why.
+      - alert: SwarmDataAtRisk
+        expr: max by (volume, hostname, condition) (swarmd_volume_condition) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Volume {{ $labels.volume }} on {{ $labels.hostname }} has the condition {{ $labels.condition }}.'
+      - alert: SwarmBackupOverdue
+        expr: max by (target) (swarmd_cluster_backup_overdue) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: The backup of the cluster at {{ $labels.target }} is overdue.

@@ -38,6 +38,7 @@ import { StackSupervisor } from './controllers/stacks/supervisor.ts';
 import { StateChecks } from './cluster/state-checks.ts';
 import { type StoreStateMachine, takeCheckpoint } from './state/state-machine.ts';
 import { type SenderDependencies, WebhookSender } from './controllers/webhooks/sender.ts';
+import { VolumeAlerter } from './controllers/volumes/alerter.ts';
 import { CanaryAnalyzer } from './controllers/canary/analyzer.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
 
@@ -136,6 +137,7 @@ export class Leadership {
       new CertificateKeeper({ ...dependencies, view: store, placeOrder: acmeOrdering(store, clock) }),
       new ImageKeeper({ ...dependencies, view: store, connectionOf }),
       new WebhookSender(this.stacks, dependencies),
+      new VolumeAlerter(this.stacks, dependencies),
       new CanaryAnalyzer({ ...dependencies, view: store, sampler }),
       this.autoscaler,
       raiser,

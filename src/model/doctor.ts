@@ -107,4 +107,6 @@ export interface ClusterExamination {
   readonly nodes: readonly NodeResult[];
   /** Nodes that were not examined because of {@link DOCTOR_NODES_MAX}. */
   readonly omitted: number;
+  /** What the leader finds in the state. */
+  readonly checks?: readonly Check[];
 }

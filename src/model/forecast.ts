@@ -83,10 +83,22 @@ export interface ForecastShortage {
   readonly running: number;
 }
 
+/** A local volume on a node that would be lost. An age is absent if no copy or backup would be left. */
+export interface VolumeAtRisk {
+  readonly name: string;
+  readonly hostname: string;
+  readonly copyAgeMs?: number;
+  readonly backupAgeMs?: number;
+  /** The backup's target is a directory, which may be on the node's own disk. */
+  readonly isBackupInDirectory?: true;
+}
+
 /** The effect of a change, computed by the real planners on the assumption that no task fails. */
 export interface Forecast {
   readonly moves: readonly ForecastMove[];
   readonly shortages: readonly ForecastShortage[];
+  /** Absent if there are none. The moves assume that none of them fails over. */
+  readonly volumes?: readonly VolumeAtRisk[];
   /** False if the planners hit the work limit: the listed moves hold, but more would follow. */
   readonly settled: boolean;
   /** The number of managers, how many would be left and how many a quorum needs. Null if no manager is lost. */

@@ -196,6 +196,33 @@ const leaderMetrics = {
     'issuer',
   ),
   swarmd_route_certificate_failed_orders: gauge('Consecutive failed ACME orders for a host.', 'host'),
+  swarmd_volume_last_backup_timestamp_seconds: gauge(
+    "Capture of a volume's newest backup that was not found damaged (Unix time).",
+    'volume',
+    'hostname',
+    'node_id',
+  ),
+  swarmd_volume_last_copy_timestamp_seconds: gauge(
+    "Capture of a volume's newest standby copy on a node that is up (Unix time).",
+    'volume',
+    'hostname',
+    'node_id',
+  ),
+  swarmd_volume_condition: gauge(
+    'Whether a volume has the condition BackupOverdue, CopyStale or VolumeLost.',
+    'volume',
+    'hostname',
+    'node_id',
+    'condition',
+  ),
+  swarmd_cluster_last_backup_timestamp_seconds: gauge(
+    "The last backup of the cluster's state at a target (Unix time).",
+    'target',
+  ),
+  swarmd_cluster_backup_overdue: gauge(
+    "Whether the backup of the cluster's state at a target is overdue.",
+    'target',
+  ),
   swarmd_metrics_services_left_out: gauge(
     'Services omitted from per-service metrics because the limit was reached.',
   ),

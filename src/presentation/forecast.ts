@@ -1,11 +1,13 @@
 /** The texts of a dry run. */
-import type { Forecast } from '../model/forecast.ts';
+import type { Forecast, VolumeAtRisk } from '../model/forecast.ts';
+import { roughDuration } from '../model/history/event.ts';
 
-/** A forecast's notes on replica shortages, the quorum and truncation. */
-export function forecastNotes({ shortages, quorum, settled }: Forecast): string[] {
+/** A forecast's notes on replica shortages, data at risk, the quorum and truncation. */
+export function forecastNotes({ shortages, volumes = [], quorum, settled }: Forecast): string[] {
   const notes = shortages.map(
     ({ service, wanted, running }) => `service ${service} would run ${running} of ${wanted} tasks`,
   );
+  notes.push(...volumes.map(riskText));
   if (quorum !== null) {
     const { left, managers, needed, lost } = quorum;
     const outcome = lost
@@ -15,4 +17,11 @@ export function forecastNotes({ shortages, quorum, settled }: Forecast): string[
   }
   if (!settled) notes.push('the forecast was cut short; more would follow');
   return notes;
+}
+
+function riskText({ name, hostname, copyAgeMs, backupAgeMs, isBackupInDirectory }: VolumeAtRisk): string {
+  const left = (what: string, ageMs?: number): string =>
+    ageMs === undefined ? `no ${what}` : `a ${what} that is ${roughDuration(ageMs)} old`;
+  const doubt = isBackupInDirectory ? ", if its directory is not on that node's disk" : '';
+  return `volume ${name} on ${hostname} would be lost, leaving ${left('copy', copyAgeMs)} and ${left('backup', backupAgeMs)}${doubt}`;
 }

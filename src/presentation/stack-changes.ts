@@ -66,6 +66,10 @@ const USER_KEYED = new Set(['env', 'labels', 'sysctls', 'options', 'driverOption
 export function composePath(path: readonly string[]): string {
   const [, list = '', name = '', part, ...inner] = path;
   if (isRoute(path)) return `${keyOf('routes')}[${list}]`;
+  if (path[0] === 'volumePolicies' && name !== '')
+    return ['volumes', list, `x-${snakeCase(name).replace('_', '-')}`, ...path.slice(3).map(snakeCase)].join(
+      '.',
+    );
   if ((list === 'sidecars' || list === 'initContainers') && part !== undefined) {
     const own = part === 'container' ? ['task', part, ...inner] : [part, ...inner];
     return `${keyOf(`task.${list}`)}.${name}.${composePath(own)}`;

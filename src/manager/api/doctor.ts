@@ -20,6 +20,7 @@ import type { ClusterNode } from '../../model/objects.ts';
 import { findNode } from '../calls/lookup.ts';
 import type { NodeApiContext } from '../calls/context.ts';
 import type { Handlers } from './handler.ts';
+import { dataChecks } from '../controllers/volumes/core/reports.ts';
 
 type Examined = Extract<NodeResult, { kind: 'examined' }>;
 type Call = (node: ClusterNode, method: string, params: unknown, timeoutMs: number) => Promise<unknown>;
@@ -108,7 +109,8 @@ async function examine(
     if (isUnknown) return { kind: 'unsupported', nodeId };
     return { kind: 'failed', nodeId, error: errorMessage(error) };
   };
-  return { nodes: nodes.map(resultOf), omitted };
+  const checks = dataChecks(context.view, context.nowMs());
+  return { nodes: nodes.map(resultOf), omitted, ...(checks.length > 0 && { checks }) };
 }
 
 /** Runs `work` for all nodes at once, and separates results from errors. */

@@ -15,6 +15,7 @@ import { findNode, findService, findTask } from '../calls/lookup.ts';
 import type { NodeApiContext } from '../calls/context.ts';
 import type { Handlers } from './handler.ts';
 import { newService, updatedService } from './services.ts';
+import { volumesAtRisk } from '../controllers/volumes/core/reports.ts';
 
 function explainServiceOf(
   context: NodeApiContext,
@@ -53,7 +54,9 @@ function forecastNodesOf(context: NodeApiContext, params: ApiParams<'node.foreca
   if (lose.length + drain.length === 0) {
     throw invalidArgument('no node is named; give nodes to lose or to drain');
   }
-  return unwrapForecast(forecastNodes(context.view, { lose, drain }, timeOf(context)));
+  const forecast = unwrapForecast(forecastNodes(context.view, { lose, drain }, timeOf(context)));
+  const volumes = volumesAtRisk(context.view, lose, context.nowMs());
+  return volumes.length === 0 ? forecast : { ...forecast, volumes };
 }
 
 function nodesOf(context: NodeApiContext, name: string, refs: readonly unknown[]): ClusterNode[] {

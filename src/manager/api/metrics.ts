@@ -13,6 +13,7 @@ import type { ProposeOutcome, RaftMetrics, RaftStatus } from '../../raft/types.t
 import { clusterMetrics, stateMetrics } from './cluster-metrics.ts';
 import type { Change } from '../state/actions.ts';
 import type { StoreStateMachine } from '../state/state-machine.ts';
+import { volumeMetrics } from '../controllers/volumes/core/reports.ts';
 
 export interface ManagerMetricsDependencies {
   readonly clock: Clock;
@@ -108,6 +109,7 @@ export class ManagerMetrics {
             ...leading.frameworks?.metrics(),
             swarmd_raft_follower_lag_entries: lagSamples(measured, status()),
             ...clusterMetrics(stateMachine.store, this.#failures, leading.autoscaler.views()),
+            ...volumeMetrics(stateMachine.store, this.#dependencies.clock.nowMs()),
           }),
     };
   }

@@ -2,9 +2,19 @@
 import type { Labels } from '../spec.ts';
 
 /** The kinds of events that need a person. Webhooks tell of these. */
-export type Alert = 'update-failed' | 'node-lost' | 'crash-loop' | 'certificate';
+export type Alert = 'update-failed' | 'node-lost' | 'crash-loop' | 'certificate' | 'data';
 
-export const eventKinds = ['node', 'service', 'task', 'network', 'secret', 'config', 'stack'] as const;
+export const eventKinds = [
+  'node',
+  'service',
+  'task',
+  'network',
+  'secret',
+  'config',
+  'stack',
+  'volume',
+  'backup-target',
+] as const;
 export type EventKind = (typeof eventKinds)[number];
 
 /** Public names: later versions may add some. */

@@ -7,6 +7,7 @@ export const alertKinds = [
   'node-lost',
   'crash-loop',
   'certificate',
+  'data',
 ] as const satisfies readonly Alert[];
 
 /** The most webhooks in a cluster. */
@@ -56,6 +57,15 @@ export interface Webhook extends WebhookSettings {
   readonly queue: readonly QueuedMessage[];
   /** The log index up to which alerts have been queued. */
   readonly cursor: number;
+  /** Its creator listed its alerts. 0.2.0 did not record that: read them with {@link alertsOf}. */
+  readonly isSelective?: true;
+}
+
+const KINDS_OF_0_2: readonly Alert[] = ['update-failed', 'node-lost', 'crash-loop', 'certificate'];
+
+/** A webhook that was created for all alerts also gets the kinds of later versions. */
+export function alertsOf({ alerts, isSelective }: Webhook): readonly Alert[] {
+  return isSelective !== true && KINDS_OF_0_2.every((kind) => alerts.includes(kind)) ? alertKinds : alerts;
 }
 
 export interface WebhookView extends WebhookSettings {

@@ -59,6 +59,8 @@ function membersOf(value: unknown, field: string | undefined): ReadonlyMap<strin
   if (!Array.isArray(value)) return new Map(Object.entries(value));
   if (field === 'env') return new Map((value as string[]).map(splitVariable));
   if (field === 'routes') return new Map((value as RouteConfig[]).map((route) => [routeKey(route), route]));
+  if (field === 'volumePolicies')
+    return new Map((value as Members[]).map(({ source, ...rest }) => [String(source), rest]));
   if (field !== 'initContainers' && field !== 'sidecars') return null;
   return new Map((value as Members[]).map(({ name, ...rest }) => [String(name), rest]));
 }

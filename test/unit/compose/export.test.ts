@@ -35,7 +35,7 @@ test('that file sets every field of a service spec, so a new field needs an expo
   const nameOf = (parent: string, key: string): string =>
     `${parent
       .replace(/startup|liveness/, 'readiness')
-      .replace(/postStart|preStop/, 'action')
+      .replace(/postStart|preStop|preBackup|postBackup/, 'action')
       .replace('sidecars', 'initContainers')
       .replace('configs', 'secrets')
       .replace(/^(limits|reservations)$/, 'amount')

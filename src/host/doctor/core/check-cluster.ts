@@ -57,6 +57,7 @@ export function checkCluster(facts: ClusterFacts): Finding[] {
     ...(nodes === null ? [] : [...checkNodes(nodes, cluster), checkVersions(nodes), ...checkWarnings(nodes)]),
     ...(cluster === null ? [] : [...checkClocks(cluster, sites), ...failedProbes(cluster, sites)]),
     ...pairs,
+    ...(cluster?.checks ?? []).map((one) => finding(one)),
   ]);
 }
 

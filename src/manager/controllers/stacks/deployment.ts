@@ -131,7 +131,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     warnings: [
       ...plan.warnings,
       ...followWarnings(view, request),
-      ...serviceStopWarnings(view, [...written.values()]),
+      ...serviceStopWarnings(view, [...written.values()], plan.removed),
       ...hostnameWarnings(view, [...written.values()]),
     ],
   };

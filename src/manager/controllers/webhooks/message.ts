@@ -18,6 +18,7 @@ const KINDS: Readonly<Record<Alert, { readonly type: string; readonly one: strin
     'node-lost': { type: 'alert.node_lost', one: 'Node lost', many: 'nodes lost' },
     'crash-loop': { type: 'alert.crash_loop', one: 'Crash loop', many: 'crash loops' },
     certificate: { type: 'alert.certificate', one: 'Certificate problem', many: 'certificate problems' },
+    data: { type: 'alert.data', one: 'Data at risk', many: 'risks to data' },
   };
 
 export interface Message {

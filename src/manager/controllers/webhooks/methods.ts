@@ -6,6 +6,7 @@ import { PATTERNS_MAX } from '../../../model/access/identity.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import {
   alertKinds,
+  alertsOf,
   type DeliveryAttempt,
   type Webhook,
   WEBHOOKS_MAX,
@@ -65,7 +66,7 @@ function parseSettings({
   url,
   alerts = [],
   stacks = [],
-}: ApiParams<'webhook.create'>): Pick<Webhook, 'id' | 'url' | 'alerts' | 'stacks'> {
+}: ApiParams<'webhook.create'>): Pick<Webhook, 'id' | 'url' | 'alerts' | 'stacks' | 'isSelective'> {
   const invalid = (message: string): SwarmdError => invalidArgument(message);
   const parsed = URL.parse(url);
   if (
@@ -88,13 +89,24 @@ function parseSettings({
     url: parsed.href,
     alerts: alertKinds.filter((kind) => alerts.length === 0 || alerts.includes(kind)),
     stacks: stacks.length === 0 ? null : stacks,
+    ...(alerts.length > 0 && { isSelective: true }),
   };
 }
 
-function viewOf({ id, meta, url, alerts, stacks, queue, dropped, lastAttempt }: Webhook): WebhookView {
+function viewOf(webhook: Webhook): WebhookView {
+  const { id, meta, url, stacks, queue, dropped, lastAttempt } = webhook;
   const pending = queue.reduce((sum, { count }) => sum + count, 0);
   const last = lastAttempt === undefined ? {} : { lastAttempt };
-  return { id, meta, origin: new URL(url).origin, alerts, stacks, pending, dropped, ...last };
+  return {
+    id,
+    meta,
+    origin: new URL(url).origin,
+    alerts: alertsOf(webhook),
+    stacks,
+    pending,
+    dropped,
+    ...last,
+  };
 }
 
 function findWebhook(view: StateView, name: string): Webhook {

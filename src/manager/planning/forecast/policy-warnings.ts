@@ -17,13 +17,19 @@ const PROTECTIONS: readonly (readonly [text: string, of: (policy: VolumePolicy) 
   [['is no longer limited to a single writer', ({ singleWriter }) => singleWriter]],
 ];
 
-/** For services that are about to be stored. */
-export function policyWarnings(view: StateView, services: readonly Service[]): string[] {
-  const before = services.flatMap(({ id }) => view.get('service', id)?.spec.volumePolicies ?? []);
+/** For services that are about to be stored or removed. */
+export function policyWarnings(
+  view: StateView,
+  services: readonly Service[],
+  removed: readonly { readonly id: string }[],
+): string[] {
+  const before = [...services, ...removed].flatMap(
+    ({ id }) => view.get('service', id)?.spec.volumePolicies ?? [],
+  );
   if (before.length === 0) return [];
   const next = new Map([...servicesWithPolicies(view), ...services].map((one) => [one.id, one]));
   const after = [...next.values()].flatMap((one) =>
-    one.pendingDelete ? [] : (one.spec.volumePolicies ?? []),
+    removed.some(({ id }) => id === one.id) ? [] : (one.spec.volumePolicies ?? []),
   );
   const warnings = before.flatMap((policy) => {
     const left = after.filter(({ source }) => source === policy.source);

@@ -26,12 +26,16 @@ function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: S
 }
 
 /** For services that are about to be stored. */
-export function serviceStopWarnings(view: StateView, services: readonly Service[]): string[] {
+export function serviceStopWarnings(
+  view: StateView,
+  services: readonly Service[],
+  removed: readonly { readonly id: string }[] = [],
+): string[] {
   return [
     ...services.flatMap((next) => [...noNodeWarnings(view, next), ...resumeWarnings(view, next)]),
     ...newFenceWarnings(view, services),
     ...anonymousVolumeWarnings(view, services),
-    ...policyWarnings(view, services),
+    ...policyWarnings(view, services, removed),
   ];
 }
 

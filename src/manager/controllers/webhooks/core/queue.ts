@@ -6,11 +6,12 @@
  */
 import { isInScope } from '../../../../model/access/caller.ts';
 import type { HistoryEvent } from '../../../../model/history/event.ts';
-import type {
-  AlertGroup,
-  DeliveryAttempt,
-  QueuedMessage,
-  Webhook,
+import {
+  type AlertGroup,
+  alertsOf,
+  type DeliveryAttempt,
+  type QueuedMessage,
+  type Webhook,
 } from '../../../../model/history/webhook.ts';
 
 /** The most events that a message lists. It counts the others. */
@@ -24,7 +25,7 @@ const TEXT_LENGTH_MAX = 500;
 
 /** The events that the webhook gets, by kind. */
 export function alertsFor(webhook: Webhook, events: readonly HistoryEvent[]): AlertGroup[] {
-  return webhook.alerts.flatMap((alert) => {
+  return alertsOf(webhook).flatMap((alert) => {
     const all = events.filter(
       (event) => event.alert === alert && (event.kind === 'node' || isInScope(webhook, event.stack)),
     );

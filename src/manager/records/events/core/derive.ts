@@ -16,6 +16,7 @@ import { nodeEvents } from './nodes.ts';
 import { serviceEvents } from './services.ts';
 import { resourceEvents, stackEvents } from './stacks.ts';
 import { taskEvents } from './tasks.ts';
+import { backupEvents, operationEvents, targetEvents, volumeEvents } from './volumes.ts';
 
 /** @param view the state right after the entry. */
 export function deriveEvents(
@@ -30,6 +31,10 @@ export function deriveEvents(
     else if (table === 'node') nodeEvents(entry, change.before, change.after);
     else if (table === 'stack') stackEvents(entry, change.before, change.after);
     else if (table === 'certificate') certificateEvents(entry, change.before, change.after);
+    else if (table === 'managedVolume') volumeEvents(entry, change.before, change.after);
+    else if (table === 'volumeOperation') operationEvents(entry, change.before, change.after);
+    else if (table === 'volumeBackup') backupEvents(entry, change.before, change.after);
+    else if (table === 'backupTarget') targetEvents(entry, change.before, change.after);
     else if (table === 'network' || table === 'secret' || table === 'config')
       resourceEvents(entry, table, change.before, change.after);
   }

@@ -1,0 +1,96 @@
+/** Data at risk, as metrics, `doctor` and `whatif` report it. */
+import { compact } from '../../../../base/compact.ts';
+import type { Check } from '../../../../model/doctor.ts';
+import type { VolumeAtRisk } from '../../../../model/forecast.ts';
+import type { MetricValues, Sample } from '../../../../model/metrics.ts';
+import type { ClusterNode } from '../../../../model/objects.ts';
+import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
+import { mayHaveStarted } from '../../../../model/task-state.ts';
+import { lastGoodBackup, managedVolumesOn } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import {
+  holding,
+  reachableCopies,
+  targetConditions,
+  targetRisks,
+  volumeConditions,
+  volumeRisks,
+} from '../../../state/volume-conditions.ts';
+
+export function volumeMetrics(view: StateView, nowMs: number): MetricValues {
+  const backups: Sample[] = [];
+  const copies: Sample[] = [];
+  const conditions: Sample[] = [];
+  for (const volume of view.all('managedVolume')) {
+    if (volume.removed === true) continue;
+    // Nodes can share a host name.
+    const labels = [volume.name, volume.hostname, volume.nodeId];
+    const [backup, copy] = [lastGoodBackup(view, volume.id), reachableCopies(view, volume)[0]];
+    if (backup !== undefined) backups.push([backup.at / 1_000, ...labels]);
+    if (copy !== undefined) copies.push([copy.at / 1_000, ...labels]);
+    const types = volumeConditions(view, volume, nowMs).map(({ type }) => type);
+    for (const type of ['BackupOverdue', 'CopyStale', 'VolumeLost'] as const)
+      conditions.push([Number(types.includes(type)), ...labels, type]);
+  }
+  const targets = [...view.all('backupTarget')].filter(({ cluster }) => cluster !== undefined);
+  return {
+    swarmd_volume_last_backup_timestamp_seconds: backups,
+    swarmd_volume_last_copy_timestamp_seconds: copies,
+    swarmd_volume_condition: conditions,
+    swarmd_cluster_last_backup_timestamp_seconds: targets.flatMap(({ id, clusterBackup }): Sample[] =>
+      clusterBackup === undefined ? [] : [[clusterBackup.at / 1_000, id]],
+    ),
+    swarmd_cluster_backup_overdue: targets.map((one) => [targetConditions(one, nowMs).length, one.id]),
+  };
+}
+
+/** None if no backup or copy is scheduled and no volume is lost. */
+export function dataChecks(view: StateView, nowMs: number): Check[] {
+  const risks = [
+    ...[...view.all('backupTarget')].flatMap((target) => targetRisks(target, nowMs)),
+    ...[...view.all('managedVolume')].flatMap((volume) => volumeRisks(view, volume, nowMs)),
+  ];
+  const id = 'cluster.data';
+  const checks = holding(risks, nowMs).map(
+    ({ type, message, hint }): Check => ({
+      id,
+      status: type === 'CopyStale' ? 'warning' : 'fault',
+      message,
+      remedy: hint,
+    }),
+  );
+  if (risks.length === 0 || checks.length > 0) return checks;
+  return [{ id, status: 'ok', message: 'no scheduled backup or standby copy is overdue', remedy: '' }];
+}
+
+/** The named volumes whose data would go with these nodes, and what would be left of each. */
+export function volumesAtRisk(view: StateView, lost: readonly ClusterNode[], nowMs: number): VolumeAtRisk[] {
+  const records = [...view.all('volume')].filter(
+    ({ unused, abandoned }) => unused !== true && abandoned !== true,
+  );
+  const ageOf = (one?: { readonly at: number }): number | undefined => one && Math.max(0, nowMs - one.at);
+  return lost.flatMap(({ id, description: { hostname } }) => {
+    const managed = managedVolumesOn(view, id).filter(({ removed }) => removed !== true);
+    const mounted = [...view.tasksOfNode(id)].filter(mayHaveStarted).flatMap(localVolumes);
+    const names = new Set([
+      ...[...managed, ...mounted].map(({ name }) => name),
+      ...records.filter(({ nodeId }) => nodeId === id).map(volumeName),
+    ]);
+    return [...names].sort().map((name): VolumeAtRisk => {
+      const volume = managed.find((one) => one.name === name);
+      if (volume === undefined) return { name, hostname };
+      const copy = reachableCopies(view, volume).find(
+        ({ nodeId }) => !lost.some((node) => node.id === nodeId),
+      );
+      const backup = lastGoodBackup(view, volume.id);
+      const isDirectory = view.get('backupTarget', backup?.target ?? '')?.url.startsWith('/');
+      return compact({
+        name,
+        hostname,
+        copyAgeMs: ageOf(copy),
+        backupAgeMs: ageOf(backup),
+        isBackupInDirectory: isDirectory || undefined,
+      });
+    });
+  });
+}

@@ -1,0 +1,112 @@
+/** The events of volumes and backup targets. They quote no error, which may have a target's address or a file's name. */
+import type { VolumeCondition } from '../../../../model/status/conditions.ts';
+import {
+  type BackupTarget,
+  hasEnded,
+  type ManagedVolume,
+  type VolumeBackup,
+  type VolumeOperation,
+} from '../../../../model/volumes/objects.ts';
+import { type Risk, targetRisks, volumeRisks } from '../../../state/volume-conditions.ts';
+import { emit, type Entry, type Subject } from './entry.ts';
+
+/** The action with which a condition begins, and what is said when it ends. */
+const CONDITIONS: Readonly<Record<VolumeCondition['type'], readonly [string, string]>> = {
+  BackupOverdue: ['backup-overdue', 'no longer has an overdue backup'],
+  CopyStale: ['copy-stale', 'no longer has a stale copy'],
+  VolumeLost: ['lost', 'no longer waits for a lost node'],
+};
+
+function subjectOf({ id, name, stack, nodeId, hostname }: ManagedVolume): Subject {
+  return { kind: 'volume', objectId: id, name, stack: stack || undefined, nodeId, nodeName: hostname };
+}
+
+type Alerted = Pick<ManagedVolume, 'alerted'>;
+
+function conditionEvents(
+  entry: Entry,
+  subject: Subject,
+  before: Alerted,
+  after: Alerted,
+  risks: () => readonly Risk[],
+): void {
+  const name = `${subject.kind} ${subject.name}`;
+  for (const [type, [action, ended]] of Object.entries(CONDITIONS)) {
+    const [held, holds] = [before, after].map(({ alerted = [] }) => alerted.includes(type));
+    const attributes = { condition: type };
+    if (held && !holds) emit(entry, subject, 'resolved', `${name} ${ended}`, { attributes });
+    if (held || !holds) continue;
+    // The state may have changed since the leader looked.
+    const condition = risks().find((risk) => risk.condition.type === type)?.condition;
+    const text = condition === undefined ? `${name}: ${type}` : `${condition.message}; ${condition.hint}`;
+    emit(entry, subject, action, text, { attributes, alert: 'data' });
+  }
+}
+
+export function volumeEvents(entry: Entry, before: ManagedVolume | null, after: ManagedVolume | null): void {
+  if (before !== null && after !== null)
+    conditionEvents(entry, subjectOf(after), before, after, () => volumeRisks(entry.view, after, entry.at));
+}
+
+export function targetEvents(entry: Entry, before: BackupTarget | null, after: BackupTarget | null): void {
+  const name = (after ?? before)?.id ?? '';
+  const subject: Subject = { kind: 'backup-target', objectId: name, name };
+  if (before === null) emit(entry, subject, 'created', `backup target ${name} created`);
+  else if (after === null) emit(entry, subject, 'removed', `backup target ${name} removed`);
+  else {
+    if (after.clusterBackup !== undefined && after.clusterBackup.at !== before.clusterBackup?.at)
+      emit(entry, subject, 'backup-completed', `backup of the cluster to ${name} completed`);
+    if (after.clusterFailure !== undefined && before.clusterFailure === undefined)
+      emit(entry, subject, 'backup-failed', `backup of the cluster to ${name} failed`);
+    conditionEvents(entry, subject, before, after, () => targetRisks(after, entry.at));
+  }
+}
+
+export function backupEvents(entry: Entry, before: VolumeBackup | null, after: VolumeBackup | null): void {
+  if (!after?.verified?.error || before?.verified?.error) return;
+  const volume = entry.view.get('managedVolume', after.volumeId);
+  // One damaged pack can spoil every backup of a volume.
+  if (
+    volume === undefined ||
+    entry.events.some(({ action, objectId }) => action === 'backup-damaged' && objectId === volume.id)
+  )
+    return;
+  const text = `volume ${volume.name} has a damaged backup at ${after.target}; see "swarmd volume backups ${volume.name}"`;
+  emit(entry, subjectOf(volume), 'backup-damaged', text, { alert: 'data' });
+}
+
+export function operationEvents(
+  entry: Entry,
+  before: VolumeOperation | null,
+  after: VolumeOperation | null,
+): void {
+  if (after === null || (before !== null && hasEnded(before) === hasEnded(after))) return;
+  const { id, kind, cause, phase, fromNode, toNode, stack } = after;
+  const step = phase === 'done' ? 'completed' : phase === 'failed' ? 'failed' : 'started';
+  // Copies are too frequent to tell of each.
+  if (kind === 'copy' && step !== 'failed') return;
+  const nodeName = entry.view.get('node', toNode)?.description.hostname;
+  const place = `${fromNode === toNode ? 'on' : 'to'} ${nodeName ?? toNode}`;
+  const hasLoss = kind === 'failover' && step === 'completed';
+  for (const { id: objectId, name } of after.volumes) {
+    const subject: Subject = {
+      kind: 'volume',
+      objectId,
+      name,
+      stack: stack || undefined,
+      nodeId: toNode,
+      nodeName,
+    };
+    const text = `${kind === 'verify' ? 'check of the backups' : kind} of volume ${name} ${place} ${step}`;
+    emit(
+      entry,
+      subject,
+      `${kind}-${step}`,
+      hasLoss ? `${text}, without the writes since its last copy` : text,
+      {
+        attributes: { operation: id, trigger: cause },
+        alert: hasLoss && cause === 'policy' ? 'data' : undefined,
+      },
+    );
+  }
+}
