@@ -48,6 +48,14 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
       return `the ${operation.kind} of ${volume.name} is in progress`;
     if (volume.nodeId !== nodeId && isOutdatedOn(view, volume, nodeId))
       return `the outdated ${volume.name} on its node is being set aside`;
+    // No record keeps a global service from starting empty on the node that its data is going to.
+    const isAwaited = volume.awaitsRecovery === true && view.get('node', volume.nodeId) === undefined;
+    if (
+      isAwaited &&
+      task.nodeId !== '' &&
+      !liveVolumes(view, volume.name).some((one) => one.nodeId === nodeId)
+    )
+      return `${volume.name} has yet to be restored`;
   }
   // It may only share with a task that mounts one.
   const cause = task.origin?.kind === 'volume' ? view.get('volumeOperation', task.origin.operationId) : null;

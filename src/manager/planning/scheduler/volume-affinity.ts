@@ -123,13 +123,15 @@ interface Search {
  * after a restore under a new name.
  */
 function bindToManaged({ view, task }: Search, required: readonly VolumeLocation[]): VolumeBinding | null {
-  for (const { id, name, nodeId, hostname } of managedFor(view, task)) {
+  for (const { id, name, nodeId, hostname, awaitsRecovery } of managedFor(view, task)) {
     const info = view.derived(clusterUsage).get(nodeId);
     const operation = openOperationOf(view, id);
-    const isBusy = operation !== undefined && (operation.epoch !== undefined || holdsTasks(operation));
     const mounted = localVolumes(task).find((one) => one.name === name);
     const records = view.derived(volumeIndex).records(name);
     const own = mounted && (view.get('volume', mounted.id) ?? view.get('volume', removedId(mounted.id)));
+    const isBusy =
+      (operation !== undefined && (operation.epoch !== undefined || holdsTasks(operation))) ||
+      (awaitsRecovery === true && info === undefined && own?.abandoned !== true);
     const isAllowed = info === undefined || constraintsHold(requiredOf(task), info.node);
     const isIts = own ? own.nodeId === nodeId : isAllowed && (task.slot <= 1 || mounted?.isPerSlot !== false);
     const isUnused = mounted !== undefined && records.length === 0 && liveVolumes(view, name).length === 1;
@@ -142,7 +144,10 @@ function bindToManaged({ view, task }: Search, required: readonly VolumeLocation
     const nodes = new Set(apart.length === 0 ? holders : []);
     const binding = { names: [name, ...apart.map(volumeName)], holders, nodes, untilMs: null };
     if (!isBusy) return binding;
-    return { ...binding, reason: `waiting for the ${operation.kind} of volume ${name} of node ${hostname}` };
+    return {
+      ...binding,
+      reason: `waiting for the ${operation?.kind ?? 'restore'} of volume ${name} of node ${hostname}`,
+    };
   }
   return null;
 }
