@@ -1,4 +1,4 @@
-/** Serves the leader's calls about the volumes and images of this node's engine. */
+/** Serves the leader's calls about the volumes and images of this node. */
 import { failedPrecondition } from '../base/errors.ts';
 import { INVENTORY_METHOD, type InventoryQuery, REMOVE_VOLUME_METHOD } from '../model/stack/project.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
@@ -11,6 +11,7 @@ import {
   removeEngineVolume,
 } from '../worker/runtime/docker/inventory.ts';
 import { usedImages } from '../worker/runtime/docker/used-images.ts';
+import { removeVolume } from '../worker/runtime/process/volumes.ts';
 
 /** Adds the methods to the handlers of a node's connection to the leader. */
 export function withInventoryCalls(
@@ -32,8 +33,13 @@ export function withInventoryCalls(
       ]);
       return { ...held, boundPaths: await boundPaths(dataDir, query.stack, ofCompose) };
     },
-    [REMOVE_VOLUME_METHOD]: (params, { signal }) =>
-      removeEngineVolume(engine(signal), nodeId, params as { stack: string; name: string }),
+    [REMOVE_VOLUME_METHOD]: async (params, { signal }) => {
+      const volume = params as { stack: string | null; name: string };
+      if (volume.stack !== null) return await removeEngineVolume(engine(signal), nodeId, volume);
+      const isRemoved = engineHost === null || (await removeEngineVolume(engine(signal), nodeId, volume));
+      if (isRemoved) await removeVolume(dataDir, volume.name);
+      return isRemoved;
+    },
   };
   return { ...handlers, calls: { ...handlers.calls, ...calls } };
 }

@@ -162,20 +162,27 @@ function anonymousVolumes(
   return services;
 }
 
-/** Resolves to false while a container of the stack, which the worker is about to remove, still has the volume. */
+/**
+ * Resolves to false while a task's container, which the worker is about to remove, still has the volume.
+ * With a `stack`, the volume and such tasks must belong to it.
+ */
 export async function removeEngineVolume(
   request: EngineRequest,
   nodeId: string,
-  { stack, name }: { readonly stack: string; readonly name: string },
+  { stack, name }: { readonly stack: string | null; readonly name: string },
 ): Promise<boolean> {
   const containers = JSON.parse(await request('GET', '/containers/json?all=1')) as Dockerode.ContainerInfo[];
-  const { volumes } = await engineInventory(request, nodeId, { stack, volumes: [name], images: [] });
+  const { volumes } = await engineInventory(request, nodeId, {
+    stack: stack ?? '',
+    volumes: [name],
+    images: [],
+  });
   const volume = volumes.find((one) => one.name === name);
   if (volume === undefined) return true;
   const users = containers.filter(({ Mounts }) => Mounts.some(({ Name }) => Name === name));
-  const other = users.find((one) => !isTaskOf(one, nodeId, stack));
+  const other = users.find((one) => !(stack === null ? isTask(one, nodeId) : isTaskOf(one, nodeId, stack)));
   if (other !== undefined) throw failedPrecondition(`container ${nameOf(other)} uses it`);
-  const foreign = foreignReason(stack, volume);
+  const foreign = stack === null ? null : foreignReason(stack, volume);
   // The engine deletes a volume that it named a moment after the container.
   if (users.length > 0 || (foreign !== null && ANONYMOUS.test(name))) return false;
   if (foreign !== null) throw failedPrecondition(foreign);

@@ -20,12 +20,16 @@ export interface VolumeContext {
   readonly isolate: boolean;
 }
 
+function requireVolumeName(name: string): void {
+  if (!/^[A-Za-z0-9][\w.-]*$/.test(name)) throw invalidArgument(`invalid volume name '${name}'`);
+}
+
 /** Creates the volume of a mount, and returns a bind mount of it. Other mounts stay as they are. */
 export async function asBind(mount: Mount, { dataDir, owner, user, isolate }: VolumeContext): Promise<Mount> {
   const { type, source: name = '', target, readOnly, volume = {} } = mount;
   if (type !== 'volume') return mount;
   // A template may have expanded to anything.
-  if (!/^[A-Za-z0-9][\w.-]*$/.test(name)) throw invalidArgument(`invalid volume name '${name}'`);
+  requireVolumeName(name);
   const isOwn = isTaskVolume(mount);
   const source = isOwn ? join(dataDir, 'task-volumes', owner, name) : join(dataDir, 'volumes', name);
   // An isolated task gets it mounted by root, so no other user needs a way to it.
@@ -46,6 +50,11 @@ export async function asBind(mount: Mount, { dataDir, owner, user, isolate }: Vo
 
 export async function hasVolume(dataDir: string, name: string): Promise<boolean> {
   return (await stat(join(dataDir, 'volumes', name)).catch(() => null)) !== null;
+}
+
+export async function removeVolume(dataDir: string, name: string): Promise<void> {
+  requireVolumeName(name);
+  await rm(join(dataDir, 'volumes', name), { recursive: true, force: true });
 }
 
 /** Whether a task without a mount namespace can have the mount, as a link in its working directory. */
