@@ -187,6 +187,7 @@ import * as orders from '../../src/manager/controllers/certificates/core/orders.
 import { CHAIN_LENGTH_MAX } from '../../src/manager/state/certificates/pem.ts';
 import { ORDERS_AT_ONCE } from '../../src/manager/controllers/certificates/keeper.ts';
 import { QUOTAS_MAX } from '../../src/model/access/quota.ts';
+import * as volumePolicy from '../../src/model/volumes/policy.ts';
 import { WEBHOOKS_MAX } from '../../src/model/history/webhook.ts';
 import { defaultCanaryAnalysis as analysis } from '../../src/model/canary/config.ts';
 import { SELECTOR_ADDRESSES_MAX, SELECTOR_PORTS_MAX } from '../../src/model/validation/workload/selector.ts';
@@ -302,6 +303,15 @@ const blocks: readonly string[] = [
     ],
     ['dependencies of a service', count(DEPENDENCIES_MAX), 'rejected'],
     ['namespaces and `volumes_from` entries that a service shares', count(SHARES_MAX), 'rejected'],
+    ['volumes of a service that have a policy', count(volumePolicy.VOLUME_POLICIES_MAX), 'rejected'],
+    ['backups that a policy keeps', count(volumePolicy.KEPT_BACKUPS_MAX), 'rejected'],
+    ['standby copies of a volume', count(volumePolicy.COPIES_MAX), 'rejected'],
+    [
+      'the interval of standby copies',
+      `${time(volumePolicy.COPY_INTERVAL_MS_MIN)} to ${time(volumePolicy.COPY_TIME_MS_MAX)}`,
+      'rejected',
+    ],
+    ['`max_pause` of a capture', time(volumePolicy.PAUSE_MS_MAX), 'rejected'],
     [
       'restarts counted in a restart window',
       count(WINDOW_RESTARTS_MAX),

@@ -150,13 +150,14 @@ function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, un
   }
 }
 
-/** The published port numbers of a spec that has not been validated yet. A route may conflict with any port or route. */
+/** The published port numbers of a spec that has not been validated yet. A route or a volume's policy may conflict with any service. */
 function serviceClaims(spec: unknown): Claims {
-  const { endpoint, routes } = spec as {
+  const { endpoint, routes, volumePolicies } = spec as {
     readonly endpoint?: { readonly ports?: unknown } | null;
     readonly routes?: unknown;
+    readonly volumePolicies?: unknown;
   };
-  if (Array.isArray(routes) && routes.length > 0) return 'all';
+  if ([routes, volumePolicies].some((list) => Array.isArray(list) && list.length > 0)) return 'all';
   const ports: readonly unknown[] = Array.isArray(endpoint?.ports) ? endpoint.ports : [];
   return ports.map((port) => String((port as Partial<PortConfig> | null)?.publishedPort));
 }

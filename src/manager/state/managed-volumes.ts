@@ -7,7 +7,8 @@ import {
   type VolumeBackup,
   type VolumeOperation,
 } from '../../model/volumes/objects.ts';
-import { nameInSlot, type VolumePolicy } from '../../model/volumes/policy.ts';
+import { nameInSlot } from '../../model/volumes/policy-rules.ts';
+import type { VolumePolicy } from '../../model/volumes/policy.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';

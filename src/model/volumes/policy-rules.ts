@@ -6,10 +6,11 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { writtenSources } from '../placement/local-volumes.ts';
 import { containersOf } from '../pod.ts';
 import type { Mount, ServiceSpec } from '../spec.ts';
-import { isTemplate } from '../task-template.ts';
+import { expandTemplate, isTemplate } from '../task-template.ts';
 import { isFenced } from '../workload/exclusivity.ts';
 import { isNamedVolume } from '../workload/volumes.ts';
-import { nameInSlot, protectsData, type VolumePolicy } from './policy.ts';
+import { protectsData, type VolumePolicy } from './policy.ts';
+import { taskOrdinal } from '../workload/identity.ts';
 
 interface User {
   readonly id: string;
@@ -49,6 +50,17 @@ export function withImpliedSettings(spec: ServiceSpec): ServiceSpec {
 export function slotsMax({ mode, autoscale }: ServiceSpec): number {
   if (mode.kind === 'replicated-job') return mode.totalCompletions;
   return mode.kind === 'replicated' ? Math.max(1, mode.replicas, autoscale?.max ?? 1) : 1;
+}
+
+/** The name of a mount's volume in one slot of a service; '' if it has none. */
+export function nameInSlot(source: string, { id, spec }: User, slot: number): string {
+  const ordinal = taskOrdinal({ slot, firstOrdinal: spec.identity?.firstOrdinal ?? 0 });
+  const name = expandTemplate(source, {
+    Service: { ID: id, Name: spec.name, Labels: spec.labels },
+    Node: { ID: '', Hostname: '', Platform: { OS: '', Architecture: '' } },
+    Task: { ID: '', Name: '', Slot: String(slot), Ordinal: String(ordinal) },
+  });
+  return name.ok ? name.value : '';
 }
 
 /** The names of a mount's volumes in all slots. */

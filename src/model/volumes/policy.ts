@@ -1,7 +1,4 @@
 /** What a service asks swarmd to do for the data of its volumes. */
-import type { ServiceSpec } from '../spec.ts';
-import { expandTemplate } from '../task-template.ts';
-import { taskOrdinal } from '../workload/identity.ts';
 
 /** How many backups stay: the last few, and the newest of each of the last periods (in UTC) that have one. */
 export interface Retention {
@@ -69,19 +66,4 @@ export const KEPT_BACKUPS_MAX = 500;
 /** Whether swarmd keeps the volume's data somewhere else too. */
 export function protectsData({ backup, copies }: VolumePolicy): boolean {
   return (backup ?? copies) !== undefined;
-}
-
-/** The name of a mount's volume in one slot of a service; '' if it has none. */
-export function nameInSlot(
-  source: string,
-  { id, spec }: { readonly id: string; readonly spec: ServiceSpec },
-  slot: number,
-): string {
-  const ordinal = taskOrdinal({ slot, firstOrdinal: spec.identity?.firstOrdinal ?? 0 });
-  const name = expandTemplate(source, {
-    Service: { ID: id, Name: spec.name, Labels: spec.labels },
-    Node: { ID: '', Hostname: '', Platform: { OS: '', Architecture: '' } },
-    Task: { ID: '', Name: '', Slot: String(slot), Ordinal: String(ordinal) },
-  });
-  return name.ok ? name.value : '';
 }

@@ -1,0 +1,147 @@
+/** Volume policies through the API: what keeps them, what ends them, and what they refuse. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { policyOf } from '../../../../src/manager/state/managed-volumes.ts';
+import { composePath } from '../../../../src/presentation/stack-changes.ts';
+import { clusterWithTarget, withVolume } from '../../../support/fixtures/backed-up-stack.ts';
+
+const BACKUP = 'x-backup: { to: offsite, schedule: "@daily" }';
+const SINGLE = 'driver: rclone, x-single-writer: true';
+const ENDED = 'volume shop_data is no longer backed up (x-backup); its backups stay';
+
+async function running(keys: string, services?: string) {
+  const cluster = clusterWithTarget();
+  await cluster.apply(withVolume(keys, services));
+  await cluster.run(2);
+  return cluster;
+}
+
+test('adding, changing and dropping a backup restarts no task, and the diff names the key', async () => {
+  const cluster = await running('');
+  const tasks = () => Array.from(cluster.store.all('task'), ({ id, status }) => `${id} ${status.state}`);
+  const before = tasks();
+  await cluster.apply(withVolume(BACKUP));
+  await cluster.run(2);
+  assert.deepEqual(
+    Array.from(cluster.store.all('volume'), ({ required }) => required),
+    [true],
+  );
+  const { changes, warnings } = await cluster.apply(withVolume(BACKUP.replace('daily', 'hourly')));
+  assert.deepEqual(
+    changes.flatMap(({ fields }) => fields.map(({ path }) => composePath(path))),
+    ['volumes.shop_data.x-backup.schedule'],
+  );
+  assert.deepEqual(warnings, []);
+  assert.deepEqual((await cluster.rollBack(1)).warnings, [ENDED]);
+  await cluster.run(2);
+  assert.deepEqual(tasks(), before);
+});
+
+test('a rollback of the service and pruning say what they end, unless another service has the policy', async () => {
+  const cluster = await running(BACKUP);
+  await cluster.apply(withVolume(`${BACKUP}, x-copies: {}`));
+  const { warnings } = await cluster.call('service.rollback', {
+    ref: 'shop_db',
+    version: cluster.service('shop_db').meta.version,
+  });
+  assert.deepEqual(warnings, ['volume shop_data no longer has standby copies (x-copies)']);
+  const renamed = withVolume(BACKUP, 'pg: { image: db, volumes: [data:/d] }');
+  assert.deepEqual((await cluster.apply(renamed, { prune: true })).warnings, []);
+  assert.deepEqual((await cluster.apply(withVolume('', 'web: { image: a }'), { prune: true })).warnings, [
+    ENDED,
+  ]);
+});
+
+test('an update that omits the policies keeps them; an empty list or dropping the mount ends them', async () => {
+  const cluster = await running(BACKUP);
+  const { spec } = cluster.service('shop_db');
+  const { volumePolicies: _unknown, ...older } = spec;
+  const { volumeAffinity: _alsoUnknown, ...placement } = spec.task.placement;
+  await cluster.update('shop_db', () => ({ ...older, task: { ...spec.task, placement } }));
+  assert.deepEqual(cluster.service('shop_db').spec, spec);
+  const unmounted = { task: { ...spec.task, container: { ...spec.task.container, mounts: [] } } };
+  for (const change of [{ volumePolicies: [] }, unmounted]) {
+    const { version } = cluster.service('shop_db').meta;
+    const updated = await cluster.call('service.update', {
+      ref: 'shop_db',
+      version,
+      spec: { ...spec, ...change },
+    });
+    assert.deepEqual([updated.spec.volumePolicies, updated.warnings], [undefined, [ENDED]]);
+    await cluster.update('shop_db', () => spec);
+  }
+  await assert.rejects(
+    cluster.update('shop_db', () => ({ ...spec, volumePolicies: [{ source: 'typo' }] })),
+    /typo is not a named volume/,
+  );
+});
+
+test('the policy of a name with the slot applies to the volume of each slot', async () => {
+  const { store } = await running(
+    `name: "d-{{.Task.Slot}}", ${BACKUP}`,
+    'db: { image: db, volumes: [data:/d], deploy: { replicas: 2 } }',
+  );
+  assert.deepEqual(
+    ['d-1', 'd-2', 'd-x'].map((name) => policyOf(store, { name })?.backup?.to),
+    ['offsite', 'offsite', undefined],
+  );
+});
+
+test('an unknown target, a contradiction and an unfenced writer are refused', async () => {
+  const cluster = await running(`${BACKUP}, x-copies: { failover: { after: 1m, max_loss: 1h } }`);
+  await assert.rejects(
+    cluster.apply(withVolume('x-backup: { to: nowhere }')),
+    /backup target nowhere not found/,
+  );
+  const other = (keys: string) =>
+    cluster.apply(withVolume(`name: shop_data, external: true, ${keys}`, undefined, 'blog'));
+  await assert.rejects(
+    other('x-backup: { to: offsite }'),
+    /blog_db and another stack's service disagree on its backup/,
+  );
+  await assert.rejects(other(''), /blog_db writes it, and automatic failover needs/);
+});
+
+test('a single writer gets no second replica or service', async () => {
+  const cluster = await running(SINGLE);
+  await assert.rejects(
+    cluster.update('shop_db', (spec) => ({ ...spec, mode: { kind: 'replicated', replicas: 2 } })),
+    /2 replicas would write it/,
+  );
+  const other = (mode: string) =>
+    cluster.apply(
+      withVolume('name: shop_data, external: true', `web: { image: a, volumes: [data:/d:${mode}] }`, 'blog'),
+    );
+  await assert.rejects(other('rw'), /single writer/);
+  await other('ro');
+});
+
+test('of two single writers that are created at once, one is refused', async () => {
+  const cluster = clusterWithTarget();
+  const spec = withVolume(SINGLE).definition?.services[0] ?? assert.fail();
+  const results = await Promise.allSettled(
+    ['a', 'b'].map((name) =>
+      cluster.call('service.create', { spec: { ...spec, name, task: { ...spec.task, networks: [] } } }),
+    ),
+  );
+  assert.deepEqual(
+    results.map(({ status }) => status),
+    ['fulfilled', 'rejected'],
+  );
+});
+
+test('the single writer changes only once the former one has stopped, or under its claim', async () => {
+  const cluster = await running(SINGLE);
+  const next = 'pg: { image: db, volumes: [data:/d] }';
+  await assert.rejects(
+    cluster.apply(withVolume(SINGLE, `db: { image: db }, ${next}`)),
+    /former writer may still run/,
+  );
+  await cluster.apply(withVolume(SINGLE, next), { prune: true });
+  await cluster.run(0.25);
+  const states = () =>
+    Array.from(cluster.store.tasksOfService(cluster.service('shop_pg').id), ({ status }) => status.state);
+  assert.ok(!states().includes('running'));
+  await cluster.run(3);
+  assert.deepEqual(states(), ['running']);
+});
