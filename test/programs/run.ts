@@ -18,7 +18,7 @@ import {
 import { type EngineNode, startEngineCluster } from '../e2e/lib/engine-cluster.ts';
 import type { Engine } from '../e2e/lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from '../e2e/lib/hosts.ts';
-import { makePostgresImage } from '../e2e/lib/postgres-image.ts';
+import { makePostgresImage } from '../support/postgres-image.ts';
 import { missingFor, thisMachine } from '../support/needs.ts';
 import { waitFor } from '../support/wait.ts';
 import { makeDebianImages } from './debian-images.ts';

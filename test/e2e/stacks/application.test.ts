@@ -11,7 +11,7 @@ import { waitFor } from '../../support/wait.ts';
 import { Daemon } from '../lib/daemon.ts';
 import { Engine } from '../lib/engine.ts';
 import { makeTestBed, type TestBed } from '../lib/hosts.ts';
-import { makePostgresImage } from '../lib/postgres-image.ts';
+import { makePostgresImage } from '../../support/postgres-image.ts';
 import type { ExecResult } from '../lib/processes.ts';
 
 const POSTGRES = 'debian/postgresql:15';

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TarEntry } from '../../../examples/voting/lib/tar.ts';
 import { containerOf, eventually, type TrialCluster } from '../../e2e/formats/trial-cluster.ts';
-import { makePostgresImage } from '../../e2e/lib/postgres-image.ts';
+import { makePostgresImage } from '../../support/postgres-image.ts';
 import { makeDebianImages } from '../debian-images.ts';
 
 const AWKWARD_PASSWORD = String.raw`it's "$1" \n #%`;

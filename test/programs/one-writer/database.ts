@@ -11,7 +11,7 @@ import { setTimeout } from 'node:timers/promises';
 import { programEntries } from '../../../examples/voting/lib/node-image.ts';
 import type { Engine } from '../../e2e/lib/engine.ts';
 import type { TestBed } from '../../e2e/lib/hosts.ts';
-import { makePostgresImage } from '../../e2e/lib/postgres-image.ts';
+import { makePostgresImage } from '../../support/postgres-image.ts';
 import { POSTGRES_HOME } from '../../support/needs.ts';
 import { waitFor } from '../../support/wait.ts';
 

@@ -6,13 +6,13 @@ import {
   importImage,
   programEntries,
   rootEntries,
-} from '../../../examples/voting/lib/node-image.ts';
-import type { TarEntry } from '../../../examples/voting/lib/tar.ts';
-import { POSTGRES_HOME } from '../../support/needs.ts';
-import type { Engine } from './engine.ts';
+} from '../../examples/voting/lib/node-image.ts';
+import type { TarEntry } from '../../examples/voting/lib/tar.ts';
+import { POSTGRES_HOME } from './needs.ts';
+import type { Engine } from '../e2e/lib/engine.ts';
 
 const SHARE = POSTGRES_HOME.replace('/lib/', '/share/');
-const PROGRAMS = ['postgres', 'initdb', 'psql', 'pg_ctl', 'pg_isready'];
+const PROGRAMS = ['postgres', 'initdb', 'psql', 'pg_ctl', 'pg_isready', 'pgbench'];
 const MODULES = ['plpgsql.so', 'dict_snowball.so'];
 
 /** Creates the database on an empty volume, with the password in a secret, and runs the server. */
@@ -24,6 +24,12 @@ if [ ! -e /data/pg/PG_VERSION ]; then
 fi
 exec su postgres -c "exec ${POSTGRES_HOME}/bin/postgres -D /data/pg -h '*' -k /tmp"
 `;
+
+/** Selects `t` if the tables of pgbench agree. Run pgbench with `-n`, or it empties its history. */
+export const PGBENCH_BALANCED = `select coalesce(sum(delta), 0) = all (array[
+  (select sum(abalance) from pgbench_accounts),
+  (select sum(tbalance) from pgbench_tellers),
+  (select sum(bbalance) from pgbench_branches)]) from pgbench_history`;
 
 function filesBelow(directory: string): TarEntry[] {
   return readdirSync(directory, { recursive: true, withFileTypes: true })
