@@ -42,6 +42,9 @@ export class FakeEngine {
   readonly slowPulls = new Map<string, SlowPull>();
   readonly containers = new Map<string, FakeContainer>();
   readonly images = new Set<string>();
+  /** Volume plugins: plain sockets, and those that the engine manages, with whether they are enabled. */
+  readonly socketPlugins: string[] = [];
+  readonly managedPlugins = new Map<string, boolean>();
   readonly faults: EngineFault[] = [];
   /** Every request is held back this long. */
   delayMs = 0;
@@ -181,8 +184,19 @@ export class FakeEngine {
       case what === 'GET /info':
         return [
           200,
-          { ServerVersion: '28.0.0', OSType: 'linux', Architecture: 'x86_64', NCPU: 8, MemTotal: 1e10 },
+          {
+            ServerVersion: '28.0.0',
+            OSType: 'linux',
+            Architecture: 'x86_64',
+            NCPU: 8,
+            MemTotal: 1e10,
+            Plugins: { Volume: ['local', ...this.socketPlugins] },
+          },
         ];
+      case what === 'GET /plugins': {
+        const Config = { Interface: { Types: ['docker.volumedriver/1.0'] } };
+        return [200, [...this.managedPlugins].map(([Name, Enabled]) => ({ Name, Enabled, Config }))];
+      }
       case what === 'GET /networks':
         return [200, []];
       case what === 'GET /volumes':

@@ -20,6 +20,8 @@ export const ENGINE_SLOW_CALL_MS = 90_000;
 export const ENGINE_PING_INTERVAL_MS = 10_000;
 /** The same as for any call: a slow engine must not count as down. */
 export const ENGINE_PING_TIMEOUT_MS = ENGINE_CALL_MS;
+/** How often the engine's info is read again: no event announces a plugin that is a plain socket. */
+const PINGS_PER_INFO = 3;
 export const ENGINE_RECONNECT_MS = 500;
 /** After this many attempts, reconnect less often: the host may have no engine. */
 const RECONNECTS_SOON = 20;
@@ -261,13 +263,13 @@ export class DockerEngine {
     const filters = JSON.stringify({ type: ['container'], label: [...this.#dependencies.labels] });
     const inner = new AbortController();
     using _listener = onAbort(signal, () => inner.abort(signal.reason));
-    const info = await this.call('info', inner.signal, (s) => this.#plain('info', s));
+    const info = await this.#info(inner.signal);
     const stream = await this.stream('events', inner.signal, {
       method: 'GET',
       path: '/events',
       query: { filters },
     });
-    this.#facts = engineFacts(info as Readonly<Record<string, unknown>>);
+    this.#facts = engineFacts(info);
     const { SecurityOptions: options } = info as { SecurityOptions?: readonly string[] | null };
     this.#remapsUsers = (options ?? []).some((option) => /name=(userns|rootless)/.test(option));
     this.#tried();
@@ -285,6 +287,23 @@ export class DockerEngine {
       inner.abort(engineOutage(this.host, 'the event stream ended'));
       await pings;
     }
+  }
+
+  /** Adds the volume plugins of `docker plugin install`, which the engine leaves out of its info. */
+  async #info(signal: AbortSignal): Promise<Readonly<Record<string, unknown>>> {
+    const info = (await this.call('info', signal, (s) => this.#plain('info', s))) as {
+      readonly Plugins?: Readonly<Record<string, readonly string[] | null>>;
+    };
+    if (info.Plugins === undefined) return info;
+    const managed = await this.json<readonly Dockerode.PluginInfo[] | null>('GET', '/plugins', signal).catch(
+      // A socket proxy may refuse this route.
+      (error: SwarmdError) => (error.details['waits'] === true ? Promise.reject(error) : null),
+    );
+    const names = (managed ?? [])
+      .filter(({ Enabled, Config }) => Enabled && String(Config.Interface.Types).includes('volumedriver'))
+      .map(({ Name }) => Name);
+    const Volume = [...new Set([...(info.Plugins['Volume'] ?? []), ...names])].sort();
+    return { ...info, Plugins: { ...info.Plugins, Volume } };
   }
 
   /** The typings of these two methods lack the options argument, which carries the abort signal. */
@@ -312,11 +331,13 @@ export class DockerEngine {
   /** A hung engine keeps its connections open, so only a ping detects it. */
   async #ping(inner: AbortController): Promise<void> {
     const { clock } = this.#dependencies;
-    while (!inner.signal.aborted) {
+    for (let count = 1; !inner.signal.aborted; count += 1) {
       await sleep(clock, ENGINE_PING_INTERVAL_MS, inner.signal).catch(() => {});
       if (inner.signal.aborted) return;
       try {
         await this.call('ping', inner.signal, (s) => this.#plain('ping', s), ENGINE_PING_TIMEOUT_MS);
+        const info = count % PINGS_PER_INFO === 0 ? await this.#info(inner.signal).catch(() => null) : null;
+        if (info !== null) this.#facts = engineFacts(info);
       } catch (error) {
         inner.abort(error);
       }
