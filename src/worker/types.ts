@@ -153,6 +153,8 @@ export interface Runtime {
   open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel>;
   /** The address at which this node reaches a TCP port of a running task. */
   addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress>;
+  /** Whether any of the task's containers is paused, or has been since the monotonic time `sinceMs`. */
+  wasPaused?(taskId: TaskId, sinceMs?: number): boolean;
   /** A task's resource usage; null if it is not running. */
   stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null>;
   /** The runtime's part of the node description; null while it is unreachable. */

@@ -64,6 +64,8 @@ describe('docker', () => {
   runtimeSuite('docker', {
     kind: 'docker',
     real: true,
+    setPaused: ({ containerId }, isPaused) =>
+      engine.call({ method: 'POST', path: `/containers/${containerId}/${isPaused ? 'pause' : 'unpause'}` }),
     start: () => Promise.resolve((runtime = openRuntime())),
     reopen: async () => {
       await runtime.close();

@@ -19,6 +19,8 @@ export interface RuntimeHarness {
   stop(): Promise<void>;
   /** What the runtime needs to run a program. */
   container(program: Program): Partial<ContainerSpec>;
+  /** Required of a real runtime. */
+  setPaused?(container: RuntimeTaskState['container'], isPaused: boolean): unknown;
   /** False for a fake runtime: tests that need a real program are skipped. */
   readonly real: boolean;
 }
@@ -315,6 +317,25 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
         await health(good, 'healthy');
         await health(bad, 'unhealthy');
         await waitFor('events', () => events.has(good.id) && events.has(bad.id));
+      });
+
+      test('a paused task keeps its health, and handles its stop signal', async () => {
+        const task = taskOf(
+          { kind: 'shell', script: 'trap "exit 7" TERM; echo ready; while :; do sleep 0.05; done' },
+          { stopGraceMs: 20_000, healthCheck: { intervalMs: 100, retries: 1, test: ['CMD', 'true'] } },
+        );
+        await run(task);
+        const state = async () => (await runtime.inspect(task.id, signal())) ?? assert.fail();
+        await waitFor('health', async () => (await state()).health === 'healthy');
+        await waitFor('the trap', async () => (await logs({ taskId: task.id })).length > 0);
+        assert.equal(runtime.wasPaused?.(task.id, 0), false);
+        for (const isPaused of [true, false, true]) {
+          await harness.setPaused?.((await state()).container, isPaused);
+          await waitFor('the change', () => runtime.wasPaused?.(task.id) === isPaused);
+          assert.deepEqual([(await state()).health, runtime.wasPaused?.(task.id, 0)], ['healthy', true]);
+        }
+        await runtime.stop(task.id, signal());
+        assert.equal((await exited(task.id)).container.exitCode, 7);
       });
 
       registerChannels(() => runtime, taskOf, run);

@@ -49,6 +49,7 @@ function processHarness(): RuntimeHarness {
   return {
     kind: 'process',
     real: true,
+    setPaused: ({ pid }, isPaused) => process.kill(-pid, isPaused ? 'SIGSTOP' : 'SIGCONT'),
     start: async () => {
       dataDir = await mkdtemp(join(tmpdir(), 'swarmd-process-'));
       return open();

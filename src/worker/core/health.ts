@@ -11,7 +11,7 @@ import { initialProbes, probeHealth, type ProbesState } from './probes.ts';
 const HEALTH_INTERVAL_MS = 30_000;
 const HEALTH_START_INTERVAL_MS = 5_000;
 export const HEALTH_TIMEOUT_MS = 30_000;
-const HEALTH_RETRIES = 3;
+export const HEALTH_RETRIES = 3;
 
 /** The command of a health check; null if it is disabled. Refuses a test of unknown form. */
 export function healthCommand(check: HealthCheck | undefined): Result<readonly string[] | null> {

@@ -6,6 +6,7 @@
  * - A probe's verdict changes only after its threshold of consecutive results.
  * - Startup and liveness probes can fail a task; a readiness probe cannot.
  * - A run that the runtime could not carry out neither ends a started task nor takes its traffic.
+ * - A run that failed during a pause of its task does not count.
  */
 import type { Probe, ProbeAction, Probes } from '../../model/spec.ts';
 
@@ -22,6 +23,8 @@ export interface ProbeResult {
   readonly output: string;
   /** It failed because the runtime is unreachable. */
   readonly isOutage?: boolean;
+  /** It failed or was skipped while the task was paused. */
+  readonly wasPaused?: boolean;
 }
 
 interface ProbeState {
@@ -102,7 +105,10 @@ export function afterProbe(
   // The interval of a probe begins with a run, that of a health check after it.
   const fromMs = startPeriod === undefined ? times.startedAtMs : times.nowMs;
   const nextAtMs = Math.max(times.nowMs, fromMs + intervalMs);
-  const isVoid = isExcused || (result.isOutage === true && (kind === 'liveness' || before.verdict === true));
+  const isVoid =
+    isExcused ||
+    result.wasPaused === true ||
+    (result.isOutage === true && (kind === 'liveness' || before.verdict === true));
   const next = { ...(isVoid ? before : withResult(probe, before, result)), nextAtMs };
   if (kind === 'startup' && next.verdict === true) {
     // The startup probe never runs again.

@@ -63,6 +63,8 @@ export class PodRuntime implements Runtime {
     this.#containers.addressOf(this.#holder(taskId), ...rest);
   readonly describe: Containers['describe'] = (signal) => this.#containers.describe(signal);
   readonly canFence = (): boolean => this.#containers.canFence?.() ?? true;
+  readonly wasPaused = (taskId: TaskId, sinceMs?: number): boolean =>
+    [taskId, ...this.#others(taskId)].some((id) => this.#containers.wasPaused?.(id, sinceMs));
   readonly close: Containers['close'] = () => this.#containers.close();
 
   /** Creates one container. Those of a pod must come in the order of `splitPod`. */

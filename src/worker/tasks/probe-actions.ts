@@ -2,7 +2,7 @@
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect } from 'node:net';
-import type { Clock } from '../../base/clock.ts';
+import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Probe, ProbeAction } from '../../model/spec.ts';
@@ -16,7 +16,9 @@ import {
 import type { Runtime, TaskAddress } from '../types.ts';
 
 /** What probes need from a runtime. */
-export type Probed = Pick<Runtime, 'open' | 'addressOf'>;
+export type Probed = Pick<Runtime, 'open' | 'addressOf' | 'wasPaused'>;
+
+const PAUSE_POLL_MS = 100;
 
 /** Runs a probe against a task. Never rejects. */
 export async function runProbe(
@@ -40,6 +42,7 @@ export function inContainer(runtime: Probed, container: string): Probed {
         signal,
       ),
     addressOf: (...args) => runtime.addressOf(...args),
+    wasPaused: (...args) => runtime.wasPaused?.(...args) ?? false,
   };
 }
 
@@ -65,6 +68,7 @@ export async function runAction(
   const ended = new Promise<never>((_, reject) => {
     inner.signal.addEventListener('abort', () => reject(inner.signal.reason as Error), { once: true });
   });
+  ended.catch(() => {});
   // A hung engine gives no error: the time runs out before the action has reached the task.
   let hasResponded = false;
   const responded = (): void => {
@@ -75,6 +79,8 @@ export async function runAction(
     addressOf: (...args) => runtime.addressOf(...args).finally(responded),
   };
   try {
+    // The engine refuses commands in a paused container, which would fail a hook.
+    while (runtime.wasPaused?.(taskId)) await sleep(clock, PAUSE_POLL_MS, inner.signal);
     const failure = await Promise.race([act(watched, taskId, action, inner.signal), ended]);
     return { passed: failure === '', output: failure };
   } catch (error) {
@@ -87,7 +93,6 @@ export async function runAction(
     timer?.cancel();
     signal.removeEventListener('abort', onAbort);
     inner.abort();
-    ended.catch(() => {});
   }
 }
 

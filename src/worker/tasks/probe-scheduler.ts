@@ -16,6 +16,8 @@ interface Dependencies {
   readonly clock: Clock;
   /** Never rejects. */
   run(probe: Probe, signal: AbortSignal): Promise<ProbeResult>;
+  /** As `Runtime.wasPaused`. */
+  wasPaused?(sinceMs?: number): boolean;
   /** Called when the health or its reason changes, and when the startup probe passes. */
   changed(): void;
 }
@@ -61,13 +63,21 @@ export class ProbeScheduler {
       nextAtMs === null ? null : clock.setTimer(Math.max(1, nextAtMs - nowMs), () => this.#schedule());
   }
 
+  async #resultOf(probe: Probe): Promise<ProbeResult> {
+    const { clock, run, wasPaused } = this.#dependencies;
+    if (wasPaused?.()) return { passed: false, output: '', wasPaused: true };
+    const sinceMs = clock.monotonicMs();
+    const result = await run(probe, this.#abort.signal);
+    return !result.passed && wasPaused?.(sinceMs) ? { ...result, wasPaused: true } : result;
+  }
+
   async #run(kind: ProbeKind): Promise<void> {
     const probe = this.#state.probes[kind];
     if (probe === undefined) return;
-    const { run, changed } = this.#dependencies;
+    const { changed } = this.#dependencies;
     this.#running.add(kind);
     const startedAtMs = this.#nowMs();
-    const result = await run(probe, this.#abort.signal);
+    const result = await this.#resultOf(probe);
     this.#running.delete(kind);
     if (this.#abort.signal.aborted) return;
     const before = probeHealth(this.#state);

@@ -43,6 +43,7 @@ function cachingAddresses(runtime: Runtime): Probed {
   const known = new Map<number, TaskAddress>();
   return {
     open: (taskId, purpose, signal) => runtime.open(taskId, purpose, signal),
+    wasPaused: (...args) => runtime.wasPaused?.(...args) ?? false,
     addressOf: async (taskId, port, signal) => {
       const address = known.get(port) ?? (await runtime.addressOf(taskId, port, signal));
       known.set(port, address);
@@ -141,6 +142,7 @@ export class TaskProbes {
     watched.scheduler = new ProbeScheduler(initialProbes(probes, clock.nowMs()), {
       clock,
       run: (probe, signal) => runProbe(runtime, taskId, probe, clock, signal),
+      wasPaused: (sinceMs) => runtime.wasPaused?.(taskId, sinceMs) ?? false,
       changed: () => changed(taskId),
     });
   }

@@ -53,6 +53,7 @@ import type {
 } from '../../types.ts';
 import { networkOwner } from './shared.ts';
 import { requireExistingVolumes } from '../existing-volumes.ts';
+import { PauseTimes } from '../pause-times.ts';
 import { DockerFence } from './fence.ts';
 import type { WatchdogTargets } from '../../fence/types.ts';
 
@@ -107,6 +108,7 @@ export class DockerRuntime implements Runtime {
   readonly #containers: DockerContainers;
   readonly #exits: DockerExits;
   readonly #liveness: DockerLiveness;
+  readonly #pauses: PauseTimes;
   readonly #fence: DockerFence;
   readonly #images: DockerImages;
   readonly #clusterImages: DockerRuntimeDependencies['clusterImages'];
@@ -126,14 +128,17 @@ export class DockerRuntime implements Runtime {
   constructor(options: DockerRuntimeOptions, dependencies: DockerRuntimeDependencies) {
     this.#options = options;
     this.#clock = dependencies.clock;
+    this.#pauses = new PauseTimes(this.#clock);
     this.#engine = new DockerEngine(options.engineHost, {
       ...dependencies,
       labels: [TASK_LABEL, `${NODE_LABEL}=${options.nodeId}`],
       onEvent: ({ action, labels }) => {
         this.#exits.record({ action, labels });
         const taskId = parseId<TaskId>(labels[TASK_LABEL] ?? '');
-        if (taskId !== null && action === 'die') this.#liveness.died(taskId);
-        if (taskId !== null && !ignoredActions.test(action)) this.#emit(taskId);
+        if (taskId === null) return;
+        if (action === 'die') this.#liveness.died(taskId);
+        if (action === 'pause' || action === 'unpause') this.#pauses.observe(taskId, action === 'pause');
+        if (!ignoredActions.test(action)) this.#emit(taskId);
       },
       // Events may have been missed: have every known task inspected again.
       onConnected: () => {
@@ -166,6 +171,8 @@ export class DockerRuntime implements Runtime {
   canFence(): boolean {
     return this.#fence.isEnforced;
   }
+
+  readonly wasPaused: PauseTimes['wasPaused'] = (...args) => this.#pauses.wasPaused(...args);
 
   async prepare(
     task: Task,
@@ -371,6 +378,7 @@ export class DockerRuntime implements Runtime {
     this.#ids.delete(taskId);
     this.#notes.delete(taskId);
     this.#exits.forget(taskId);
+    this.#pauses.forget(taskId);
     this.#gates.forget(taskId);
     this.#liveness.observe(taskId, null);
   }
@@ -404,10 +412,11 @@ export class DockerRuntime implements Runtime {
     signal: AbortSignal,
   ): Promise<RuntimeTaskState> {
     this.#fence.observe(taskId, info);
+    this.#pauses.observe(taskId, info.State.Paused);
     if (awaitsClient(info)) this.#gates.add(taskId);
     const stored = info.Config.Labels?.[NOTE_LABEL]?.slice(0, NOTE_LENGTH_MAX) ?? [];
     const note = [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
-    const state = { ...taskState(taskId, info), ...(note === '' ? {} : { note }) };
+    const state = { ...taskState(taskId, info, this.wasPaused(taskId, 0)), ...(note === '' ? {} : { note }) };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
     const error = this.#apiMounts?.stopReason(info.Id, state.finishedAtMs);
     return { ...state, error: error ?? (await this.#exits.interruption(taskId, info, signal)) };

@@ -8,6 +8,7 @@ import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import { POD_LABEL, PORTS_LABEL } from './container-options.ts';
 import type { EarlyPort, RuntimeTaskState } from '../../types.ts';
 import { sharedMounts } from './shared.ts';
+import { HEALTH_RETRIES } from '../../core/health.ts';
 import { lastLines } from '../../core/probes.ts';
 
 /** Whether the container has processes. */
@@ -15,7 +16,11 @@ export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
   return State.Running || State.Paused || State.Restarting;
 }
 
-export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo): RuntimeTaskState {
+export function taskState(
+  taskId: TaskId,
+  info: Dockerode.ContainerInspectInfo,
+  wasPaused = false,
+): RuntimeTaskState {
   const { State } = info;
   const container = { containerId: info.Id, pid: State.Pid, ...lastingOf(info) };
   const mounts = sharedMounts(info);
@@ -26,9 +31,7 @@ export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo):
     ...podOf(taskId, info),
   };
   if (isUp(info)) {
-    const status = State.Health?.Status;
-    const health =
-      status === 'starting' || status === 'healthy' || status === 'unhealthy' ? status : undefined;
+    const health = healthOf(info, wasPaused);
     const networks = Object.keys(info.NetworkSettings.Networks ?? {});
     const running = { ...base, phase: 'running', container, networks, error: '' } as const;
     const checkOutput = health === 'unhealthy' ? checkOutputOf(info) : '';
@@ -46,6 +49,23 @@ export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo):
     error: State.OOMKilled ? 'out of memory' : State.Error,
     ...(Number.isNaN(finishedAtMs) ? {} : { finishedAtMs }),
   };
+}
+
+/**
+ * The engine calls a container unhealthy from a pause until its next check passes, and ends its start period. So only
+ * failed checks count here.
+ */
+function healthOf(
+  { State, Config }: Dockerode.ContainerInspectInfo,
+  wasPaused: boolean,
+): RuntimeTaskState['health'] {
+  const { Status, FailingStreak = Infinity, Log } = State.Health ?? {};
+  if (Status !== 'unhealthy') return Status === 'starting' || Status === 'healthy' ? Status : undefined;
+  const { Retries, StartPeriod = 0 } = Config.Healthcheck ?? {};
+  const hasPassed = Log?.some(({ ExitCode }) => ExitCode === 0) === true;
+  if (FailingStreak < (Retries || HEALTH_RETRIES)) return hasPassed ? 'healthy' : 'starting';
+  const checkedAfterMs = Date.parse(Log?.at(-1)?.Start ?? '') - Date.parse(State.StartedAt);
+  return wasPaused && !hasPassed && checkedAfterMs < StartPeriod / 1e6 ? 'starting' : 'unhealthy';
 }
 
 /** A sharer also mounts the volumes of other services. */

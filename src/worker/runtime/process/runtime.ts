@@ -42,10 +42,19 @@ import { removeNamespace } from './sandbox/network.ts';
 import { PortRegistry } from './port-registry.ts';
 import { PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from './ports.ts';
 import { readRelocatedRecord } from './relocate.ts';
-import { killMembers, killSession, signalTask, STOP_POLL_MS, taskMembers } from './session.ts';
+import {
+  isPaused,
+  killMembers,
+  killSession,
+  resumeSession,
+  signalTask,
+  STOP_POLL_MS,
+  taskMembers,
+} from './session.ts';
 import { isAlive } from './shim.ts';
 import { usageOf } from './stats.ts';
 import { canIsolate } from './sandbox/namespaces.ts';
+import { PauseTimes } from '../pause-times.ts';
 import { type OnProgress, SingleFlight } from '../single-flight.ts';
 import type {
   GraceOf,
@@ -105,6 +114,7 @@ export class ProcessRuntime implements Runtime {
   readonly #startedAtMs: number;
   readonly #cgroups: TaskCgroups;
   readonly #watches = new Map<TaskId, Watch>();
+  readonly #pauses: PauseTimes;
   readonly #ports: PortRegistry;
   readonly #fetches = new SingleFlight<void>();
   /** Downloads of tasks that are prepared but not yet created, which removing another task must not delete. */
@@ -118,6 +128,7 @@ export class ProcessRuntime implements Runtime {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#startedAtMs = dependencies.clock.nowMs();
+    this.#pauses = new PauseTimes(dependencies.clock);
     this.#root = join(options.dataDir, 'tasks');
     this.#socketPath = options.socketPath ?? join(options.dataDir, 'swarmd.sock');
     this.#cgroups = new TaskCgroups(hostCgroupLayout(options.hasDelegatedCgroup === true));
@@ -221,6 +232,7 @@ export class ProcessRuntime implements Runtime {
     while (isAlive(run) && clock.monotonicMs() < deadline) {
       // A task that has just started may have no process to signal yet.
       isSignalled ||= await signalTask(run, record.stopSignal as NodeJS.Signals);
+      await resumeSession(run);
       await sleep(clock, STOP_POLL_MS, signal);
     }
     await killSession(run, clock, signal);
@@ -342,6 +354,12 @@ export class ProcessRuntime implements Runtime {
     return { host: '127.0.0.1', port: mapping?.hostPort ?? port };
   }
 
+  wasPaused(taskId: TaskId, sinceMs?: number): boolean {
+    const watch = this.#watches.get(taskId);
+    if (watch !== undefined) this.#pauses.observe(taskId, isPaused(watch.run));
+    return this.#pauses.wasPaused(taskId, sinceMs);
+  }
+
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
     signal.throwIfAborted();
     const { limits } = await this.#requireRecord(taskId);
@@ -422,6 +440,8 @@ export class ProcessRuntime implements Runtime {
       new ProbeScheduler(state, {
         clock,
         changed,
+        // The first check of an adopted task begins before it is watched.
+        wasPaused: (sinceMs) => this.wasPaused(taskId, sinceMs) || isPaused(run),
         run: (probe, signal) => runHealthCheck(task, probe, signal),
       });
     const bytesMax = record.logBytesMax ?? this.#options.logBytesMax;
@@ -444,6 +464,7 @@ export class ProcessRuntime implements Runtime {
   }
 
   async #check(taskId: TaskId, watch: Watch): Promise<void> {
+    this.#pauses.observe(taskId, isPaused(watch.run));
     await watch.recorder.poll();
     await watch.api.refresh().catch((error: unknown) => this.#warn(taskId, error));
     if (!isAlive(watch.run)) await this.#handleExit(taskId);
@@ -476,6 +497,7 @@ export class ProcessRuntime implements Runtime {
   async #unwatch(taskId: TaskId, watch: Watch): Promise<void> {
     if (this.#watches.get(taskId) !== watch) return;
     this.#watches.delete(taskId);
+    this.#pauses.forget(taskId);
     watch.timer?.cancel();
     watch.health?.stop();
     await Promise.all([watch.recorder.end(), watch.api.close()]);

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ProcessRun } from './task-directory.ts';
-import { isAlive, type ProcessStat, sendSignal, sessionMembers } from './shim.ts';
+import { isAlive, type ProcessStat, readStat, sendSignal, sessionMembers } from './shim.ts';
 
 /** After SIGKILL, how long to wait before killing the supervisor too, and again before failing. */
 export const KILL_WAIT_MS = 5_000;
@@ -51,11 +51,23 @@ export async function signalTask(run: ProcessRun, signal: NodeJS.Signals): Promi
   return group.length > 0;
 }
 
+/** A pause stops the supervisor too. A command that is stopped alone merely hangs. */
+export function isPaused(run: ProcessRun): boolean {
+  return readStat(run.pid)?.state === 'T' && isAlive(run);
+}
+
+/** Lets a paused task handle its signals. */
+export async function resumeSession(run: ProcessRun): Promise<void> {
+  if (!isPaused(run)) return;
+  for (const { pid } of [...(await sessionMembers(run)), run]) sendSignal(pid, 'SIGCONT');
+}
+
 /** Kills the whole session with SIGKILL, the supervisor last so that it can record the exit code. */
 export async function killSession(run: ProcessRun, clock: Clock, signal: AbortSignal): Promise<void> {
   const deadline = clock.monotonicMs() + KILL_WAIT_MS;
   for (;;) {
     const members = await killMembers(run);
+    await resumeSession(run);
     const supervisor = isAlive(run);
     if (members === 0 && !supervisor) return;
     const now = clock.monotonicMs();
