@@ -40,6 +40,8 @@ import { type StoreStateMachine, takeCheckpoint } from './state/state-machine.ts
 import { type SenderDependencies, WebhookSender } from './controllers/webhooks/sender.ts';
 import { VolumeAlerter } from './controllers/volumes/alerter.ts';
 import { CanaryAnalyzer } from './controllers/canary/analyzer.ts';
+import { VolumeController } from './controllers/volumes/controller.ts';
+import type { PlanTime } from './state/planner.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
 
 /** The part of the Raft node that the leader uses to change membership. */
@@ -83,6 +85,7 @@ export class Leadership {
   readonly autoscaler: Autoscaler;
   readonly saver: ClusterSaver | undefined;
   readonly frameworks: FrameworkLeader;
+  readonly volumes: VolumeController;
   /** What the leader needs to plan and apply stacks by itself. */
   readonly stacks: StackContext;
   /** The Raft term. */
@@ -129,6 +132,14 @@ export class Leadership {
     const { repositories, archive, raft } = dependencies;
     const checkpoint = () => takeCheckpoint(stateMachine, raft.status());
     this.saver = archive && new ClusterSaver(this.stacks, { ...dependencies, archive, checkpoint });
+    const planTime = (): PlanTime => this.#loop.time();
+    this.volumes = new VolumeController({
+      ...this.stacks,
+      clock,
+      log: dependencies.log,
+      connectionOf,
+      planTime,
+    });
     const raiser = new LevelRaiser(dependencies);
     this.#controllers = [
       new Following({ ...this.stacks, connectionOf, repositories }, dependencies),
@@ -139,6 +150,7 @@ export class Leadership {
       new WebhookSender(this.stacks, dependencies),
       new VolumeAlerter(this.stacks, dependencies),
       new CanaryAnalyzer({ ...dependencies, view: store, sampler }),
+      this.volumes,
       this.autoscaler,
       raiser,
       ...(this.saver ? [this.saver] : []),

@@ -24,7 +24,8 @@ import { admitNode, parseJoinRequest, renewCertificate } from './cluster/members
 import { type ForwardedCall, LARGE_CALL_METHOD, serveLarge } from './calls/forwarding/large-calls.ts';
 import { historyHandlers } from './records/history/assembly.ts';
 import type { History } from './records/history/history.ts';
-import { type ImageCallDependencies, imageCalls } from './controllers/images/calls.ts';
+import { type ImageCallDependencies, nodeCallHandlers, nodeCalls } from './controllers/images/calls.ts';
+import { volumeNodeCalls } from './controllers/volumes/admit-reader.ts';
 import type { LeaderForwarder } from './calls/forwarding/leader-forwarder.ts';
 import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './cluster/membership/node-claims.ts';
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './api/container-attachments.ts';
@@ -97,7 +98,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
     calls: {
       ...history.calls,
       ...sampleCalls(manager.samples, requireManager),
-      ...imageCalls(manager),
+      ...nodeCallHandlers(manager, { ...nodeCalls, ...volumeNodeCalls }),
       ...auditCalls(manager),
       'api.call': (params, context) => {
         requireManager(context);

@@ -191,15 +191,24 @@ function isDay({ days, months, weekdays, isEitherDay }: Cron, day: number): bool
   return isEitherDay ? isWeekday || days.has(dayOfMonth) : isWeekday && days.has(dayOfMonth);
 }
 
-/** Month and day of the month. Years are counted from 1 March, so that a leap day ends one. */
-function dateOf(day: number): readonly [month: number, dayOfMonth: number] {
+/** The date of a day since 1970. Years are counted from 1 March, so that a leap day ends one. */
+function dateOf(day: number): readonly [month: number, dayOfMonth: number, year: number] {
   const DAYS_OF_400_YEARS = 146_097;
   const day400 = (day + 719_468) % DAYS_OF_400_YEARS;
   const leapDays = Math.floor(day400 / 1_460) - Math.floor(day400 / 36_524) + Math.floor(day400 / 146_096);
   const year = Math.floor((day400 - leapDays) / 365);
   const dayOfYear = day400 - 365 * year - Math.floor(year / 4) + Math.floor(year / 100);
   const month = Math.floor((5 * dayOfYear + 2) / 153);
-  return [month < 10 ? month + 3 : month - 9, dayOfYear - Math.floor((153 * month + 2) / 5) + 1];
+  const fullYear = 400 * Math.floor((day + 719_468) / DAYS_OF_400_YEARS) + year + Number(month >= 10);
+  return [month < 10 ? month + 3 : month - 9, dayOfYear - Math.floor((153 * month + 2) / 5) + 1, fullYear];
+}
+
+/** RFC 3339 in whole seconds, for code that has no `Date`. */
+export function utcText(atMs: number): string {
+  const seconds = Math.floor(atMs / 1_000);
+  const [month, day, year] = dateOf(Math.floor(seconds / 86_400));
+  const two = (value: number): string => String(Math.floor(value)).padStart(2, '0');
+  return `${year}-${two(month)}-${two(day)}T${two((seconds / 3_600) % 24)}:${two((seconds / 60) % 60)}:${two(seconds % 60)}Z`;
 }
 
 /** The first minute in (`from`, `to`] at which the UTC offset changes, or null. Assumes at most one change a day. */

@@ -156,6 +156,11 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...PLANNERS, 'manager/controllers/frameworks/allocation/**'],
     pure: true,
   },
+  {
+    files: ['manager/controllers/volumes/core/**'],
+    mayImport: [...PLANNERS, 'manager/admission/**'],
+    pure: true,
+  },
   { files: NODE_PARTS, mayImport: [...LEAVES, 'rpc/**', 'system/**'], mayImportTypes: NODE_PARTS },
   {
     files: [

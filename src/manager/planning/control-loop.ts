@@ -13,6 +13,7 @@ import type { Proposer } from '../state/actions.ts';
 import type { NamedPlanner } from './forecast/planner-chain.ts';
 import { type DirtySet, dirtySetOf } from '../state/dirty-set.ts';
 import { byNode, gangsLast } from '../state/action-order.ts';
+import type { PlanTime } from '../state/planner.ts';
 import { proposeAll } from '../state/propose-all.ts';
 import type { Step, Store } from '../state/store.ts';
 
@@ -183,6 +184,14 @@ export class ControlLoop {
     if (failed.kind === 'too-large') log.error('plan too large for the log', { bytes: failed.bytes });
     else log.debug('plan not applied', { outcome: failed });
     this.#wakeAfter(failed.kind === 'too-large' ? DEFECT_RETRY_MS : RETRY_MS);
+  }
+
+  /** The time as planners get it, for deadlines outside the loop. */
+  time(): PlanTime {
+    const nowMs = this.#dependencies.clock.nowMs();
+    if (this.#movedBy(nowMs) <= JUMP_MS) return { nowMs, steadySinceMs: this.#steadySinceMs };
+    this.wake();
+    return { nowMs, steadySinceMs: nowMs };
   }
 
   /** Whether the wall clock was set, or the machine was suspended, since the last iteration. */

@@ -211,7 +211,11 @@ export function isRejoined(record: VolumeLocation, node: ClusterNode): boolean {
   return node.meta.createdAt >= lostAt && isKnownAs(node, record.removedFrom, engineId);
 }
 
-function isKnownAs({ description }: ClusterNode, hostname: string | undefined, engineId = ''): boolean {
+export function isKnownAs(
+  { description }: ClusterNode,
+  hostname: string | undefined,
+  engineId = '',
+): boolean {
   return description.hostname === hostname || (engineId !== '' && engineId === description.volumes?.engineId);
 }
 

@@ -16,7 +16,7 @@ export interface ImageCallDependencies {
   api(): ApiContext;
 }
 
-type NodeCall = (context: ApiContext, nodeId: NodeId, params: unknown, signal: AbortSignal) => unknown;
+export type NodeCall = (context: ApiContext, nodeId: NodeId, params: unknown, signal: AbortSignal) => unknown;
 
 /** What the leader does for a node's call. */
 export const nodeCalls: Readonly<Record<string, NodeCall>> = {
@@ -42,7 +42,10 @@ export const nodeCalls: Readonly<Record<string, NodeCall>> = {
 };
 
 /** The RPC handlers. A node speaks only for itself; a manager may pass on another node's call. */
-export function imageCalls(manager: ImageCallDependencies): RpcHandlers['calls'] {
+export function nodeCallHandlers(
+  manager: ImageCallDependencies,
+  calls: typeof nodeCalls,
+): RpcHandlers['calls'] {
   const serve = async (method: string, call: NodeCall, request: unknown, context: RpcContext) => {
     const { signal, connection } = context;
     const { peer } = connection;
@@ -60,7 +63,7 @@ export function imageCalls(manager: ImageCallDependencies): RpcHandlers['calls']
     });
   };
   return Object.fromEntries(
-    Object.entries(nodeCalls).map(([method, call]) => [
+    Object.entries(calls).map(([method, call]) => [
       method,
       (request: unknown, context: RpcContext) => serve(method, call, request, context),
     ]),

@@ -51,6 +51,10 @@ export function* drainedGroups(view: StateView, node: ClusterNode): Generator<Dr
 const MOVING = 'moving';
 const movingNodes = reverseIndex('node', ({ spec }) => (spec.moveVolumes === true ? [MOVING] : []), ['spec']);
 
+export function hasMovingNodes(view: StateView): boolean {
+  return view.derived(movingNodes).ids.get(MOVING).size > 0;
+}
+
 /** The move to begin now, if any. */
 export function drainMoves(view: StateView): { name: string; node: NodeId; to: NodeId }[] {
   if (openOperations(view).some(({ cause }) => cause === 'drain')) return [];

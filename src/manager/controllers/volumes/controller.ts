@@ -1,0 +1,298 @@
+/**
+ * Drives volume operations for one term of leadership, and begins those that policies and drains ask for (ADR 101).
+ * Invariants: without managed volumes, policies and such drains there is no timer; a volume is in one run at a time.
+ */
+import { backoffMs } from '../../../base/backoff.ts';
+import { sleep, type Timer } from '../../../base/clock.ts';
+import { errorMessage } from '../../../base/errors.ts';
+import {
+  hasEnded,
+  type ManagedVolume,
+  type OperationKind,
+  type VolumeOperation,
+} from '../../../model/volumes/objects.ts';
+import type { StepProgress } from '../../../model/volumes/steps.ts';
+import { commitLatest } from '../../calls/commit.ts';
+import { drainMoves, hasMovingNodes } from '../../planning/volumes/drain.ts';
+import { withAudit } from '../../records/audit/changes.ts';
+import type { Action, Change } from '../../state/actions.ts';
+import {
+  managedVolume,
+  openOperationOf,
+  openOperations,
+  servicesWithPolicies,
+} from '../../state/managed-volumes.ts';
+import { planAdoptions, runningUser } from './core/adoption.ts';
+import { type Due, nextDue, RETRY_MAX_MS } from './core/due.ts';
+import { obstacle, planFailure, planPruning } from './core/outcomes.ts';
+import { mayBegin } from './core/queue.ts';
+import { put, refOf, withFailure } from './core/records.ts';
+import { planRequest } from './core/requests.ts';
+import { type Chore, choresOf, planChoreEnd, planUpkeep } from './core/upkeep.ts';
+import { Job, laterEpoch, type VolumeDependencies } from './job.ts';
+import { Run } from './run.ts';
+import { backUp, copy, verify } from './saving.ts';
+import { failOver, move, restore } from './switching.ts';
+
+const flows: Readonly<Record<OperationKind, (run: Run) => Promise<void>>> = {
+  backup: backUp,
+  copy,
+  verify,
+  move,
+  restore,
+  failover: failOver,
+};
+
+/** Changes are planned together after this delay, since a plan reads every managed volume. */
+const BATCH_MS = 1_000;
+/** The longest sleep. A clock that was set is noticed then. */
+const SLEEP_MAX_MS = 60_000;
+const WATCHED: ReadonlySet<string> = new Set([
+  'cluster',
+  'node',
+  'service',
+  'task',
+  'volume',
+  'managedVolume',
+  'backupTarget',
+]);
+
+export class VolumeController {
+  readonly #dependencies: VolumeDependencies;
+  readonly #abort = new AbortController();
+  /** By operation id. */
+  readonly #runs = new Map<string, Run>();
+  /** By node id: each tidies up after one volume at a time. */
+  readonly #chores = new Map<string, { readonly job: Job; readonly name: string }>();
+  /** By `VOLUME NODE`, the chores that failed, with monotonic times. */
+  readonly #postponed = new Map<string, { readonly failures: number; readonly untilMs: number }>();
+  readonly #pending = new Set<Promise<void>>();
+  #timer: { readonly timer: Timer; readonly atMs: number } | null = null;
+  #planning: Promise<void> = Promise.resolve();
+
+  constructor(dependencies: VolumeDependencies) {
+    this.#dependencies = dependencies;
+    this.#planIn(0);
+  }
+
+  progressOf(operationId: string): StepProgress | null {
+    return this.#runs.get(operationId)?.progress ?? null;
+  }
+
+  /** The change feed: call after each applied batch. */
+  changed(changes: readonly Change[]): void {
+    for (const job of this.#jobs()) job.changed();
+    if (changes.some((one) => one.table === 'volumeOperation' && one.before === null)) this.#planIn(0);
+    else if (changes.some(({ table }) => WATCHED.has(table))) this.#planIn(BATCH_MS);
+  }
+
+  async stop(): Promise<void> {
+    this.#abort.abort(new Error('no longer the leader'));
+    this.#timer?.timer.cancel();
+    for (const job of this.#jobs()) job.abort('no longer the leader');
+    await this.#planning;
+    await Promise.all(this.#pending);
+  }
+
+  #jobs(): Job[] {
+    return [...this.#runs.values(), ...this.#chores.values().map(({ job }) => job)];
+  }
+
+  #planIn(delayMs: number): void {
+    const { clock, view } = this.#dependencies;
+    const isUsed =
+      view.count('managedVolume') + view.count('volumeOperation') > 0 ||
+      servicesWithPolicies(view).length > 0 ||
+      hasMovingNodes(view);
+    if (!isUsed || this.#abort.signal.aborted) return;
+    const atMs = clock.monotonicMs() + delayMs;
+    if (this.#timer !== null && this.#timer.atMs <= atMs) return;
+    this.#timer?.timer.cancel();
+    const timer = clock.setTimer(delayMs, () => {
+      this.#planning = this.#planning
+        .then(() => this.#plan())
+        .catch((error: unknown) => this.#onError(error));
+    });
+    this.#timer = { timer, atMs };
+  }
+
+  #onError(error: unknown): void {
+    if (this.#abort.signal.aborted) return;
+    this.#dependencies.log.warn('failed to plan volumes', { error: errorMessage(error) });
+    this.#planIn(BATCH_MS);
+  }
+
+  async #plan(): Promise<void> {
+    const { view, clock, random } = this.#dependencies;
+    this.#timer = null;
+    this.#abort.signal.throwIfAborted();
+    this.#planIn(SLEEP_MAX_MS);
+    this.#beginRuns();
+    for (const { id } of view.all('managedVolume'))
+      await this.#writeVolume(id, (volume) => planUpkeep(view, volume));
+    await this.#write(() => planAdoptions(view, clock.nowMs(), random));
+    await this.#write(() => planPruning(view, clock.nowMs()));
+    await this.#request(
+      () => drainMoves(view).map((one) => ({ ...one, kind: 'move', cause: 'drain' }) as const)[0],
+    );
+    for (const { id } of view.all('managedVolume')) {
+      this.#beginChores(id);
+      await this.#request(() => this.#dueRequest(id));
+    }
+  }
+
+  #write(build: () => readonly Action[], context = this.#dependencies): Promise<void> {
+    this.#abort.signal.throwIfAborted();
+    return commitLatest(context, build, this.#abort.signal);
+  }
+
+  #writeVolume(id: string, build: (volume: ManagedVolume) => readonly Action[]): Promise<void> {
+    return this.#write(() => {
+      const volume = this.#dependencies.view.get('managedVolume', id);
+      return volume === undefined ? [] : build(volume);
+    });
+  }
+
+  #idleVolume(id: string): ManagedVolume | undefined {
+    const { view } = this.#dependencies;
+    return openOperationOf(view, id) === undefined ? view.get('managedVolume', id) : undefined;
+  }
+
+  #dueRequest(id: string): Due['request'] | undefined {
+    const [volume, time] = [this.#idleVolume(id), this.#dependencies.planTime()];
+    const due = volume === undefined ? null : nextDue(this.#dependencies.view, volume, time);
+    if (due === null || due.at <= time.nowMs) return due?.request;
+    this.#planIn(due.at - time.nowMs);
+    return undefined;
+  }
+
+  /** A refusal is recorded as a failure, which shows it and delays the next attempt. */
+  async #request(find: () => Due['request'] | undefined): Promise<void> {
+    const { view, clock, random } = this.#dependencies;
+    const kind = find()?.kind;
+    if (kind === undefined) return;
+    const isRoutine = kind === 'backup' || kind === 'copy';
+    const build = (): readonly Action[] => {
+      const request = find();
+      if (request?.kind !== kind) return [];
+      const planned = planRequest(view, request, clock.nowMs(), random);
+      if (planned.ok) return planned.value.actions;
+      const volume = managedVolume(view, request.name, request.node ?? '');
+      return volume
+        ? [put('managedVolume', withFailure(volume, kind, planned.reason.message, clock.nowMs()))]
+        : [];
+    };
+    await this.#write(
+      build,
+      isRoutine ? this.#dependencies : withAudit(this.#dependencies, `volume.${kind}`),
+    );
+  }
+
+  #track(work: Promise<void>, onEnd: () => void): void {
+    const { clock } = this.#dependencies;
+    const pending = work
+      .catch(async (error: unknown) => {
+        this.#onError(error);
+        await sleep(clock, BATCH_MS, this.#abort.signal).catch(() => {});
+      })
+      .finally(() => {
+        this.#pending.delete(pending);
+        onEnd();
+        this.#planIn(0);
+      });
+    this.#pending.add(pending);
+  }
+
+  #beginRuns(): void {
+    const { view } = this.#dependencies;
+    const rank = ({ phase, cause }: VolumeOperation): number =>
+      phase === 'queued' ? 1 + Number(cause === 'policy') : 0;
+    const running = Array.from(this.#runs.values(), (run) => run.operation);
+    for (const operation of openOperations(view).sort(
+      (a, b) => rank(a) - rank(b) || a.meta.version - b.meta.version,
+    )) {
+      const isTidying = this.#chores
+        .values()
+        .some(({ name }) => operation.volumes.some((one) => one.name === name));
+      if (isTidying || !mayBegin(view, operation, running)) continue;
+      const run = new Run(this.#dependencies, operation);
+      running.push(operation);
+      this.#runs.set(operation.id, run);
+      this.#track(this.#drive(run), () => this.#runs.delete(operation.id));
+    }
+  }
+
+  /** If the operation is still open afterwards, the next plan continues it. */
+  async #drive(run: Run): Promise<void> {
+    const { view, clock, log } = this.#dependencies;
+    const { id, kind, fromNode, volumes } = run.operation;
+    const isOver = (): boolean => view.get('volumeOperation', id) === undefined || hasEnded(run.operation);
+    try {
+      run.guard(() => (isOver() ? 'it has ended' : obstacle(view, run.operation)));
+      run.signal.throwIfAborted();
+      if (run.operation.phase === 'queued') await run.enter('working');
+      await flows[kind](run);
+    } catch (error) {
+      const message = errorMessage(run.signal.aborted ? run.signal.reason : error);
+      const hasData = run.volumes.every((one) => runningUser(view, one) !== undefined);
+      const fault = {
+        message,
+        isUntouched: run.isUntouched,
+        ownerEpoch: hasData ? laterEpoch(error, fromNode) : undefined,
+      };
+      await this.#write(() => {
+        if (isOver()) return [];
+        // The owner may have the new data, so the next run asks it again.
+        if (run.operation.phase === 'switching' && !run.isUntouched && obstacle(view, run.operation) === null)
+          throw error;
+        return planFailure(view, run.operation, fault, clock.nowMs());
+      });
+    }
+    const { error } = run.operation;
+    const fields = { kind, volumes: volumes.map(({ name }) => name) };
+    if (error !== '') log.warn('a volume operation failed', { ...fields, error });
+    else if (kind !== 'copy') log.info('a volume operation is done', fields);
+  }
+
+  #beginChores(id: string): void {
+    const { view, clock } = this.#dependencies;
+    const volume = this.#idleVolume(id);
+    if (volume === undefined || this.#abort.signal.aborted) return;
+    for (const chore of choresOf(view, volume)) {
+      const { nodeId } = chore;
+      const leftMs = (this.#postponed.get(`${id} ${nodeId}`)?.untilMs ?? -Infinity) - clock.monotonicMs();
+      if (leftMs > 0) this.#planIn(leftMs);
+      else if (this.#dependencies.connectionOf(nodeId) === null) this.#planIn(BATCH_MS);
+      else if (!this.#chores.has(nodeId)) {
+        const job = new Job(this.#dependencies);
+        this.#chores.set(nodeId, { job, name: volume.name });
+        this.#track(this.#tidy(job, volume, chore), () => this.#chores.delete(nodeId));
+      }
+    }
+  }
+
+  async #tidy(job: Job, volume: ManagedVolume, chore: Chore): Promise<void> {
+    const { view, clock, log } = this.#dependencies;
+    const { nodeId, setsAside, keepsRepository } = chore;
+    const key = `${volume.id} ${nodeId}`;
+    let keptAs: readonly string[] = [];
+    try {
+      if (setsAside) ({ keptAs } = await job.step(nodeId, 'setAside', { volume: refOf(volume) }));
+      await job.step(nodeId, 'discard', { volume: refOf(volume), keepsRepository });
+    } catch (error) {
+      this.#abort.signal.throwIfAborted();
+      log.warn('failed to tidy up after a volume', { volume: volume.name, error: errorMessage(error) });
+      // A node that knows a later epoch keeps what it has: the record is from before a recovery.
+      if (laterEpoch(error, nodeId) === undefined) {
+        const failures = (this.#postponed.get(key)?.failures ?? 0) + 1;
+        this.#postponed.set(key, {
+          failures,
+          untilMs: clock.monotonicMs() + backoffMs(failures, BATCH_MS, RETRY_MAX_MS),
+        });
+        return;
+      }
+    }
+    this.#postponed.delete(key);
+    await this.#writeVolume(volume.id, (latest) => planChoreEnd(view, latest, chore, keptAs));
+  }
+}

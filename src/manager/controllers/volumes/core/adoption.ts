@@ -1,0 +1,169 @@
+/**
+ * Which data a managed volume stands for.
+ * Invariant: data that merely has its name is another managed volume, with its own backups and copies.
+ */
+import { type Random, randomBase36 } from '../../../../base/random.ts';
+import { newId } from '../../../../model/ids.ts';
+import { NEW_META, STACK_LABEL } from '../../../../model/meta.ts';
+import type { ClusterNode, Task, VolumeLocation } from '../../../../model/objects.ts';
+import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
+import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
+import { protectsData } from '../../../../model/volumes/policy.ts';
+import { holderOf, locatesData, ownerOf } from '../../../planning/scheduler/volume-data.ts';
+import type { Action } from '../../../state/actions.ts';
+import {
+  managedVolume,
+  managedVolumesNamed,
+  openOperationOf,
+  policyOf,
+  servicesWithPolicies,
+} from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { currentHolder, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
+import { put } from './records.ts';
+
+/** 256 bits. */
+const KEY_LENGTH = 50;
+/** Adoptions in one batch. */
+const ADOPTIONS_MAX = 200;
+
+type Place = Pick<ManagedVolume, 'name' | 'nodeId'>;
+
+/** The location records that lead tasks to the volume on this node. */
+export function recordsAt(view: StateView, { name, nodeId }: Place): VolumeLocation[] {
+  const index = view.derived(volumeIndex);
+  return [...new Set([...index.records(name), ...index.requiredOn(name, nodeId)])].filter(
+    (one) => locatesData(view, one) && (one.nodeId === nodeId || holderOf(view, one)?.id === nodeId),
+  );
+}
+
+export function runningUser(view: StateView, { name, nodeId }: Place): Task | undefined {
+  return [...view.tasksOfNode(nodeId)].find(
+    (task) => task.status.state === 'running' && localVolumes(task).some((one) => one.name === name),
+  );
+}
+
+/** The nodes that have a volume of this name, by their reports or by the records. */
+export function nodesWith(view: StateView, name: string): ClusterNode[] {
+  const index = view.derived(volumeIndex);
+  const recorded = index.records(name).flatMap((one) => (one.unused ? [] : (holderOf(view, one) ?? [])));
+  const reporting = index.reporters.get(name).filter((node) => reportsVolume(node, name));
+  return [...new Set([...recorded, ...reporting.map((node) => currentHolder(view, node, name))])];
+}
+
+export function displacedTasks(view: StateView, places: readonly Place[]): string[] {
+  return places
+    .flatMap((place) => recordsAt(view, place))
+    .flatMap(({ displaced }) => displaced?.taskId ?? []);
+}
+
+/** Whether its tasks were placed on its node without its data, which was deleted or given up. */
+export function isSuperseded(view: StateView, volume: ManagedVolume): boolean {
+  const records = recordsAt(view, volume);
+  const isFresh = ({ displaced }: VolumeLocation): boolean =>
+    displaced?.nodeId === volume.nodeId && volume.displacedTasks?.includes(displaced.taskId) !== true;
+  return records.some(isFresh) && records.every((one) => isFresh(one) || one.unused === true);
+}
+
+/** The managed volume of the data that the node has under this name now. */
+export function presentVolume(view: StateView, { name, nodeId }: Place): ManagedVolume | undefined {
+  const volume = managedVolume(view, name, nodeId);
+  return volume?.removed === true ? undefined : volume;
+}
+
+export function isProtected(view: StateView, volume: Pick<ManagedVolume, 'name'>): boolean {
+  const policy = policyOf(view, volume);
+  return policy !== undefined && protectsData(policy);
+}
+
+export function nextEpoch(volumes: readonly ManagedVolume[], nowMs: number): number {
+  return Math.max(Math.floor(nowMs / 1_000), ...volumes.map(({ epoch }) => epoch + 1));
+}
+
+/** Write it together with its node, so that of two adoptions at once only one applies. */
+export function newVolume(
+  view: StateView,
+  name: string,
+  node: ClusterNode,
+  nowMs: number,
+  random: Random,
+): ManagedVolume {
+  const place = { name, nodeId: node.id };
+  const [service = view.get('service', runningUser(view, place)?.serviceId ?? '')] = recordsAt(view, place)
+    .sort((a, b) => a.meta.createdAt - b.meta.createdAt)
+    .flatMap((one) => ownerOf(view, one) ?? []);
+  const epoch = nextEpoch([], nowMs);
+  return {
+    id: newId(random),
+    meta: NEW_META,
+    ...place,
+    stack: service?.spec.labels[STACK_LABEL] ?? '',
+    hostname: node.description.hostname,
+    runtime:
+      service?.spec.task.runtime ??
+      (node.description.runtimes.includes('docker') && reportsVolume(node, name) ? 'docker' : 'process'),
+    // The first capture reads them.
+    labels: {},
+    epoch,
+    backupEpoch: epoch,
+    key: randomBase36(random, KEY_LENGTH),
+    copies: [],
+    formerNodes: [],
+    displacedTasks: displacedTasks(view, [place]),
+    failures: {},
+  };
+}
+
+/** Manages the volumes that have a policy and data. */
+export function planAdoptions(view: StateView, nowMs: number, random: Random): Action[] {
+  const actions = new Map<string, Action>();
+  for (const { spec } of servicesWithPolicies(view)) {
+    for (const record of view.derived(volumeIndex).ofService.get(spec.name)) {
+      const node = holderOf(view, record);
+      if (node === undefined || record.unused === true || actions.size >= ADOPTIONS_MAX) continue;
+      const name = volumeName(record);
+      const place = { name, nodeId: node.id };
+      if (presentVolume(view, place) !== undefined || !isProtected(view, place)) continue;
+      const isOthers = managedVolumesNamed(view, name).some(
+        (one) =>
+          one.formerNodes.includes(node.id) ||
+          openOperationOf(view, one.id)?.toNode === node.id ||
+          rejoinedOwner(view, one) === node,
+      );
+      if (isOthers) continue;
+      if (spec.task.runtime === 'docker' && !reportsVolume(node, name) && !runningUser(view, place)) continue;
+      actions.set(`${name} ${node.id}`, put('managedVolume', newVolume(view, name, node, nowMs, random)));
+      actions.set(node.id, put('node', node));
+    }
+  }
+  return [...actions.values()];
+}
+
+/** The node as which the owner's machine has joined again with the volume. */
+export function rejoinedOwner(view: StateView, volume: ManagedVolume): ClusterNode | undefined {
+  if (volume.removed === true) return undefined;
+  const owner = view.get('node', volume.nodeId);
+  // Removing a node hands its records to its machine's new node.
+  const holders = owner
+    ? [currentHolder(view, owner, volume.name)]
+    : view
+        .derived(volumeIndex)
+        .records(volume.name)
+        .filter(
+          ({ nodeId }) =>
+            nodeId === volume.nodeId || view.get('node', nodeId)?.description.hostname === volume.hostname,
+        )
+        .flatMap((one) => holderOf(view, one) ?? []);
+  return holders.find(
+    (node) => node !== owner && presentVolume(view, { ...volume, nodeId: node.id }) === undefined,
+  );
+}
+
+/** Whether its tasks have gone on with other data, on other nodes. */
+export function isLeftBehind(view: StateView, volume: ManagedVolume): boolean {
+  if (recordsAt(view, volume).length > 0 || runningUser(view, volume) !== undefined) return false;
+  return view
+    .derived(volumeIndex)
+    .records(volume.name)
+    .some((one) => one.displaced !== undefined && one.unused !== true && locatesData(view, one));
+}

@@ -1,0 +1,56 @@
+/** Which nodes hold standby copies, and who may read a node's repository. */
+import type { Result } from '../../../../base/result.ts';
+import type { NodeId } from '../../../../model/ids.ts';
+import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
+import { chooseDestination } from '../../../planning/volumes/destination.ts';
+import { volumeGroup } from '../../../planning/volumes/group.ts';
+import { openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { nodeRefusal } from './records.ts';
+
+/** Volumes that tasks use together have the same holders. */
+export function copiesWanted(view: StateView, names: readonly string[]): number {
+  return Math.max(0, ...names.map((name) => policyOf(view, { name })?.copies?.count ?? 0));
+}
+
+/** A node on which the tasks could run: one that holds a copy already, or else one that holds few. */
+export function nextHolder(
+  view: StateView,
+  volumes: readonly ManagedVolume[],
+  owner: NodeId,
+  tried: readonly NodeId[],
+): Result<NodeId> {
+  const held = Map.groupBy(
+    [...view.all('managedVolume')].flatMap(({ copies }) => copies),
+    ({ nodeId }) => nodeId,
+  );
+  const holders = new Set(volumes.flatMap(({ copies }) => copies.map(({ nodeId }) => nodeId)));
+  const rank = (id: NodeId): number => (holders.has(id) ? -1 : (held.get(id)?.length ?? 0));
+  const excluded = new Set([owner, ...tried, ...volumes.flatMap(({ formerNodes }) => formerNodes)]);
+  const among = Array.from(view.all('node'), ({ id }) => id)
+    .filter((id) => !excluded.has(id) && nodeRefusal(view, id) === null)
+    .sort()
+    .sort((a, b) => rank(a) - rank(b));
+  if (among.length === 0) return { ok: false, reason: 'no other node is available' };
+  return chooseDestination(
+    view,
+    volumeGroup(
+      view,
+      volumes.map(({ name }) => name),
+      owner,
+    ),
+    among,
+  );
+}
+
+/** Whether an operation has `reader` pull the volume's repository from `owner`. */
+export function mayRead(view: StateView, volumeId: string, owner: string, reader: string): boolean {
+  const operation = openOperationOf(view, volumeId);
+  if (operation?.fromNode !== owner || view.get('node', reader) === undefined) return false;
+  if (operation.kind === 'move') return operation.toNode === reader;
+  const { copies = [], scratchNodes = [] } = view.get('managedVolume', volumeId) ?? {};
+  return (
+    operation.kind === 'copy' &&
+    [...scratchNodes, ...copies.map(({ nodeId }) => nodeId)].some((id) => id === reader)
+  );
+}

@@ -1,0 +1,264 @@
+/**
+ * What a move, restore or failover takes along, and where to. These throw what requests.ts returns as a refusal.
+ * Invariant: volumes that are replaced together get their data from one capture.
+ */
+import { failedPrecondition, SwarmdError } from '../../../../base/errors.ts';
+import type { Random } from '../../../../base/random.ts';
+import { utcText } from '../../../../model/cron.ts';
+import type { NodeId } from '../../../../model/ids.ts';
+import { formatDuration } from '../../../../model/quantities.ts';
+import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
+import { foreignVolume } from '../../../admission/names.ts';
+import { ProposedState } from '../../../admission/proposed-state.ts';
+import { isLost } from '../../../planning/orchestrator/node-fit.ts';
+import { chooseDestination, destinationRefusal } from '../../../planning/volumes/destination.ts';
+import { volumeGroup } from '../../../planning/volumes/group.ts';
+import {
+  backupsOf,
+  managedVolume,
+  managedVolumesNamed,
+  managedVolumesOn,
+} from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { reportsVolume } from '../../../state/volume-index.ts';
+import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
+import { type BackupChoice, findBackup, predecessorsOf } from './lookup.ts';
+import { hostnameOf, nodeRefusal, usableCopies } from './records.ts';
+
+export interface Drafting {
+  readonly view: StateView;
+  /** The one that the request names. */
+  readonly volume: ManagedVolume;
+  readonly cause: VolumeOperation['cause'];
+  readonly nowMs: number;
+  readonly random: Random;
+}
+
+export interface Draft extends Partial<Pick<VolumeOperation, 'toNode' | 'target' | 'notes' | 'isNew'>> {
+  readonly volumes: readonly ManagedVolume[];
+  /** By the id of the volume that gets it. */
+  readonly backupIds?: ReadonlyMap<string, string>;
+}
+
+export interface RestoreChoice extends BackupChoice {
+  readonly as?: string | undefined;
+  readonly to?: NodeId | undefined;
+}
+
+export interface FailoverChoice {
+  readonly to?: NodeId | undefined;
+  /** Only a copy from this period qualifies. */
+  readonly within?: { readonly fromMs: number; readonly toMs: number };
+}
+
+function reject(reason: string | null): void {
+  if (reason !== null) throw failedPrecondition(reason);
+}
+
+function timeText(at: number, nowMs: number): string {
+  const age = formatDuration(Math.max(0, Math.ceil((nowMs - at) / 1_000)) * 1_000);
+  return `${utcText(at)} (${age} old)`;
+}
+
+function namesOfGroup({ view, volume }: Drafting): readonly string[] {
+  return volumeGroup(view, [volume.name], volume.nodeId).names;
+}
+
+/** The volume and those that its tasks use with it, as far as they exist. */
+export function groupOf(drafting: Drafting): ManagedVolume[] {
+  const { view, volume, nowMs, random } = drafting;
+  const node = view.get('node', volume.nodeId);
+  return namesOfGroup(drafting).flatMap((name) => {
+    if (name === volume.name) return volume;
+    const place = { name, nodeId: volume.nodeId };
+    const exists = node !== undefined && (nodesWith(view, name).includes(node) || runningUser(view, place));
+    return (
+      presentVolume(view, place) ??
+      (exists
+        ? newVolume(view, name, node, nowMs, random)
+        : volume.removed && managedVolume(view, name, volume.nodeId)) ??
+      []
+    );
+  });
+}
+
+/** Refuses unless the owner can read the volume's data. */
+export function requireData({ view, volume }: Drafting): void {
+  if (volume.removed === true || isSuperseded(view, volume))
+    reject(`the data of volume ${volume.name} on node ${volume.hostname} was removed or given up`);
+  reject(nodeRefusal(view, volume.nodeId, volume.hostname));
+}
+
+/** `to` if it can take the volumes, or else the best node that can. */
+function destination(
+  { view, volume }: Drafting,
+  volumes: readonly ManagedVolume[],
+  to?: NodeId,
+  among?: NodeId[],
+): NodeId {
+  const group = volumeGroup(
+    view,
+    volumes.map(({ name }) => name),
+    volume.nodeId,
+  );
+  if (to !== undefined) {
+    reject(nodeRefusal(view, to) ?? destinationRefusal(view, group, to));
+    return to;
+  }
+  const chosen = chooseDestination(view, group, among);
+  if (!chosen.ok) throw failedPrecondition(chosen.reason);
+  return chosen.value;
+}
+
+function togetherNotes({ volume }: Drafting, volumes: readonly ManagedVolume[]): string[] {
+  const others = volumes.filter(({ id }) => id !== volume.id).map(({ name }) => name);
+  return others.length === 0
+    ? []
+    : [`this includes ${others.join(', ')}, which tasks use together with ${volume.name}`];
+}
+
+export function draftMove(drafting: Drafting, to: NodeId): Draft {
+  const { volume } = drafting;
+  requireData(drafting);
+  if (to === volume.nodeId) reject(`volume ${volume.name} is already on node ${volume.hostname}`);
+  const volumes = groupOf(drafting);
+  return { volumes, toNode: destination(drafting, volumes, to), notes: togetherNotes(drafting, volumes) };
+}
+
+/** Why a failover would lose data for nothing. */
+export function intactText({ name, hostname }: ManagedVolume): string {
+  return `node ${hostname} is up and has volume ${name}; "swarmd volume move" loses no writes`;
+}
+
+export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice): Draft {
+  const { view, volume, nowMs } = drafting;
+  const { name } = volume;
+  const owner = view.get('node', volume.nodeId);
+  if (owner !== undefined && !isLost(owner) && (reportsVolume(owner, name) || runningUser(view, volume)))
+    reject(intactText(volume));
+  const volumes = groupOf(drafting);
+  const reachable = usableCopies(view, volume).filter(({ nodeId }) => nodeId === (to ?? nodeId));
+  if (reachable.length === 0)
+    reject(
+      `volume ${name} has no standby copy on ${to ? `node ${hostnameOf(view, to)}` : 'a node that is up'}; "swarmd volume restore" reads a backup`,
+    );
+  const whole = reachable.filter(({ nodeId, operationId }) =>
+    volumes.every((one) =>
+      usableCopies(view, one).some((copy) => copy.nodeId === nodeId && copy.operationId === operationId),
+    ),
+  );
+  if (whole.length === 0)
+    reject(
+      `no node has copies of ${volumes.map((one) => one.name).join(', ')} from the same moment, and tasks use them together`,
+    );
+  const copies = whole.filter(({ at }) => within === undefined || (at >= within.fromMs && at <= within.toMs));
+  if (copies.length === 0)
+    reject(
+      `no copy of volume ${name} is within max_loss; to accept the loss, run "swarmd volume failover ${name}"`,
+    );
+  const toNode = destination(
+    drafting,
+    volumes,
+    to,
+    copies.map(({ nodeId }) => nodeId),
+  );
+  const notes = copies
+    .filter(({ nodeId }) => nodeId === toNode)
+    .map(
+      ({ at }) =>
+        `the copy on node ${hostnameOf(view, toNode)} is from ${timeText(at, nowMs)}; later writes are lost`,
+    );
+  return { volumes, toNode, notes: [...notes, ...togetherNotes(drafting, volumes)] };
+}
+
+export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
+  const { view, volume, cause, nowMs } = drafting;
+  const backup = findBackup(view, volume, choice);
+  const notes = [
+    `restoring backup ${backup.id.slice(0, 12)} at ${backup.target}, from ${timeText(backup.at, nowMs)}`,
+  ];
+  if (backup.volumeId !== volume.id) notes.push('it is a backup of an earlier volume of this name');
+  if (backup.verified?.error)
+    notes.push('its repository was found damaged; if that affects it, nothing is replaced');
+  if (choice.as !== undefined) return { ...draftNew(drafting, backup, choice.as, choice.to), notes };
+
+  const isOwnerLost = isLost(view.get('node', volume.nodeId));
+  const [copy] = usableCopies(view, volume);
+  const isChosen = cause !== 'user' || (choice.at ?? choice.backupId) !== undefined;
+  if (isOwnerLost && !isChosen && copy !== undefined && copy.at > backup.at)
+    reject(
+      `the standby copy on node ${hostnameOf(view, copy.nodeId)} is newer than the last backup, and a restore discards it; run "swarmd volume failover ${volume.name}", or add --backup ${backup.id.slice(0, 12)}`,
+    );
+  const backupIds = new Map([[volume.id, backup.id]]);
+  const group = groupOf(drafting);
+  // Without their service, only the capture shows which volumes belong together.
+  const unused = managedVolumesOn(view, volume.nodeId).filter(
+    (one) =>
+      one.removed === volume.removed &&
+      !group.some(({ name }) => name === one.name) &&
+      !runningUser(view, one),
+  );
+  const volumes = [...group, ...unused].filter((one) => {
+    const match = [one, ...predecessorsOf(view, one)]
+      .flatMap(({ id }) => backupsOf(view, id))
+      .find(({ operationId }) => operationId === backup.operationId);
+    if (match !== undefined && one !== volume) backupIds.set(one.id, match.id);
+    return backupIds.has(one.id);
+  });
+  const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);
+  if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));
+  for (const name of namesOfGroup(drafting)) {
+    if (volumes.some((one) => one.name === name) || recordsAt(view, { ...volume, name }).length === 0)
+      continue;
+    const lead = `volume ${name}, which the same tasks use, is not in this backup`;
+    if (!staysOnOwner && !isOwnerLost) reject(`${lead}; restore on node ${volume.hostname}, then move`);
+    notes.push(
+      staysOnOwner
+        ? `${lead} and stays as it is`
+        : `${lead}; to start without it, run "swarmd volume abandon ${name}"`,
+    );
+  }
+  const toNode = staysOnOwner ? volume.nodeId : destination(drafting, volumes, choice.to);
+  const labelled = volumes.map((one) => {
+    const source = view.get(
+      'managedVolume',
+      view.get('volumeBackup', backupIds.get(one.id) ?? '')?.volumeId ?? '',
+    );
+    return {
+      ...one,
+      stack: one.stack || (source?.stack ?? ''),
+      labels: { ...source?.labels, ...one.labels },
+    };
+  });
+  return { volumes: labelled, backupIds, toNode, notes: [...notes, ...togetherNotes(drafting, volumes)] };
+}
+
+function draftNew(drafting: Drafting, backup: VolumeBackup, name: string, to: NodeId | undefined): Draft {
+  const { view, volume, nowMs, random } = drafting;
+  if (
+    managedVolumesNamed(view, name).some(({ removed }) => removed !== true) ||
+    nodesWith(view, name).length > 0
+  )
+    throw new SwarmdError('ALREADY_EXISTS', `volume ${name} already exists; choose another name`);
+  if (to !== undefined) reject(nodeRefusal(view, to));
+  const node = view.get('node', to ?? readerOf(view, volume) ?? '');
+  if (node?.description.runtimes.includes(volume.runtime) !== true)
+    throw failedPrecondition(`volume ${name} needs a node with the ${volume.runtime} runtime`);
+  const { stack, runtime, labels } = volume;
+  const isOfStack = foreignVolume(new ProposedState(view), stack, name) === null;
+  const created = {
+    ...newVolume(view, name, node, nowMs, random),
+    runtime,
+    ...(isOfStack && { stack, labels }),
+  };
+  return { volumes: [created], backupIds: new Map([[created.id, backup.id]]), toNode: node.id, isNew: true };
+}
+
+/** The node that reads the volume's backups: its owner or, failing that, a manager, which has the key anyway. */
+export function readerOf(view: StateView, volume: ManagedVolume): NodeId | undefined {
+  if (nodeRefusal(view, volume.nodeId) === null) return volume.nodeId;
+  const able = [...view.all('node')].filter(
+    ({ id, description }) => nodeRefusal(view, id) === null && description.runtimes.includes(volume.runtime),
+  );
+  return (able.find(({ manager }) => manager !== undefined) ?? able[0])?.id;
+}

@@ -1,0 +1,95 @@
+/** What a volume's policy asks for next. Every deadline derives from stored times, so a new leader has the same ones. */
+import { nextTime, parseCron } from '../../../../model/cron.ts';
+import { stateSince } from '../../../../model/objects.ts';
+import type { ManagedVolume, OperationKind } from '../../../../model/volumes/objects.ts';
+import type { BackupPolicy, CopiesPolicy } from '../../../../model/volumes/policy.ts';
+import { isDue, surelyDueAt } from '../../../planning/orchestrator/deadline.ts';
+import { isLost } from '../../../planning/orchestrator/node-fit.ts';
+import { backupsOf, policyOf } from '../../../state/managed-volumes.ts';
+import type { PlanTime } from '../../../state/planner.ts';
+import type { StateView } from '../../../state/view.ts';
+import { recordsAt } from './adoption.ts';
+import { usableCopies } from './records.ts';
+import type { VolumeRequest } from './requests.ts';
+
+/** The delay after a failure. It doubles with each further one. */
+export const RETRY_MIN_MS = 10_000;
+export const RETRY_MAX_MS = 30 * 60_000;
+/** How far the clocks of two leaders may differ before a time in the future counts as wrong. */
+const SKEW_MS = 60_000;
+
+export interface Due {
+  readonly at: number;
+  readonly request: VolumeRequest & { readonly kind: OperationKind };
+}
+
+/** From when the controller may try this kind of operation again. */
+export function retryAt(
+  volume: ManagedVolume,
+  kind: OperationKind,
+  nowMs: number,
+  maxMs = RETRY_MAX_MS,
+): number {
+  const failure = volume.failures[kind];
+  if (failure === undefined) return -Infinity;
+  const delayMs = Math.min(RETRY_MIN_MS * 2 ** ((failure.count ?? 1) - 1), Math.max(maxMs, RETRY_MIN_MS));
+  return isDue(failure.at, delayMs, nowMs) ? -Infinity : failure.at + delayMs;
+}
+
+export function nextDue(view: StateView, volume: ManagedVolume, time: PlanTime): Due | null {
+  const { backup, copies } = policyOf(view, volume) ?? {};
+  if (volume.removed === true || recordsAt(view, volume).length === 0) return null;
+  if (isLost(view.get('node', volume.nodeId)))
+    return copies?.failover ? failoverDue(view, volume, copies.failover, time) : null;
+  const backupAt = backup ? backupDueAt(view, volume, backup, time.nowMs) : Infinity;
+  const copyAt = copies ? copyDueAt(view, volume, copies, time.nowMs) : Infinity;
+  const at = Math.min(backupAt, copyAt);
+  const kind = backupAt <= copyAt ? 'backup' : 'copy';
+  return at === Infinity
+    ? null
+    : { at, request: { kind, name: volume.name, node: volume.nodeId, cause: 'policy' } };
+}
+
+/** Missed times are made up for by one backup. */
+function backupDueAt(view: StateView, volume: ManagedVolume, policy: BackupPolicy, nowMs: number): number {
+  const cron = policy.schedule === undefined ? undefined : parseCron(policy.schedule);
+  if (cron?.ok !== true) return Infinity;
+  const lastAt =
+    backupsOf(view, volume.id).find(({ target }) => target === policy.to)?.at ?? volume.meta.createdAt;
+  const dueAt = lastAt > nowMs + SKEW_MS ? -Infinity : nextTime(cron.value, policy.timeZone ?? 'UTC', lastAt);
+  return Math.max(dueAt, retryAt(volume, 'backup', nowMs));
+}
+
+function copyDueAt(
+  view: StateView,
+  volume: ManagedVolume,
+  { count, everyMs }: CopiesPolicy,
+  nowMs: number,
+): number {
+  const copies = usableCopies(view, volume);
+  // With too few nodes every round fails in part, and only the interval counts.
+  const lastAt = copies[volume.failures.copy === undefined ? count - 1 : 0]?.at ?? -Infinity;
+  const dueAt = lastAt > nowMs + everyMs ? -Infinity : lastAt + everyMs;
+  return Math.max(dueAt, retryAt(volume, 'copy', nowMs, Math.min(everyMs, RETRY_MAX_MS)));
+}
+
+function failoverDue(
+  view: StateView,
+  volume: ManagedVolume,
+  rule: NonNullable<CopiesPolicy['failover']>,
+  time: PlanTime,
+): Due | null {
+  const owner = view.get('node', volume.nodeId);
+  const [cluster] = view.all('cluster');
+  // A recovered cluster knows neither when the node was lost nor whether it still owned the volume.
+  const { recovery } = cluster ?? {};
+  if (owner?.status.reason === 'Restored' || (recovery && recovery.absent?.includes(volume.nodeId) !== false))
+    return null;
+  const lostAt = owner ? stateSince(owner) : recordsAt(view, volume)[0]?.machine?.lostAt;
+  if (lostAt === undefined) return null;
+  const within = { fromMs: lostAt - rule.maxLossMs, toMs: lostAt + SKEW_MS };
+  return {
+    at: Math.max(surelyDueAt(lostAt, rule.afterMs, time), retryAt(volume, 'failover', time.nowMs, 60_000)),
+    request: { kind: 'failover', name: volume.name, node: volume.nodeId, cause: 'policy', within },
+  };
+}

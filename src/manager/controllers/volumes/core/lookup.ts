@@ -1,0 +1,101 @@
+/** Finds the volume and the backup that a request means. These throw what requests.ts returns as a refusal. */
+import { failedPrecondition, SwarmdError } from '../../../../base/errors.ts';
+import type { Random } from '../../../../base/random.ts';
+import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
+import {
+  backupsOf,
+  managedVolume,
+  managedVolumesNamed,
+  openOperationOf,
+} from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { newVolume, nodesWith, presentVolume, recordsAt, rejoinedOwner } from './adoption.ts';
+
+export interface VolumeChoice {
+  readonly name: string;
+  /** The id or host name of its node. */
+  readonly node?: string | undefined;
+}
+
+/** Of several volumes of one name, the one that tasks use. One that is not managed yet has version 0. */
+export function findVolume(
+  view: StateView,
+  { name, node }: VolumeChoice,
+  nowMs: number,
+  random: Random,
+): ManagedVolume {
+  const managed = managedVolumesNamed(view, name).filter(
+    (one) => managedVolume(view, name, one.nodeId) === one,
+  );
+  const unmanaged = nodesWith(view, name).filter(
+    ({ id }) =>
+      presentVolume(view, { name, nodeId: id }) === undefined &&
+      !managed.some(
+        (one) =>
+          one.formerNodes.includes(id) ||
+          rejoinedOwner(view, one)?.id === id ||
+          openOperationOf(view, one.id)?.toNode === id,
+      ),
+  );
+  let found = [...managed, ...unmanaged.map((one) => newVolume(view, name, one, nowMs, random))].filter(
+    (one) => [undefined, one.nodeId, one.hostname].includes(node),
+  );
+  const preferences: ((one: ManagedVolume) => boolean)[] = [
+    (one) => one.removed !== true,
+    (one) => recordsAt(view, one).length > 0,
+  ];
+  for (const isPreferred of preferences) if (found.some(isPreferred)) found = found.filter(isPreferred);
+  const [volume, other] = found;
+  if (volume === undefined)
+    throw new SwarmdError(
+      'NOT_FOUND',
+      `there is no local volume ${name}${node === undefined ? '' : ` on node ${node}`}`,
+    );
+  if (other === undefined) return volume;
+  const nodes = found.map(({ hostname, nodeId }) => `${hostname} (${nodeId})`).sort();
+  throw new SwarmdError(
+    'AMBIGUOUS',
+    `volume ${name} is on ${nodes.length} nodes; choose one with --node: ${nodes.slice(0, 10).join(', ')}`,
+  );
+}
+
+export interface BackupChoice {
+  /** The newest backup that is not later. */
+  readonly at?: number | undefined;
+  /** A prefix of a backup's id or of its snapshot's. */
+  readonly backupId?: string | undefined;
+  readonly target?: string | undefined;
+}
+
+/** The removed volumes whose name this one has taken, latest first. */
+export function predecessorsOf(view: StateView, volume: ManagedVolume): ManagedVolume[] {
+  return managedVolumesNamed(view, volume.name)
+    .filter(
+      ({ id, removed, stack }) => id !== volume.id && removed === true && [stack, ''].includes(volume.stack),
+    )
+    .sort((a, b) => b.epoch - a.epoch);
+}
+
+/** The volume's own backups come before those of its predecessors. */
+export function findBackup(view: StateView, volume: ManagedVolume, choice: BackupChoice): VolumeBackup {
+  const { at = Infinity, backupId = '', target } = choice;
+  const all = [volume, ...predecessorsOf(view, volume)].flatMap(({ id }) => backupsOf(view, id));
+  const [backup, other] = all.filter(
+    (one) =>
+      // Times are shown in seconds.
+      Math.floor(one.at / 1_000) * 1_000 <= at &&
+      one.target === (target ?? one.target) &&
+      (one.id.startsWith(backupId) || one.snapshot.startsWith(backupId)),
+  );
+  const advice = `see "swarmd volume backups ${volume.name}"`;
+  if (backup === undefined)
+    throw new SwarmdError(
+      'NOT_FOUND',
+      `volume ${volume.name} has no ${all.length === 0 ? 'backup' : `such backup; ${advice}`}`,
+    );
+  if (backupId !== '' && other !== undefined)
+    throw new SwarmdError('AMBIGUOUS', `several backups start with ${backupId}; ${advice}`);
+  if (view.get('backupTarget', backup.target) === undefined)
+    throw failedPrecondition(`backup target ${backup.target}, which has that backup, was removed`);
+  return backup;
+}

@@ -1,0 +1,191 @@
+/** When an operation cannot go on, and the one write that ends it. */
+import { stateSince } from '../../../../model/objects.ts';
+import { holdsTasks, type ManagedVolume, type VolumeOperation } from '../../../../model/volumes/objects.ts';
+import { isLost } from '../../../planning/orchestrator/node-fit.ts';
+import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
+import type { Action } from '../../../state/actions.ts';
+import type { StateView } from '../../../state/view.ts';
+import { displacedTasks, isSuperseded, recordsAt, rejoinedOwner } from './adoption.ts';
+import {
+  changeVolume,
+  MESSAGE_LENGTH_MAX,
+  nodeRefusal,
+  put,
+  remove,
+  volumesOf,
+  withFailure,
+  withNodes,
+} from './records.ts';
+
+const NOTES_MAX = 32;
+
+export function withNotes(operation: VolumeOperation, notes: readonly string[]): VolumeOperation {
+  const all = new Set([...operation.notes, ...notes.map((one) => one.slice(0, MESSAGE_LENGTH_MAX))]);
+  return { ...operation, notes: [...all].slice(0, NOTES_MAX) };
+}
+
+/** @param error '' if it succeeded. */
+export function ended(operation: VolumeOperation, error: string, nowMs: number): VolumeOperation {
+  return { ...operation, phase: error === '' ? 'done' : 'failed', phaseSince: nowMs, error };
+}
+
+/** Whether it is from before a recovery of the cluster, so that the nodes may be anywhere beyond it. */
+export function isStale(view: StateView, { cause, meta }: VolumeOperation): boolean {
+  const [cluster] = view.all('cluster');
+  if (cluster?.recovery === undefined || cause === 'recovery') return false;
+  return meta.createdAt < (cluster.recovery.since ?? Infinity);
+}
+
+/** Why the operation must fail now; null if it may go on. It is cheap enough for every change of the state. */
+export function obstacle(view: StateView, operation: VolumeOperation): string | null {
+  const { kind, phase, fromNode, toNode } = operation;
+  if (isStale(view, operation))
+    return 'the cluster was recovered from a state in which this had not ended; "swarmd volume ls" shows where the data is';
+  if (operation.volumes.some(({ backupId }) => backupId && !view.get('volumeBackup', backupId)))
+    return 'its backup was removed';
+  if (phase === 'switching' && view.get('node', toNode) !== undefined) return null;
+  const captures = kind === 'backup' || kind === 'copy' || kind === 'move';
+  for (const { id, name } of operation.volumes) {
+    const volume = view.get('managedVolume', id);
+    if (volume?.nodeId !== fromNode || (captures && (volume.removed === true || isSuperseded(view, volume))))
+      return `volume ${name} was removed or given up`;
+    if (kind === 'failover' && rejoinedOwner(view, volume) !== undefined)
+      return `node ${volume.hostname} has joined again with volume ${name}`;
+  }
+  if (kind === 'verify') return null;
+  return (captures ? nodeRefusal(view, fromNode) : null) ?? nodeRefusal(view, toNode);
+}
+
+/** Whether the destination may have put the data in place. */
+export function mayHaveActivated(view: StateView, operation: VolumeOperation): boolean {
+  if (operation.epoch === undefined || !holdsTasks(operation)) return false;
+  return (
+    operation.phase === 'switching' ||
+    volumesOf(view, operation).some((one) => one.formerNodes.includes(operation.toNode))
+  );
+}
+
+export interface Fault {
+  readonly message: string;
+  readonly isCancelled?: boolean;
+  /** The destination is known to be as it was. */
+  readonly isUntouched?: boolean;
+  /** The owner has the data at this later epoch, which a recovered cluster has forgotten. */
+  readonly ownerEpoch?: number | undefined;
+}
+
+export function planFailure(
+  view: StateView,
+  operation: VolumeOperation,
+  fault: Fault,
+  nowMs: number,
+): Action[] {
+  const message = fault.message.slice(0, MESSAGE_LENGTH_MAX) || 'unknown error';
+  // The destination obeys only a later epoch. After a recovery it may have the live data, and must go on refusing.
+  const isOvertaken = mayHaveActivated(view, operation) && !fault.isUntouched && !isStale(view, operation);
+  const changes = volumesOf(view, operation).flatMap((before) => {
+    // Upkeep deletes it once its node is tidy.
+    if (operation.isNew === true) return changeVolume(before, { removed: true });
+    let volume =
+      fault.isCancelled && operation.cause === 'user'
+        ? before
+        : withFailure(before, operation.kind, message, nowMs);
+    if (isOvertaken) volume = atEpoch(volume, (operation.epoch ?? volume.epoch) + 1);
+    if (fault.isUntouched)
+      volume = { ...volume, formerNodes: volume.formerNodes.filter((id) => id !== operation.toNode) };
+    if ((fault.ownerEpoch ?? 0) > volume.epoch)
+      volume = { ...volume, epoch: fault.ownerEpoch ?? 0, formerNodes: [] };
+    return changeVolume(before, volume);
+  });
+  return [put('volumeOperation', ended(operation, message, nowMs)), ...changes];
+}
+
+/** The same data under a later epoch, so its copies stay valid. */
+function atEpoch(volume: ManagedVolume, epoch: number): ManagedVolume {
+  return {
+    ...volume,
+    epoch,
+    copies: volume.copies.map((one) => (one.epoch === volume.epoch ? { ...one, epoch } : one)),
+  };
+}
+
+export function planSuccess(view: StateView, operation: VolumeOperation, nowMs: number): Action[] {
+  const done = ended(operation, '', nowMs);
+  if (operation.epoch === undefined) {
+    const cleared = volumesOf(view, operation).flatMap((volume) => {
+      const { [operation.kind]: _past, ...failures } = volume.failures;
+      return changeVolume(volume, { failures });
+    });
+    return [put('volumeOperation', done), ...cleared];
+  }
+  const switched = switchOwner(view, operation).map((action) =>
+    action.kind === 'update' && action.table === 'managedVolume'
+      ? { ...action, object: settled(view, operation, action.object, nowMs) }
+      : action,
+  );
+  const [first] = volumesOf(view, operation);
+  const isLeft = operation.fromNode !== operation.toNode && operation.cause !== 'recovery' && !first?.removed;
+  const notes = isLeft
+    ? [`what node ${first?.hostname} has is set aside under another name, until you remove it`]
+    : [];
+  return [put('volumeOperation', withNotes(done, notes)), ...switched];
+}
+
+/** Adds what the controller keeps to a volume that has its new owner. */
+function settled(
+  view: StateView,
+  operation: VolumeOperation,
+  after: ManagedVolume,
+  nowMs: number,
+): ManagedVolume {
+  const before = view.get('managedVolume', after.id) ?? after;
+  const { removed: _back, awaitsRecovery: _recovered, ...volume } = after;
+  const { move: _move, restore: _restore, failover: _failover, copy: _copy, ...failures } = after.failures;
+  const former = view.get('node', before.nodeId);
+  const known = recordsAt(view, before).find(({ machine }) => machine !== undefined)?.machine;
+  const machine = {
+    hostname: before.hostname,
+    engineId: (former?.description.volumes ?? known)?.engineId ?? '',
+    lostAt: former !== undefined && isLost(former) ? stateSince(former) : (known?.lostAt ?? nowMs),
+  };
+  // A copy that is later than the one of a failover has writes that the volume never had.
+  const used =
+    operation.kind === 'failover' ? before.copies.find(({ nodeId }) => nodeId === after.nodeId) : undefined;
+  const copies = after.copies.map((one) =>
+    one.epoch === before.epoch && one.at <= (used?.at ?? Infinity) ? { ...one, epoch: after.epoch } : one,
+  );
+  return {
+    ...volume,
+    copies,
+    failures,
+    displacedTasks: displacedTasks(view, [before, after]),
+    scratchNodes: withNodes(after.scratchNodes, ...before.copies.map(({ nodeId }) => nodeId)),
+    ...(operation.fromNode !== operation.toNode && {
+      formerMachines: { ...after.formerMachines, [before.nodeId]: machine },
+    }),
+  };
+}
+
+/** Ended operations stay this long for whoever waits for them, and then only the last few of each volume. */
+const RECENT_MS = 60_000;
+export const OPERATIONS_KEPT = 10;
+
+export function planPruning(view: StateView, nowMs: number): Action[] {
+  const past = [...view.all('volumeOperation')].filter(({ phase }) => phase === 'done' || phase === 'failed');
+  // Routine operations do not push out those of people.
+  const groups = Map.groupBy(
+    past,
+    (one) => `${one.volumes[0]?.id} ${one.cause === 'policy' ? one.kind : ''}`,
+  );
+  return [...groups.values()]
+    .flatMap((group) =>
+      group
+        .sort((a, b) => b.meta.version - a.meta.version)
+        .filter((one, rank) => {
+          const kept = volumesOf(view, one).length === 0 ? 0 : one.kind === 'copy' ? 1 : OPERATIONS_KEPT;
+          return rank >= kept && (one.cause === 'policy' || Math.abs(nowMs - one.phaseSince) >= RECENT_MS);
+        }),
+    )
+    .slice(0, 1_000)
+    .map((one) => remove('volumeOperation', one));
+}

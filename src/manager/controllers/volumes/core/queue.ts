@@ -1,0 +1,33 @@
+/** Which operations run at the same time. */
+import type { VolumeOperation } from '../../../../model/volumes/objects.ts';
+import type { StateView } from '../../../state/view.ts';
+import { obstacle } from './outcomes.ts';
+
+/** Backups and copies at once on a node. As many moves, restores and failovers run beside them. */
+export const OPERATIONS_PER_NODE_MAX = 2;
+
+/** With the volumes whose backups it reads, since retention locks their repositories. */
+function volumeIds(view: StateView, { volumes }: VolumeOperation): string[] {
+  return volumes.flatMap(({ id, backupId = '' }) => [id, view.get('volumeBackup', backupId)?.volumeId ?? id]);
+}
+
+function busyNodes({ kind, fromNode, toNode }: VolumeOperation): string[] {
+  return kind === 'move' ? [fromNode, toNode] : [toNode];
+}
+
+/** One that an earlier leader began, or that can only fail, does not wait for its node. */
+export function mayBegin(
+  view: StateView,
+  operation: VolumeOperation,
+  running: readonly VolumeOperation[],
+): boolean {
+  const ids = volumeIds(view, operation);
+  if (running.some((one) => volumeIds(view, one).some((id) => ids.includes(id)))) return false;
+  if (operation.phase !== 'queued' || obstacle(view, operation) !== null) return true;
+  const busy = running
+    .filter(({ epoch }) => (epoch === undefined) === (operation.epoch === undefined))
+    .flatMap(busyNodes);
+  return busyNodes(operation).every(
+    (id) => busy.filter((other) => other === id).length < OPERATIONS_PER_NODE_MAX,
+  );
+}

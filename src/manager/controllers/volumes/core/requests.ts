@@ -1,0 +1,179 @@
+/**
+ * Turns a request into an operation, or refuses it.
+ * Invariant: the batch writes each of the operation's volumes, so of two requests at once only one applies.
+ */
+import { type ErrorCode, failedPrecondition, invalidArgument, SwarmdError } from '../../../../base/errors.ts';
+import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
+import type { Random } from '../../../../base/random.ts';
+import { ok, refuse, type Result } from '../../../../base/result.ts';
+import { newId, type NodeId } from '../../../../model/ids.ts';
+import { NEW_META } from '../../../../model/meta.ts';
+import type { ManagedVolume, VolumeOperation } from '../../../../model/volumes/objects.ts';
+import { type CapturePolicy, DEFAULT_CAPTURE } from '../../../../model/volumes/policy.ts';
+import type { Action } from '../../../state/actions.ts';
+import { requireLevel } from '../../../state/feature-levels.ts';
+import { backupsOf, openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { nextEpoch } from './adoption.ts';
+import {
+  type Draft,
+  type Drafting,
+  draftFailover,
+  draftMove,
+  draftRestore,
+  type FailoverChoice,
+  groupOf,
+  requireData,
+  type RestoreChoice,
+} from './drafts.ts';
+import { findVolume, type VolumeChoice } from './lookup.ts';
+import { ended, planFailure } from './outcomes.ts';
+import { put, withNodes } from './records.ts';
+
+export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
+    | { readonly kind: 'backup'; readonly target?: string | undefined }
+    | { readonly kind: 'copy' | 'verify' | 'cancel' }
+    | { readonly kind: 'move'; readonly to: NodeId }
+    | ({ readonly kind: 'failover' } & FailoverChoice)
+    | ({ readonly kind: 'restore' } & RestoreChoice)
+  );
+
+export interface PlannedRequest {
+  readonly operation: VolumeOperation;
+  /** The first one writes the operation. */
+  readonly actions: Action[];
+}
+
+export function planRequest(
+  view: StateView,
+  request: VolumeRequest,
+  nowMs: number,
+  random: Random,
+): Result<PlannedRequest, { readonly code: ErrorCode; readonly message: string }> {
+  try {
+    requireLevel(view, LEVEL_0_3, 'operations on volumes');
+    const volume = findVolume(view, request, nowMs, random);
+    return ok(plan({ view, volume, cause: request.cause ?? 'user', nowMs, random }, request));
+  } catch (error) {
+    if (error instanceof SwarmdError) return refuse({ code: error.code, message: error.message });
+    throw error;
+  }
+}
+
+function plan(drafting: Drafting, request: VolumeRequest): PlannedRequest {
+  if (request.kind === 'cancel') return cancel(drafting);
+  const { view, volume, cause, nowMs, random } = drafting;
+  const { kind } = request;
+  // An operation under way explains more than the refusals that it causes.
+  if (request.kind !== 'restore' || request.as === undefined) yielding(drafting, [volume]);
+  const { volumes, backupIds, toNode, ...details } = draft(drafting, request);
+  const fromNode = volumes[0]?.nodeId ?? volume.nodeId;
+  const operation: VolumeOperation = {
+    id: newId(random),
+    meta: NEW_META,
+    kind,
+    cause,
+    stack: volume.stack,
+    volumes: volumes.map(({ id, name }) => {
+      const backupId = backupIds?.get(id);
+      return backupId === undefined ? { id, name } : { id, name, backupId };
+    }),
+    fromNode,
+    toNode: toNode ?? fromNode,
+    ...(toNode !== undefined && { epoch: nextEpoch(volumes, nowMs) }),
+    capture: captureOf(view, volumes),
+    phase: 'queued',
+    phaseSince: nowMs,
+    error: '',
+    notes: [],
+    ...details,
+  };
+  const adopter = volumes.some(({ meta }) => meta.version === 0) ? view.get('node', fromNode) : undefined;
+  const actions = [
+    put('volumeOperation', operation),
+    ...yielding(drafting, volumes).map((one) =>
+      put('volumeOperation', ended(one, `it gave way to a ${kind}, and will be repeated`, nowMs)),
+    ),
+    ...volumes.map((one) =>
+      put(
+        'managedVolume',
+        toNode === undefined ? one : { ...one, scratchNodes: withNodes(one.scratchNodes, fromNode, toNode) },
+      ),
+    ),
+    ...(adopter === undefined ? [] : [put('node', adopter)]),
+  ];
+  return { operation, actions };
+}
+
+/** The routine operations that end in favour of this request. Any other one refuses it. */
+function yielding({ view, cause }: Drafting, volumes: readonly ManagedVolume[]): VolumeOperation[] {
+  const open = volumes.flatMap(({ id, name }) => {
+    const one = openOperationOf(view, id);
+    if (one === undefined) return [];
+    if (one.cause === 'policy' && one.kind !== 'failover' && cause !== 'policy') return one;
+    throw failedPrecondition(
+      `a ${one.kind} of volume ${name} is in progress; wait for it, or run "swarmd volume cancel ${name}"`,
+    );
+  });
+  return [...new Set(open)];
+}
+
+function cancel({ view, volume, nowMs }: Drafting): PlannedRequest {
+  const open = openOperationOf(view, volume.id);
+  if (open === undefined) throw failedPrecondition(`volume ${volume.name} has no operation in progress`);
+  if (open.phase === 'switching')
+    throw failedPrecondition(
+      `node ${volume.hostname} is replacing the data of volume ${volume.name}, which cannot be cancelled; if that machine is gone for good, run "swarmd node rm ${volume.nodeId}"`,
+    );
+  const message = 'it was cancelled';
+  return {
+    operation: ended(open, message, nowMs),
+    actions: planFailure(view, open, { message, isCancelled: true }, nowMs),
+  };
+}
+
+function draft(drafting: Drafting, request: VolumeRequest): Draft {
+  const { view, volume } = drafting;
+  if (request.kind === 'move') return draftMove(drafting, request.to);
+  if (request.kind === 'failover') return draftFailover(drafting, request);
+  if (request.kind === 'restore') return draftRestore(drafting, request);
+  if (request.kind === 'verify') {
+    if (backupsOf(view, volume.id).length === 0)
+      throw failedPrecondition(`volume ${volume.name} has no backup`);
+    return { volumes: [volume] };
+  }
+  requireData(drafting);
+  if (request.kind === 'backup') return draftBackup(drafting, request.target);
+  if (policyOf(view, volume)?.copies === undefined)
+    throw failedPrecondition(`volume ${volume.name} has no x-copies`);
+  // A task can fail over only with all of its volumes.
+  return { volumes: groupOf(drafting) };
+}
+
+function draftBackup(drafting: Drafting, named: string | undefined): Draft {
+  const { view, volume } = drafting;
+  const [only, second] = view.all('backupTarget');
+  const stated = (one: ManagedVolume): string | undefined => policyOf(view, one)?.backup?.to;
+  if (named === undefined && stated(volume) === undefined)
+    throw invalidArgument(
+      `volume ${volume.name} has no x-backup; ${only ? `name a target with --to${second ? '' : ` ${only.id}`}` : 'create a target with "swarmd backup-target create", and name it with --to'}`,
+    );
+  const volumes = groupOf(drafting).filter(
+    (one) => stated(volume) === undefined || stated(one) !== undefined,
+  );
+  for (const target of volumes.map((one) => named ?? stated(one) ?? ''))
+    if (view.get('backupTarget', target) === undefined)
+      throw new SwarmdError('NOT_FOUND', `backup target not found: ${target}`);
+  return named === undefined ? { volumes } : { volumes, target: named };
+}
+
+/** The safest mode and the shortest pause that any of the volumes asks for. */
+function captureOf(view: StateView, volumes: readonly ManagedVolume[]): CapturePolicy {
+  const policies = volumes.flatMap((one) => policyOf(view, one) ?? []);
+  const modes = new Set(policies.map(({ capture = DEFAULT_CAPTURE }) => capture.mode));
+  const limits = policies.flatMap(({ capture }) => (capture?.mode === 'pause' ? capture.maxPauseMs : []));
+  return {
+    mode: (['stop', 'pause', 'live'] as const).find((mode) => modes.has(mode)) ?? DEFAULT_CAPTURE.mode,
+    maxPauseMs: limits.length === 0 ? DEFAULT_CAPTURE.maxPauseMs : Math.min(...limits),
+  };
+}

@@ -1,0 +1,83 @@
+/** Which backups go. Periods count only if they have a backup, so time alone never removes one. */
+import { utcText } from '../../../../model/cron.ts';
+import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
+import { DEFAULT_RETENTION, type Retention } from '../../../../model/volumes/policy.ts';
+import type { Action } from '../../../state/actions.ts';
+import { backupsOf, openOperations, policyOf } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { changeVolume, remove } from './records.ts';
+
+const DAY_MS = 86_400_000;
+/** The most snapshots that wait for a target to delete them. Beyond it, their records stay too. */
+const EXPIRED_MAX = 200;
+
+const periodOf: Readonly<Record<keyof Retention, (at: number, rank: number) => number | string>> = {
+  last: (_at, rank) => rank,
+  hourly: (at) => Math.floor(at / 3_600_000),
+  daily: (at) => Math.floor(at / DAY_MS),
+  // Weeks start on Monday, and 1970 on a Thursday.
+  weekly: (at) => Math.floor((at / DAY_MS + 3) / 7),
+  monthly: (at) => utcText(at).slice(0, 7),
+  yearly: (at) => utcText(at).slice(0, 4),
+};
+
+/** Those that stay, which the first one always does. */
+export function retained<T extends { readonly at: number }>(
+  newestFirst: readonly T[],
+  keep: Retention,
+): Set<T> {
+  const kept = new Set(newestFirst.slice(0, 1));
+  for (const rule of Object.keys(periodOf) as (keyof Retention)[]) {
+    const periods = Map.groupBy(newestFirst, ({ at }, rank) => periodOf[rule](at, rank));
+    for (const [newest] of periods.values().take(keep[rule] ?? 0)) kept.add(newest as T);
+  }
+  return kept;
+}
+
+function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
+  const all = backupsOf(view, volume.id);
+  const policy = policyOf(view, volume)?.backup;
+  // Only a policy gives backups up, and only at its own target.
+  if (policy === undefined) return all;
+  const { to, keep = DEFAULT_RETENTION } = policy;
+  const ruled = all.filter(({ target }) => target === to);
+  const good = ruled.filter(({ verified }) => !verified?.error);
+  const inUse = new Set(
+    openOperations(view).flatMap(({ volumes }) => volumes.map(({ backupId }) => backupId)),
+  );
+  // A recovery restores the newest backup that the saved state knows.
+  const saved = [...view.all('backupTarget')].flatMap(({ clusterBackup: { index = -1 } = {} }) => [
+    ruled.find((one) => (one.index ?? 0) <= index),
+    good.find(({ meta }) => meta.version <= index),
+  ]);
+  const kept = new Set([...retained(ruled, keep), ...retained(good, keep), ...saved]);
+  return all.filter((one) => one.target !== to || kept.has(one) || inUse.has(one.id));
+}
+
+/** Whether the repository is that of the cluster from which this one was recovered, which may still use it. */
+export function isInherited(view: StateView, backup: VolumeBackup): boolean {
+  return backup.at <= (view.get('backupTarget', backup.target)?.recoveredAt ?? -Infinity);
+}
+
+/** Deletes records, and notes their snapshots as expired. A capture stays whole while any of the volumes keeps it. */
+export function planRetention(view: StateView, volumes: readonly ManagedVolume[]): Action[] {
+  const captures = new Set(
+    volumes.flatMap((one) => keptBackups(view, one)).map(({ operationId }) => operationId),
+  );
+  return volumes.flatMap((volume) => {
+    const waiting = (volume.expired ?? []).filter(
+      ({ target }) => view.get('backupTarget', target) !== undefined,
+    );
+    const surplus = backupsOf(view, volume.id)
+      .filter(({ operationId }) => !captures.has(operationId))
+      .reverse()
+      .slice(0, EXPIRED_MAX - waiting.length);
+    const added = surplus
+      .filter((one) => !isInherited(view, one))
+      .map(({ target, path, snapshot }) => ({ target, path, snapshot }));
+    return [
+      ...surplus.map((one) => remove('volumeBackup', one)),
+      ...changeVolume(volume, { expired: [...waiting, ...added] }),
+    ];
+  });
+}

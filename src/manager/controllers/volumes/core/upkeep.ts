@@ -1,0 +1,149 @@
+/** Keeps an idle volume's record true, and finds what is left to tidy on nodes. */
+import type { NodeId } from '../../../../model/ids.ts';
+import type { ClusterNode } from '../../../../model/objects.ts';
+import type { FormerMachine, ManagedVolume } from '../../../../model/volumes/objects.ts';
+import { isLost } from '../../../planning/orchestrator/node-fit.ts';
+import { ownerOf } from '../../../planning/scheduler/volume-data.ts';
+import { volumeGroup } from '../../../planning/volumes/group.ts';
+import type { Action } from '../../../state/actions.ts';
+import { backupsOf, managedVolumesNamed, openOperationOf } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { currentHolder, isKnownAs, reportsVolume } from '../../../state/volume-index.ts';
+import {
+  isLeftBehind,
+  isProtected,
+  isSuperseded,
+  presentVolume,
+  recordsAt,
+  rejoinedOwner,
+  runningUser,
+} from './adoption.ts';
+import { copiesWanted } from './copies.ts';
+import { withNotes } from './outcomes.ts';
+import { changeVolume, hostnameOf, put, nodeRefusal, remove, withNodes } from './records.ts';
+
+/** Removed nodes whose machines are still expected back. */
+const REMOVED_NODES_MAX = 8;
+
+export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
+  if (openOperationOf(view, volume.id) !== undefined) return [];
+  const owner = rejoinedOwner(view, volume);
+  if (owner !== undefined)
+    return changeVolume(volume, { nodeId: owner.id, hostname: owner.description.hostname });
+  if (volume.removed !== true && (isSuperseded(view, volume) || isLeftBehind(view, volume)))
+    return changeVolume(volume, {
+      removed: true,
+      failures: {},
+      scratchNodes: withNodes(volume.scratchNodes, volume.nodeId),
+    });
+
+  const isMember = (id: NodeId): boolean => view.get('node', id) !== undefined;
+  const dropped = wantsNoCopies(view, volume) ? volume.copies.map(({ nodeId }) => nodeId) : [];
+  const copies = volume.copies.filter(({ nodeId }) => isMember(nodeId) && !dropped.includes(nodeId));
+  const former = withNodes(volume.formerNodes.map((id) => successorOf(view, volume, id)?.id ?? id)).filter(
+    (nodeId) => presentVolume(view, { ...volume, nodeId }) === undefined,
+  );
+  const awaited = former
+    .filter((id) => !isMember(id) && volume.formerMachines?.[id])
+    .slice(-REMOVED_NODES_MAX);
+  const formerNodes = former.filter((id) => isMember(id) || awaited.includes(id));
+  const scratchNodes = withNodes(volume.scratchNodes, ...dropped, ...formerNodes).filter(isMember);
+  if (
+    volume.removed === true &&
+    copies.length + scratchNodes.length + backupsOf(view, volume.id).length === 0
+  )
+    return [remove('managedVolume', volume)];
+  const machines = Object.entries(volume.formerMachines ?? {}).filter(([id]) =>
+    formerNodes.includes(id as NodeId),
+  );
+  return changeVolume(volume, {
+    copies,
+    formerNodes,
+    ...((volume.scratchNodes ?? scratchNodes[0]) && { scratchNodes }),
+    ...(volume.formerMachines && { formerMachines: Object.fromEntries<FormerMachine>(machines) }),
+  });
+}
+
+/** Copies outlive a service. They go only while it runs on the data without asking for any. */
+function wantsNoCopies(view: StateView, volume: ManagedVolume): boolean {
+  if (volume.copies.length === 0 || volume.removed === true || copiesWanted(view, [volume.name]) > 0)
+    return false;
+  return (
+    !isLost(view.get('node', volume.nodeId)) &&
+    runningUser(view, volume) !== undefined &&
+    recordsAt(view, volume).every((one) => ownerOf(view, one) !== undefined) &&
+    copiesWanted(view, volumeGroup(view, [volume.name], volume.nodeId).names) === 0
+  );
+}
+
+/** The node as which a former owner's machine has joined again, unless tasks have their own volume of the name there. */
+function successorOf(view: StateView, volume: ManagedVolume, id: NodeId): ClusterNode | undefined {
+  const [former, machine] = [view.get('node', id), volume.formerMachines?.[id]];
+  if (!isLost(former)) return undefined;
+  const candidates = [
+    ...(former === undefined ? [] : [currentHolder(view, former, volume.name)]),
+    ...[...view.all('node')].filter(
+      (node) =>
+        machine !== undefined &&
+        node.meta.createdAt >= machine.lostAt &&
+        isKnownAs(node, machine.hostname, reportsVolume(node, volume.name) ? machine.engineId : ''),
+    ),
+  ];
+  return candidates.find(
+    ({ id: nodeId }) => nodeId !== id && recordsAt(view, { ...volume, nodeId }).length === 0,
+  );
+}
+
+export interface Chore {
+  readonly nodeId: NodeId;
+  readonly setsAside: boolean;
+  readonly keepsRepository: boolean;
+}
+
+export function choresOf(view: StateView, volume: ManagedVolume): Chore[] {
+  return withNodes(volume.scratchNodes, ...volume.formerNodes).flatMap((nodeId) => {
+    if (nodeRefusal(view, nodeId) !== null) return [];
+    // A volume of the same name may be arriving there.
+    if (
+      managedVolumesNamed(view, volume.name).some(
+        ({ id }) => id !== volume.id && openOperationOf(view, id)?.toNode === nodeId,
+      )
+    )
+      return [];
+    const isSource =
+      nodeId === volume.nodeId &&
+      volume.removed !== true &&
+      (isProtected(view, volume) || volume.copies.length > 0);
+    return {
+      nodeId,
+      setsAside:
+        volume.formerNodes.includes(nodeId) && presentVolume(view, { ...volume, nodeId }) === undefined,
+      keepsRepository: isSource || volume.copies.some((one) => one.nodeId === nodeId),
+    };
+  });
+}
+
+/** The operation that left the data behind tells where it is now. */
+export function planChoreEnd(
+  view: StateView,
+  volume: ManagedVolume,
+  { nodeId }: Chore,
+  keptAs: readonly string[],
+): Action[] {
+  const next = openOperationOf(view, volume.id);
+  const isNeeded = next?.epoch !== undefined && [next.fromNode, next.toNode].includes(nodeId);
+  const actions = changeVolume(volume, {
+    formerNodes: volume.formerNodes.filter((id) => id !== nodeId),
+    scratchNodes: (volume.scratchNodes ?? []).filter((id) => id !== nodeId || isNeeded),
+  });
+  if (keptAs.length === 0) return actions;
+  const [cause] = [...view.all('volumeOperation')]
+    .filter(
+      (one) => one !== next && one.epoch !== undefined && one.volumes.some(({ id }) => id === volume.id),
+    )
+    .sort((a, b) => (b.epoch ?? 0) - (a.epoch ?? 0));
+  const notes = keptAs.map(
+    (name) => `the data on node ${hostnameOf(view, nodeId)} is kept as volume ${name}`,
+  );
+  return cause === undefined ? actions : [...actions, put('volumeOperation', withNotes(cause, notes))];
+}

@@ -1,0 +1,166 @@
+/**
+ * The waits, steps and writes of one piece of the volume controller's work.
+ * Invariant: its guards are checked after every change of the state and before every write, and abort it for good.
+ */
+import { abortable, onAbort } from '../../../base/abort.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { failedPrecondition, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import { formatDuration } from '../../../model/quantities.ts';
+import type { StepName, StepProgress, Steps } from '../../../model/volumes/steps.ts';
+import { commitLatest } from '../../calls/commit.ts';
+import type { ApiContext } from '../../calls/context.ts';
+import type { Action } from '../../state/actions.ts';
+import type { PlanTime } from '../../state/planner.ts';
+import { callStep, type StepConnection } from './call-step.ts';
+import { hostnameOf, nodeRefusal } from './core/records.ts';
+
+export interface VolumeDependencies extends ApiContext {
+  readonly clock: Clock;
+  readonly log: Logger;
+  connectionOf(nodeId: NodeId): StepConnection | null;
+  planTime(): PlanTime;
+}
+
+/** A step fails if its node says nothing for this long. */
+export const SILENCE_MAX_MS = 120_000;
+/** While tasks are held, it also fails if it reports the same progress for this long. */
+export const STALL_MAX_MS = 15 * 60_000;
+/** How long a step waits for its node to connect, as after an election. */
+const CONNECT_MAX_MS = 30_000;
+/** What no change of the state announces, such as a connection, is noticed within this time. */
+const POLL_MS = 250;
+
+/** Says what is wrong, or null. */
+type Check = () => string | null;
+
+export class Job {
+  progress: StepProgress | null = null;
+  /** Whether tasks wait for it, so that a step that makes no progress must end too. */
+  protected isHolding = false;
+  readonly dependencies: VolumeDependencies;
+  readonly #abort = new AbortController();
+  readonly #listeners = new Set<() => void>();
+
+  constructor(dependencies: VolumeDependencies) {
+    this.dependencies = dependencies;
+  }
+
+  get signal(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  abort(reason: string): void {
+    this.#abort.abort(failedPrecondition(reason));
+  }
+
+  changed(): void {
+    for (const listener of this.#listeners) if (!this.signal.aborted) listener();
+  }
+
+  /** Aborts the job as soon as `check` objects. */
+  guard(check: Check, abort = this.#abort): Disposable {
+    const listener = (): void => {
+      const reason = check();
+      if (reason !== null) abort.abort(failedPrecondition(reason));
+    };
+    listener();
+    return this.#listen(listener);
+  }
+
+  /** Waits while `check` objects, and fails with its reason after `limitMs`. */
+  async until(check: Check, limitMs: number): Promise<void> {
+    const { clock } = this.dependencies;
+    const endMs = clock.monotonicMs() + limitMs;
+    for (;;) {
+      this.signal.throwIfAborted();
+      const reason = check();
+      if (reason === null) return;
+      if (clock.monotonicMs() >= endMs)
+        throw new SwarmdError('TIMEOUT', `${reason} (waited ${formatDuration(limitMs)})`);
+      this.show(`waiting: ${reason}`);
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = clock.setTimer(POLL_MS, resolve);
+      using _change = this.#listen(resolve);
+      using _abort = onAbort(this.signal, resolve);
+      await promise;
+      timer.cancel();
+    }
+  }
+
+  show(activity: string): void {
+    this.progress = { activity, doneBytes: 0, totalBytes: null };
+  }
+
+  /** An error names the node, and has its id in `details.nodeId`. */
+  async step<N extends StepName>(
+    nodeId: NodeId,
+    step: N,
+    params: Steps[N]['params'],
+  ): Promise<Steps[N]['result']> {
+    const { view, clock } = this.dependencies;
+    const node = `node ${hostnameOf(view, nodeId)}`;
+    const connected = (): StepConnection | null => this.dependencies.connectionOf(nodeId);
+    await this.until(
+      () => ((connected() ?? nodeRefusal(view, nodeId)) ? null : `${node} is not connected`),
+      CONNECT_MAX_MS,
+    );
+    const abort = new AbortController();
+    using _job = onAbort(this.signal, () => abort.abort(this.signal.reason));
+    using _node = this.guard(() => nodeRefusal(view, nodeId), abort);
+    const onSilence = (): void =>
+      abort.abort(
+        new SwarmdError('TIMEOUT', `${node} has not answered for ${formatDuration(SILENCE_MAX_MS)}`),
+      );
+    let timer = clock.setTimer(SILENCE_MAX_MS, onSilence);
+    let advancedMs = clock.monotonicMs();
+    this.progress = null;
+    try {
+      const connection = connected();
+      if (connection === null) throw new SwarmdError('UNAVAILABLE', 'the connection was lost');
+      return await abortable(abort.signal, (signal) =>
+        callStep(connection, step, params, signal, (progress) => {
+          if (signal.aborted) return;
+          timer.cancel();
+          timer = clock.setTimer(SILENCE_MAX_MS, onSilence);
+          if (!deepEqual(progress, this.progress)) advancedMs = clock.monotonicMs();
+          else if (this.isHolding && clock.monotonicMs() - advancedMs >= STALL_MAX_MS)
+            abort.abort(
+              new SwarmdError('TIMEOUT', `${node} has made no progress for ${formatDuration(STALL_MAX_MS)}`),
+            );
+          this.progress = progress;
+        }),
+      );
+    } catch (error) {
+      abort.signal.throwIfAborted();
+      const { code, message, details } = toSwarmdError(error);
+      throw new SwarmdError(code, `${node}: ${message}`, { details: { ...details, nodeId } });
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  async write(build: () => readonly Action[]): Promise<void> {
+    const checked = (): readonly Action[] => {
+      this.changed();
+      this.signal.throwIfAborted();
+      return build();
+    };
+    await commitLatest(this.dependencies, checked, this.signal);
+  }
+
+  #listen(listener: () => void): Disposable {
+    this.#listeners.add(listener);
+    return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
+  }
+}
+
+/** The epoch that the node has, if it refused a step for knowing a later one. */
+export function laterEpoch(error: unknown, nodeId: NodeId): number | undefined {
+  const { epoch, nodeId: from } = toSwarmdError(error).details;
+  return from === nodeId && typeof epoch === 'number' && Number.isInteger(epoch) && epoch < 2 ** 48
+    ? epoch
+    : undefined;
+}

@@ -1,0 +1,167 @@
+/** One leader's attempt at an operation: the parts that its flows share. */
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import { stopTimeMs } from '../../../model/pod.ts';
+import {
+  type Capture,
+  holdsTasks,
+  type ManagedVolume,
+  type OperationPhase,
+  type VolumeOperation,
+} from '../../../model/volumes/objects.ts';
+import type { CapturePolicy } from '../../../model/volumes/policy.ts';
+import type { CaptureItem, RemoteRepository, Steps } from '../../../model/volumes/steps.ts';
+import { repositoryOf } from '../../../model/volumes/target.ts';
+import {
+  holdObstacle,
+  relocationRefusal,
+  type StopStatus,
+  usersStopped,
+} from '../../planning/volumes/hold.ts';
+import type { StateView } from '../../state/view.ts';
+import { planSuccess, withNotes } from './core/outcomes.ts';
+import { changeVolume, put, refOf, volumesOf } from './core/records.ts';
+import { Job, type VolumeDependencies } from './job.ts';
+
+/** How long an operation waits for a job, an image or a disruption budget. Its tasks run meanwhile. */
+export const OBSTACLE_MAX_MS = 10 * 60_000;
+/** How much longer than their grace period tasks may take to stop. */
+const STOP_MARGIN_MS = 120_000;
+const MEASURE_MS = 5_000;
+
+/** A snapshot, and the volume that it is of or for. */
+export interface Taken {
+  readonly volume: ManagedVolume;
+  readonly capture: Capture;
+}
+
+export function itemOf(volume: ManagedVolume): CaptureItem {
+  return {
+    volume: refOf(volume),
+    key: volume.key,
+    keep: [...new Set(volume.copies.map(({ snapshot }) => snapshot))],
+  };
+}
+
+export class Run extends Job {
+  readonly view: StateView;
+  /** Whether the destination has refused to activate the data. */
+  isUntouched = false;
+  readonly #first: VolumeOperation;
+  readonly #notes: string[] = [];
+
+  constructor(dependencies: VolumeDependencies, operation: VolumeOperation) {
+    super(dependencies);
+    this.view = dependencies.view;
+    this.#first = operation;
+  }
+
+  /** As stored now, with the notes that its next write stores. */
+  get operation(): VolumeOperation {
+    return withNotes(this.view.get('volumeOperation', this.#first.id) ?? this.#first, this.#notes);
+  }
+
+  get volumes(): ManagedVolume[] {
+    return volumesOf(this.view, this.#first);
+  }
+
+  note(...notes: readonly string[]): void {
+    this.#notes.push(...notes);
+  }
+
+  async enter(phase: OperationPhase): Promise<void> {
+    this.isHolding = false;
+    await this.write(() => [
+      put('volumeOperation', { ...this.operation, phase, phaseSince: this.dependencies.nowMs() }),
+    ]);
+  }
+
+  async change(of: (volume: ManagedVolume) => Partial<ManagedVolume>): Promise<void> {
+    await this.write(() => this.volumes.flatMap((volume) => changeVolume(volume, of(volume))));
+  }
+
+  async succeed(): Promise<void> {
+    await this.write(() => {
+      this.requireDestination();
+      return planSuccess(this.view, this.operation, this.dependencies.nowMs());
+    });
+  }
+
+  /** The service may have changed since the request, and so may the node. */
+  requireDestination(): void {
+    const refusal = relocationRefusal(this.view, this.operation);
+    if (refusal !== null) throw failedPrecondition(refusal);
+  }
+
+  /** Waits until the tasks have stopped. Until the result is disposed, a task that may write again aborts the run. */
+  async hold(): Promise<Disposable> {
+    if (!holdsTasks(this.operation)) await this.enter('holding');
+    await this.until(() => {
+      this.requireDestination();
+      return holdObstacle(this.view, this.operation);
+    }, OBSTACLE_MAX_MS);
+    const status = (): StopStatus => usersStopped(this.view, this.operation, this.dependencies.planTime());
+    const waitsFor = (): string | null => status().waitsFor || null;
+    const graceMs = Math.max(
+      0,
+      ...Array.from(this.view.tasksOfNode(this.#first.fromNode), ({ spec }) => stopTimeMs(spec)),
+    );
+    await this.until(() => (status().wakeAt === null ? waitsFor() : null), graceMs + STOP_MARGIN_MS);
+    const fenceMs = Math.max(0, (status().wakeAt ?? 0) - this.dependencies.nowMs());
+    await this.until(waitsFor, fenceMs + graceMs + STOP_MARGIN_MS);
+    this.note(...status().notes);
+    this.isHolding = true;
+    return this.guard(waitsFor);
+  }
+
+  /** The time is from before the request, so it never claims more than the snapshot has. */
+  async capture(mode: CapturePolicy['mode'], item = itemOf, runsHooks = false): Promise<Taken[]> {
+    const { id: operationId, fromNode, capture } = this.#first;
+    const [volumes, at] = [this.volumes, this.dependencies.nowMs()];
+    const { captured, warnings } = await this.step(fromNode, 'capture', {
+      items: volumes.map(item),
+      capture: { ...capture, mode },
+      runsHooks,
+    });
+    this.note(...warnings);
+    const taken = volumes.map((volume, index): Taken => {
+      const one = captured[index];
+      if (one === undefined) throw new SwarmdError('CORRUPT', `volume ${volume.name} was not captured`);
+      const { labels, snapshot, sizeBytes } = one;
+      return { volume: { ...volume, labels }, capture: { snapshot, sizeBytes, at, operationId } };
+    });
+    await this.change(({ id, labels }) => ({
+      labels: taken.find(({ volume }) => volume.id === id)?.volume.labels ?? labels,
+    }));
+    return taken;
+  }
+
+  /** Has a node mirror the owner's repositories. The copies that it holds stay whole meanwhile. */
+  async pull(nodeId: NodeId, taken: readonly Taken[]): Promise<void> {
+    for (const { volume, capture } of taken) {
+      const owner = this.view.get('node', volume.nodeId);
+      const address = owner?.manager?.address ?? owner?.rpcAddress;
+      if (address === undefined)
+        throw failedPrecondition(`node ${volume.hostname} has no address for other nodes`);
+      await this.step(nodeId, 'pull', {
+        volume: refOf(volume),
+        from: { nodeId: volume.nodeId, hostname: volume.hostname, address },
+        snapshot: capture.snapshot,
+        keep: volume.copies.flatMap((copy) => (copy.nodeId === nodeId ? copy.snapshot : [])),
+      });
+    }
+  }
+
+  measure(nodeId: NodeId): Promise<Steps['measure']['result']> {
+    return this.step(nodeId, 'measure', {
+      names: this.#first.volumes.map(({ name }) => name),
+      withinMs: MEASURE_MS,
+    });
+  }
+
+  repository({ target: name, path }: { readonly target: string; readonly path: string }): RemoteRepository {
+    const target = this.view.get('backupTarget', name);
+    if (target === undefined) throw failedPrecondition(`backup target ${name} was removed`);
+    return repositoryOf(target, path);
+  }
+}

@@ -1,0 +1,210 @@
+/** The flows that leave a volume as it is: backup, copy and verify. A record follows the data that it names. */
+import { errorMessage, failedPrecondition, hasCode } from '../../../base/errors.ts';
+import { newId, type NodeId } from '../../../model/ids.ts';
+import { NEW_META } from '../../../model/meta.ts';
+import { holdsTasks, type ManagedVolume, type VolumeBackup } from '../../../model/volumes/objects.ts';
+import type { CaptureItem } from '../../../model/volumes/steps.ts';
+import { volumePath } from '../../../model/volumes/target.ts';
+import { backupsOf, policyOf } from '../../state/managed-volumes.ts';
+import { copiesWanted, nextHolder } from './core/copies.ts';
+import { readerOf } from './core/drafts.ts';
+import { MESSAGE_LENGTH_MAX, put, refOf, withNodes } from './core/records.ts';
+import { isInherited, planRetention } from './core/retention.ts';
+import { itemOf, type Run, type Taken } from './run.ts';
+
+/** Nodes that may fail to take a copy before a round gives up. */
+const FAILED_HOLDERS_MAX = 3;
+
+type Place = Pick<VolumeBackup, 'target' | 'path'>;
+
+function byRepository<T extends Place>(snapshots: readonly T[]): [T, ...T[]][] {
+  return [...Map.groupBy(snapshots, ({ target, path }) => `${target} ${path}`).values()] as [T, ...T[]][];
+}
+
+/** The first pass leaves little to read while the tasks are stopped. */
+async function captureStopped(run: Run, runsHooks: boolean): Promise<Taken[]> {
+  if (!holdsTasks(run.operation)) await run.capture('live', itemOf, runsHooks);
+  let taken: Taken[];
+  {
+    using _held = await run.hold();
+    taken = await run.capture('stop');
+  }
+  await run.enter('working');
+  return taken;
+}
+
+export async function backUp(run: Run): Promise<void> {
+  const { view, operation } = run;
+  const isRecorded = run.volumes.some(({ id }) =>
+    backupsOf(view, id).some(({ operationId }) => operationId === operation.id),
+  );
+  if (!isRecorded) await takeBackups(run);
+  await run.write(() => planRetention(view, run.volumes));
+  for (const volume of run.volumes) await forgetExpired(run, volume);
+  await run.succeed();
+}
+
+async function takeBackups(run: Run): Promise<void> {
+  const { view, operation } = run;
+  // Read once, since the policy may change meanwhile.
+  const targets = new Map(
+    run.volumes.map((one) => [one.id, operation.target ?? policyOf(view, one)?.backup?.to]),
+  );
+  const placeOf = (volume: ManagedVolume): Place => {
+    const target = targets.get(volume.id);
+    if (target === undefined) throw failedPrecondition(`volume ${volume.name} no longer has x-backup`);
+    return { target, path: volumePath(volume) };
+  };
+  const remoteItem = (volume: ManagedVolume): Required<CaptureItem> => {
+    const place = placeOf(volume);
+    // A repository that has vanished is an error, such as a disk that is not mounted.
+    const mayCreate = !backupsOf(view, volume.id).some(
+      ({ target, path }) => target === place.target && path === place.path,
+    );
+    return { ...itemOf(volume), remote: { ...run.repository(place), mayCreate } };
+  };
+  const taken: Taken[] = [];
+  if (operation.capture.mode === 'stop') {
+    for (const { volume, capture } of await captureStopped(run, true)) {
+      const { snapshot } = await run.step(volume.nodeId, 'upload', {
+        item: remoteItem(volume),
+        snapshot: capture.snapshot,
+      });
+      taken.push({ volume, capture: { ...capture, snapshot } });
+    }
+  } else taken.push(...(await run.capture(operation.capture.mode, remoteItem, true)));
+  await run.write(() => [
+    put('volumeOperation', run.operation),
+    ...taken.map(({ volume, capture }) => {
+      const place = placeOf(volume);
+      // It throws if the target has been removed.
+      run.repository(place);
+      const id = newId(run.dependencies.random);
+      return put('volumeBackup', {
+        id,
+        meta: NEW_META,
+        volumeId: volume.id,
+        index: view.index + 1,
+        ...place,
+        ...capture,
+      });
+    }),
+  ]);
+}
+
+/** A failure leaves the backup good, and the next one tries again. */
+async function forgetExpired(run: Run, volume: ManagedVolume): Promise<void> {
+  for (const group of byRepository(volume.expired ?? [])) {
+    const [place] = group;
+    const snapshots = group.map(({ snapshot }) => snapshot);
+    try {
+      const isWriter = place.path === volumePath(volume);
+      await run.step(volume.nodeId, 'forget', {
+        volume: refOf(volume),
+        remote: run.repository(place),
+        snapshots,
+        isWriter,
+      });
+    } catch (error) {
+      run.signal.throwIfAborted();
+      run.note(
+        `expired backups of ${volume.name} were not deleted from ${place.target}: ${errorMessage(error)}`,
+      );
+      if (!hasCode(error, 'NOT_FOUND')) continue;
+    }
+    await run.change(({ expired = [] }) => ({
+      expired: expired.filter(({ snapshot }) => !snapshots.includes(snapshot)),
+    }));
+  }
+}
+
+export async function copy(run: Run): Promise<void> {
+  const { view, operation } = run;
+  const wanted = copiesWanted(
+    view,
+    operation.volumes.map(({ name }) => name),
+  );
+  const [tried, holders, errors]: [NodeId[], NodeId[], string[]] = [[], [], []];
+  let taken: Taken[] | undefined;
+  while (holders.length < wanted && errors.length < FAILED_HOLDERS_MAX) {
+    const next = nextHolder(view, run.volumes, operation.fromNode, tried);
+    if (!next.ok) {
+      errors.push(next.reason);
+      break;
+    }
+    // Tasks are paused only once there is a node to copy to.
+    taken ??= await (operation.capture.mode === 'stop'
+      ? captureStopped(run, false)
+      : run.capture(operation.capture.mode));
+    tried.push(next.value);
+    try {
+      await copyTo(run, next.value, taken);
+      holders.push(next.value);
+    } catch (error) {
+      run.signal.throwIfAborted();
+      errors.push(errorMessage(error));
+    }
+  }
+  if (holders.length < wanted)
+    throw failedPrecondition(`${holders.length} of ${wanted} copies were made: ${errors.join('; ')}`);
+  run.note(...errors);
+  // Other copies go only now that newer ones replace them.
+  if (wanted > 0)
+    await run.change(({ copies, scratchNodes }) => ({
+      copies: copies.filter(({ nodeId }) => holders.includes(nodeId)),
+      scratchNodes: withNodes(
+        scratchNodes,
+        ...copies.flatMap(({ nodeId }) => (holders.includes(nodeId) ? [] : nodeId)),
+      ),
+    }));
+  await run.succeed();
+}
+
+/** One write records all volumes, so a holder's copies are from one capture. */
+async function copyTo(run: Run, nodeId: NodeId, taken: readonly Taken[]): Promise<void> {
+  await run.change(({ copies, scratchNodes }) =>
+    copies.some((one) => one.nodeId === nodeId) ? {} : { scratchNodes: withNodes(scratchNodes, nodeId) },
+  );
+  await run.pull(nodeId, taken);
+  await run.change(({ id, copies, epoch }) => ({
+    copies: [
+      ...copies.filter((one) => one.nodeId !== nodeId),
+      ...taken.flatMap(({ volume, capture }) => (volume.id === id ? { ...capture, nodeId, epoch } : [])),
+    ],
+  }));
+}
+
+export async function verify(run: Run): Promise<void> {
+  const { view } = run;
+  const errors: string[] = [];
+  for (const volume of run.volumes) {
+    const reader = readerOf(view, volume);
+    if (reader === undefined) throw failedPrecondition('no node is available to read the backups');
+    for (const backups of byRepository(backupsOf(view, volume.id))) {
+      const [newest] = backups;
+      try {
+        const { damage } = await run.step(reader, 'verify', {
+          volume: refOf(volume),
+          remote: run.repository(newest),
+          snapshots: backups.map(({ snapshot }) => snapshot),
+          isWriter:
+            reader === volume.nodeId && newest.path === volumePath(volume) && !isInherited(view, newest),
+        });
+        const verified = { at: run.dependencies.nowMs(), error: damage.slice(0, MESSAGE_LENGTH_MAX) };
+        await run.write(() =>
+          backups
+            .flatMap(({ id }) => view.get('volumeBackup', id) ?? [])
+            .map((one) => put('volumeBackup', { ...one, verified })),
+        );
+        if (damage !== '')
+          errors.push(`the backups of ${volume.name} at ${newest.target} are damaged: ${damage}`);
+      } catch (error) {
+        // One target that cannot be read says nothing about the others.
+        run.signal.throwIfAborted();
+        errors.push(errorMessage(error));
+      }
+    }
+  }
+  if (errors.length > 0) throw failedPrecondition(errors.join('; '));
+  await run.succeed();
+}

@@ -1,0 +1,145 @@
+/**
+ * The flows that end with other data or another owner: move, restore and failover.
+ * Invariant: only `activate` carries the new epoch, so a node that knows more than a recovered cluster refuses earlier.
+ */
+import { backoffMs } from '../../../base/backoff.ts';
+import { sleep } from '../../../base/clock.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { formatBytes } from '../../../model/quantities.ts';
+import { holdsTasks } from '../../../model/volumes/objects.ts';
+import type { RemoteRepository, Steps } from '../../../model/volumes/steps.ts';
+import { isLost } from '../../planning/orchestrator/node-fit.ts';
+import { intactText } from './core/drafts.ts';
+import { mayHaveActivated } from './core/outcomes.ts';
+import { hostnameOf, refOf, withNodes } from './core/records.ts';
+import type { Run, Taken } from './run.ts';
+
+export async function move(run: Run): Promise<void> {
+  const { view, operation } = run;
+  const transfer = async (mode: 'live' | 'stop'): Promise<Taken[]> => {
+    const taken = await run.capture(mode);
+    await run.pull(operation.toNode, taken);
+    for (const one of taken) await stage(run, one);
+    return taken;
+  };
+  // Only the leader that took the last capture knows that no task has run since.
+  if (mayHaveActivated(view, operation))
+    throw failedPrecondition('the leader changed just before the switch; move it again');
+  if (!holdsTasks(operation)) {
+    await checkRoom(run);
+    await transfer('live');
+  }
+  using _held = await run.hold();
+  await activate(run, await transfer('stop'));
+}
+
+async function checkRoom(run: Run): Promise<void> {
+  const { fromNode, toNode } = run.operation;
+  const { volumes } = await run.measure(fromNode);
+  let neededBytes = 0;
+  for (const { name, hostname } of run.volumes) {
+    const found = volumes.find((one) => one.name === name);
+    if (found === undefined) throw failedPrecondition(`node ${hostname} has no volume ${name}`);
+    if (found.unmovable !== undefined)
+      throw failedPrecondition(`volume ${name} cannot move: ${found.unmovable}`);
+    neededBytes += found.sizeBytes ?? 0;
+  }
+  // How much the repositories take depends on compression, so the nodes watch that themselves.
+  const { freeBytes } = await run.measure(toNode);
+  if (freeBytes !== null && freeBytes < neededBytes)
+    throw new SwarmdError(
+      'RESOURCE_EXHAUSTED',
+      `node ${hostnameOf(run.view, toNode)} has ${formatBytes(freeBytes)} of free space, and the data takes ${formatBytes(neededBytes)}`,
+    );
+}
+
+export async function restore(run: Run): Promise<void> {
+  const { view, operation } = run;
+  const taken = run.volumes.map((volume, index) => {
+    const capture = view.get('volumeBackup', operation.volumes[index]?.backupId ?? '');
+    if (capture === undefined) throw failedPrecondition(`the backup for volume ${volume.name} was removed`);
+    return { volume, capture };
+  });
+  if (!holdsTasks(operation)) for (const one of taken) await stage(run, one, run.repository(one.capture));
+  if (operation.isNew !== true && operation.phase !== 'switching') {
+    using _held = await run.hold();
+    if (operation.toNode !== operation.fromNode) return await activate(run, taken);
+  }
+  if (operation.phase !== 'switching') await run.enter('switching');
+  await activate(run, taken);
+}
+
+export async function failOver(run: Run): Promise<void> {
+  const { view, operation } = run;
+  const { fromNode, toNode } = operation;
+  const isOwnerLost = (): boolean => isLost(view.get('node', fromNode));
+  const back = `node ${hostnameOf(view, fromNode)} is back, and its data is newer than the copy`;
+  if (isOwnerLost() || operation.cause === 'policy') run.guard(() => (isOwnerLost() ? null : back));
+  else {
+    const [first] = run.volumes;
+    const { volumes } = await run.measure(fromNode);
+    if (first !== undefined && volumes.length >= operation.volumes.length)
+      throw failedPrecondition(intactText(first));
+  }
+  const taken = run.volumes.map((volume) => {
+    const capture = volume.copies.find(({ nodeId }) => nodeId === toNode);
+    if (capture === undefined) throw failedPrecondition(`the copy of volume ${volume.name} was removed`);
+    return { volume, capture };
+  });
+  if (!holdsTasks(operation)) for (const one of taken) await stage(run, one);
+  using _held = await run.hold();
+  await activate(run, taken);
+}
+
+async function stage(run: Run, { volume, capture }: Taken, remote?: RemoteRepository): Promise<void> {
+  const { snapshot, sizeBytes } = capture;
+  await run.step(run.operation.toNode, 'stage', {
+    volume: refOf(volume),
+    source: remote ?? { key: volume.key },
+    snapshot,
+    sizeBytes,
+  });
+}
+
+/** Puts the staged data in place, and ends the operation. */
+async function activate(run: Run, taken: readonly Taken[]): Promise<void> {
+  const { fromNode, toNode, epoch = 0 } = run.operation;
+  const hostname = hostnameOf(run.view, toNode);
+  const wasFormer = run.volumes.some(({ formerNodes }) => formerNodes.includes(toNode));
+  const items = taken.map(({ volume, capture }) => ({
+    volume: { ...refOf(volume), epoch },
+    snapshot: capture.snapshot,
+  }));
+  run.requireDestination();
+  // If the switch does not follow, no task mounts what is left there.
+  if (toNode !== fromNode)
+    await run.change(({ formerNodes }) => ({ formerNodes: withNodes(formerNodes, toNode) }));
+  const result = await (toNode === fromNode
+    ? untilAnswered(run, { items })
+    : run.step(toNode, 'activate', { items }));
+  if ('refusal' in result) {
+    run.isUntouched = !wasFormer;
+    throw failedPrecondition(`node ${hostname}: ${result.refusal}`);
+  }
+  run.note(
+    ...result.keptAs.map(
+      (name) => `the data that this replaced is kept as volume ${name} on node ${hostname}`,
+    ),
+  );
+  await run.succeed();
+}
+
+/** Without the owner's answer, nobody knows which data its tasks would start on. */
+async function untilAnswered(
+  run: Run,
+  params: Steps['activate']['params'],
+): Promise<Steps['activate']['result']> {
+  for (let failures = 1; ; failures++) {
+    try {
+      return await run.step(run.operation.toNode, 'activate', params);
+    } catch (error) {
+      run.show(`trying again: ${errorMessage(error)}`);
+      await sleep(run.dependencies.clock, backoffMs(failures, 500, 10_000), run.signal);
+    }
+  }
+}
