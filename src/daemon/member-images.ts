@@ -36,21 +36,29 @@ export function memberImages(options: NodeOptions, member: MemberImagesDependenc
     engine: engineHost === null ? null : imageEngine(engineHost),
     callLeader: (method, params, signal) =>
       callManagers(member.managers(), member.connectToManager, method, { params }, signal),
-    async connect(source, signal) {
-      const target = parseAddress(source.address);
-      if (!target.ok) throw invalidArgument(target.reason);
-      const credentials = { kind: 'node', ...member.credentials(), expectNodeId: source.nodeId } as const;
-      const limits = { pingTimeoutMs: TRANSFER_PING_TIMEOUT_MS };
-      return await connect({
-        ...target.value,
-        credentials,
-        handlers: NO_HANDLERS,
-        limits,
-        clock,
-        log,
-        signal,
-      });
-    },
+    connect: (source, signal) => connectForTransfer(member, source, signal),
+  });
+}
+
+/** Connects to another node, to read an image or a volume's repository. */
+export async function connectForTransfer(
+  member: MemberImagesDependencies,
+  source: { readonly nodeId: string; readonly address: string },
+  signal: AbortSignal,
+): Promise<RpcConnection> {
+  const { clock, log } = member;
+  const target = parseAddress(source.address);
+  if (!target.ok) throw invalidArgument(target.reason);
+  const credentials = { kind: 'node', ...member.credentials(), expectNodeId: source.nodeId } as const;
+  const limits = { pingTimeoutMs: TRANSFER_PING_TIMEOUT_MS };
+  return await connect({
+    ...target.value,
+    credentials,
+    handlers: NO_HANDLERS,
+    limits,
+    clock,
+    log,
+    signal,
   });
 }
 

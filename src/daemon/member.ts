@@ -21,6 +21,7 @@ import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
 import { READ_METHOD } from '../model/images/messages.ts';
 import type { MetricValues } from '../model/metrics.ts';
 import type { ManagerPeer } from '../model/session/messages.ts';
+import { MIRROR_METHOD, STEP_METHOD } from '../model/volumes/steps.ts';
 import { Sealer } from '../raft/storage/encryption.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
 import { defaultPort, formatAddress, parseAddress } from '../rpc/address.ts';
@@ -49,6 +50,7 @@ import { logKeysOf, UNLOCKED } from './identity/key-file.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
 import { memberImages, withImageCalls } from './member-images.ts';
 import { memberMetrics, memberInfo } from './member-view.ts';
+import { MemberVolumes } from './member-volumes.ts';
 import { leaveRaftCluster, type Membership } from './membership.ts';
 import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
 import { rootDigest } from '../pki/join-token.ts';
@@ -88,6 +90,7 @@ export class Member {
   readonly clusterId: string;
   readonly advertised: string;
   readonly images: NodeImages;
+  readonly #volumes: MemberVolumes;
   readonly #options: NodeOptions;
   readonly #membership: Membership;
   readonly #dependencies: MemberDependencies;
@@ -166,14 +169,21 @@ export class Member {
       renewal: this.#renewal,
       replace: (credentials) => this.#replace(credentials),
     });
-    this.images = memberImages(options, {
+    const links = {
       nodeId: this.nodeId,
       clock,
       log,
       credentials: () => this.#stored.credentials,
       managers: this.#addresses,
       connectToManager: this.#connectToManager,
+    };
+    this.images = memberImages(options, links);
+    this.#volumes = new MemberVolumes(options, {
+      ...links,
+      runHooks: async (...hook) => (await this.#worker?.agent.runBackupHooks(...hook)) ?? [],
+      onChange: async () => await this.#worker?.agent.refreshDescription(),
     });
+    this.#handlers.streams[MIRROR_METHOD] = this.#volumes.serveMirror;
     this.#handlers.streams[READ_METHOD] = this.images.serve.bind(this.images);
   }
 
@@ -229,6 +239,7 @@ export class Member {
           ),
         taskApi: this.#dependencies.taskApi,
         clusterImages: this.images,
+        sessionStreams: { [STEP_METHOD]: this.#volumes.serveStep },
         openKeepalive: (address, token, signal) => openKeepalive(address, token, clock, signal),
         onManagers: (peers) => {
           this.#managers = peers;
@@ -244,6 +255,7 @@ export class Member {
       environment,
     );
     await this.images.start();
+    await this.#volumes.start();
     await this.#worker.start();
     this.#renewal.start();
     this.#log.info('node is up', { node: this.nodeId, role: this.role, address: this.advertised });
@@ -364,7 +376,8 @@ export class Member {
     const manager = this.#manager;
     this.#manager = null;
     for (const part of [this.#handlers.calls, this.#handlers.streams, this.#handlers.notifications]) {
-      for (const method of Object.keys(part)) if (method !== READ_METHOD) delete part[method];
+      for (const method of Object.keys(part))
+        if (method !== READ_METHOD && method !== MIRROR_METHOD) delete part[method];
     }
     await manager?.stop();
     this.#consensus = null;
@@ -467,6 +480,7 @@ export class Member {
   }
 
   async #leaveAndStop(): Promise<void> {
+    await this.#volumes.stop(true);
     await this.#worker?.leave();
     this.#worker = null;
     await this.images.removeAll();
@@ -478,6 +492,7 @@ export class Member {
     const steps: [string, () => Promise<void> | undefined][] = [
       ['renewal', () => this.#renewal.stop()],
       ['role change', () => this.#changes.settled],
+      ['volumes', () => this.#volumes.stop()],
       ['worker', () => this.#worker?.stop(options)],
       ['images', () => this.images.stop()],
       ['manager', () => this.#manager?.stop()],

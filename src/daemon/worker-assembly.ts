@@ -63,6 +63,7 @@ export interface WorkerAssemblyDependencies {
   readonly log: Logger;
   readonly taskApi?: TaskApi;
   readonly clusterImages?: NodeImages;
+  readonly sessionStreams?: RpcHandlers['streams'];
   connect(
     address: string,
     handlers: RpcHandlers,
@@ -270,6 +271,7 @@ export class WorkerAssembly {
           prepare: (task, networks, signal) => this.#resolvers.prepare(task, networks, signal),
           started: (task, pid, signal) => this.#networks.started(task, pid, signal),
         }),
+        sessionStreams: dependencies.sessionStreams,
         sockets: new TaskSockets(readListeners, clock),
         drain: new RequestDrain(readConnections, clock),
         connect: (...dial) => dependencies.connect(...dial),
@@ -303,6 +305,10 @@ export class WorkerAssembly {
         onTrust: (rootsPem, signingRootPem) => dependencies.onTrust(rootsPem, signingRootPem),
       },
     );
+  }
+
+  get agent(): Pick<Agent, 'runBackupHooks' | 'refreshDescription'> {
+    return this.#agent;
   }
 
   get dnsAddress(): string {

@@ -61,6 +61,8 @@ export interface AgentDependencies {
   readonly drain?: RequestDrain;
   /** If omitted, only the agent itself stops fenced tasks. */
   readonly watchdog?: Watchdog;
+  /** Streams that are served only on the connection of the session with the leader. */
+  readonly sessionStreams?: RpcHandlers['streams'] | undefined;
   /** Defaults to a store in the data directory; the simulator injects its own. */
   readonly store?: WorkerStore;
   /** Lets the simulator inject the link of an earlier release. */

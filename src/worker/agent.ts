@@ -28,12 +28,13 @@ import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/l
 import { type StoredRouting, tablesOf } from './core/routing-journal.ts';
 import { acknowledge, forget, isUrgent, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
-import { concealedEvent } from './core/variables/messages.ts';
+import { concealedEvent, concealedText } from './core/variables/messages.ts';
 import { announcesVolumes, compareTaskStates } from '../model/task-state.ts';
 import { reattachNetworks } from './tasks/detached-networks.ts';
 import { ManagerLink } from './connection/manager-link.ts';
 import { ReverseDialer } from './connection/reverse-dialer.ts';
 import { OperationRunner } from './operations.ts';
+import { type BackupHooks, runBackupHooks } from './tasks/hooks.ts';
 import { TaskProbes } from './tasks/probes.ts';
 import { NodeSampler } from './tasks/sampler.ts';
 import { taskStreamHandlers } from './tasks/streams.ts';
@@ -132,16 +133,26 @@ export class Agent {
   }
 
   /** The RPC handlers for every connection that this worker opens to a manager. */
-  #handlers(): RpcHandlers {
+  #handlers(streams: RpcHandlers['streams'] = {}): RpcHandlers {
     const { clock, traffic } = this.#dependencies;
-    return taskStreamHandlers({
+    const handlers = taskStreamHandlers({
       clock,
       traffic,
       sampler: this.#sampler,
       runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
       connectBack: (request) => this.#reverseDialer.connectBack(request),
     });
+    return { ...handlers, streams: { ...handlers.streams, ...streams } };
   }
+
+  readonly runBackupHooks: BackupHooks = async (id, hook, signal) => {
+    const { clock, runtimes } = this.#dependencies;
+    const task = this.#state.tasks.get(id as TaskId)?.task ?? null;
+    const runtime = runtimes.find(({ kind }) => kind === task?.spec.runtime);
+    if (task === null || runtime === undefined) return [];
+    const failures = await runBackupHooks(task, hook, { runtime, taskId: task.id, clock, signal });
+    return failures.map((text) => concealedText(text, task.spec, this.#assignments.tables));
+  };
 
   /** Asks the leader to start services that are scaled to zero. Does nothing without a session. */
   async wake(services: readonly ServiceId[]): Promise<void> {
@@ -262,7 +273,7 @@ export class Agent {
         clock,
         random,
         log,
-        handlers: this.#handlers(),
+        handlers: this.#handlers(this.#dependencies.sessionStreams),
         rpcAddress: this.#options.rpcAddress ?? '',
         nodeAddress: this.#options.nodeAddress,
         description: () => this.#description as NodeDescription,
@@ -454,20 +465,26 @@ export class Agent {
   }
 
   async #watchDescription(): Promise<void> {
-    const { clock, describe, log } = this.#dependencies;
+    const { clock } = this.#dependencies;
     const { signal } = this.#abort;
     while (!signal.aborted) {
       await sleep(clock, DESCRIBE_INTERVAL_MS, signal).catch(() => {});
-      if (signal.aborted) return;
-      try {
-        const next = await withTimeout(clock, LIST_TIMEOUT_MS, signal, describe);
-        if (JSON.stringify(next) === JSON.stringify(this.#description)) continue;
-        this.#description = next;
-        log.info('node description changed', { runtimes: next.runtimes, warnings: this.warnings });
-        this.#link?.descriptionChanged();
-      } catch (error) {
-        log.debug('cannot determine the node description', { error: errorMessage(error) });
-      }
+      if (!signal.aborted) await this.refreshDescription();
+    }
+  }
+
+  /** Tells the leader if the node's description has changed. Never rejects. */
+  async refreshDescription(): Promise<void> {
+    const { clock, describe, log } = this.#dependencies;
+    const { signal } = this.#abort;
+    try {
+      const next = await withTimeout(clock, LIST_TIMEOUT_MS, signal, describe);
+      if (JSON.stringify(next) === JSON.stringify(this.#description)) return;
+      this.#description = next;
+      log.info('node description changed', { runtimes: next.runtimes, warnings: this.warnings });
+      this.#link?.descriptionChanged();
+    } catch (error) {
+      log.debug('cannot determine the node description', { error: errorMessage(error) });
     }
   }
 }

@@ -48,7 +48,10 @@ const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
   discard: z.object({ volume, keepsRepository: z.boolean() }),
   forget: atTarget,
   verify: atTarget,
-  measure: z.object({ names: list(text), withinMs: number(0) }),
+  measure: z.object({
+    names: list(text).transform((names) => names.filter((one) => name.safeParse(one).success)),
+    withinMs: number(0),
+  }),
 };
 
 const envelope = z.object({ step: z.enum(Object.keys(schemas) as StepName[]), params: z.unknown() });

@@ -9,6 +9,8 @@ import type { CapturePolicy } from './policy.ts';
 
 /** A stream from the leader to a node, opened with a {@link StepRequest}. It carries {@link StepMessage}s back. */
 export const STEP_METHOD = 'volumes.step';
+/** A stream between nodes. With `{ volumeId }` it lists the files of a repository; with `path` too, it carries one. */
+export const MIRROR_METHOD = 'volumes.read';
 /** A node to the leader, with `{ volumeId, reader }`. It fails unless an operation has that node pull from the caller. */
 export const ADMIT_READER_METHOD = 'volumes.admit';
 

@@ -56,6 +56,14 @@ signal() {
   kill -$number $first
 }
 
+# Under cgroup 1, a killed process of a paused container exits only when it is thawed.
+thaw() {
+  for pid in $pids; do
+    group=$(sed -n "/$id/s/^[0-9]*:freezer://p" /proc/$pid/cgroup)
+    [ -z "$group" ] || echo THAWED >"/sys/fs/cgroup/freezer$group/freezer.state"
+  done
+}
+
 # The lease is read again after the clock, in case this process was paused between the two.
 while read_lease; before $((end + delay)) || { seen=$end; read_lease; [ $end -gt $seen ]; }; do :; done
 rm -rf permit
@@ -69,7 +77,7 @@ while :; do
   [ -e permit ] && again=1 || again=
   while read -r kind rest id ticks; do
     [ -n "$id" ] || continue
-    scan && [ -z "$pids" ] || { again=1; kill -$number $pids; }
+    scan && [ -z "$pids" ] || { again=1; kill -$number $pids; [ $number$kind != 9cgroup ] || thaw; }
   done <$targets
   [ -n "$again" ] || exit 0
   [ $number = 0 ] || sleep 0.5

@@ -51,6 +51,37 @@ export async function runStartHook(action: HookAction, run: HookRun): Promise<Pr
   }
 }
 
+/** The time limits of the hooks around a backup. */
+const BACKUP_HOOK_LIMIT_MS = { preBackup: 3_600_000, postBackup: 600_000 };
+
+/** Runs a hook of a task's running containers, and returns the failures. Never rejects. */
+export type BackupHooks = (
+  taskId: string,
+  hook: keyof typeof BACKUP_HOOK_LIMIT_MS,
+  signal: AbortSignal,
+) => Promise<string[]>;
+
+export async function runBackupHooks(
+  task: Task,
+  hook: keyof typeof BACKUP_HOOK_LIMIT_MS,
+  run: HookRun & { readonly runtime: Runtime },
+): Promise<string[]> {
+  const failures: string[] = [];
+  for (const [name, { hooks }] of namedContainers(task.spec)) {
+    const action = hooks?.[hook];
+    if (action === undefined) continue;
+    // If the runtime does not answer, the hook fails and says so.
+    const running = await run.runtime.inspect(task.id, run.signal).then(runningNames, () => [name]);
+    if (!running.includes(name)) continue;
+    const { passed, output } = await runHook(action, BACKUP_HOOK_LIMIT_MS[hook], {
+      ...run,
+      runtime: inContainer(run.runtime, name),
+    });
+    if (!passed) failures.push(`the ${hook.replace('B', '_b')} hook of task ${task.id} failed: ${output}`);
+  }
+  return failures;
+}
+
 /** Stops tasks after their stop hooks. The hooks of a pod start together, and each container waits only for its own. */
 export class StopHooks {
   readonly #clock: Clock;

@@ -13,13 +13,10 @@ import { finished } from 'node:stream/promises';
 import type { Clock } from '../../base/clock.ts';
 import { syncDirectory } from '../../base/durable-files.ts';
 import { hasCode, ignoreMissing, invalidArgument, SwarmdError, toSwarmdError } from '../../base/errors.ts';
-import type { StepProgress, Steps } from '../../model/volumes/steps.ts';
+import { MIRROR_METHOD, type StepProgress, type Steps } from '../../model/volumes/steps.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../rpc/types.ts';
 import { fetchAll, fetchFile, messagesOf, readVerified, requireRoom, sendChunks } from '../verified-files.ts';
 import { localSnapshots } from './restic/restic.ts';
-
-/** A stream between nodes. With `{ volumeId }` it carries each {@link RepositoryFile}; with `path` too, that file. */
-export const MIRROR_METHOD = 'volumes.read';
 
 /** About this much of what a node already holds is verified again by each pull, chosen at random. */
 const SCRUB_BYTES = 64 * 1024 * 1024;

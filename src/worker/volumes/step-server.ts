@@ -2,7 +2,8 @@
  * Serves the steps of volume operations to the leader. It touches no disk, so the simulator runs it too.
  * Invariant: a step begins only when earlier ones on its volumes have ended, also those that were aborted.
  */
-import { failedPrecondition, invalidArgument, SwarmdError } from '../../base/errors.ts';
+import type { Clock } from '../../base/clock.ts';
+import { invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import { readStepRequest } from '../../model/validation/volume-steps.ts';
 import type {
@@ -48,7 +49,9 @@ export function serialized(handlers: StepHandlers, epochs: Epochs): StepRunner {
       if (stale !== undefined) {
         const refusal = `this node has newer data of volume ${stale.name} (epoch ${epochs.epochOf(stale.id)}) than the request knows of (epoch ${stale.epoch})`;
         if (request.step === 'activate') return { refusal };
-        throw failedPrecondition(refusal);
+        throw new SwarmdError('FAILED_PRECONDITION', refusal, {
+          details: { epoch: epochs.epochOf(stale.id) },
+        });
       }
       const result = await handlers[request.step](request.params as never, signal, onProgress);
       if (request.step === 'pull' || (request.step === 'activate' && result !== null && 'keptAs' in result))
@@ -59,8 +62,11 @@ export function serialized(handlers: StepHandlers, epochs: Epochs): StepRunner {
   };
 }
 
+/** The leader takes a long silence for a failure. */
+const PROGRESS_REPEAT_MS = 20_000;
+
 /** Progress is dropped while the leader reads slowly. */
-export function stepStream(run: StepRunner): RpcStreamHandler {
+export function stepStream(run: StepRunner, clock: Clock): RpcStreamHandler {
   return async (params, stream, { connection, signal }) => {
     if (connection.peer?.role !== 'manager')
       throw new SwarmdError('PERMISSION_DENIED', 'only managers reach the volumes of a node');
@@ -70,11 +76,19 @@ export function stepStream(run: StepRunner): RpcStreamHandler {
     const written = (): void => {
       isWriting = false;
     };
-    const result = await run(request.value, signal, (progress) => {
+    let last: StepProgress = { activity: 'preparing', doneBytes: 0, totalBytes: null };
+    const send: OnProgress = (progress) => {
+      last = progress;
       if (isWriting) return;
       isWriting = true;
       stream.write({ progress }, signal).then(written, written);
-    });
+    };
+    const repeat = (): void => {
+      send(last);
+      timer = clock.setTimer(PROGRESS_REPEAT_MS, repeat);
+    };
+    let timer = clock.setTimer(PROGRESS_REPEAT_MS, repeat);
+    const result = await run(request.value, signal, send).finally(() => timer.cancel());
     await stream.write({ result }, signal);
   };
 }

@@ -7,6 +7,7 @@ import {
   parseAnonymous,
   type StackInventory,
 } from '../../../model/stack/project.ts';
+import { keptFrom } from '../../../model/volumes/kept.ts';
 import { directoryOf } from './directory-volumes.ts';
 import { engineVolumes } from './ties.ts';
 
@@ -40,6 +41,7 @@ export function volumeFates(
   const reasonToKeep = (volume: HeldVolume, { nodeId, isCurrent }: NodeInventory): string | null => {
     const { name, anonymousOf, isLocal } = volume;
     if (external.some((one) => isNamedBy(one.name, name))) return 'it is external';
+    if (keptFrom(name) !== null) return 'it has data that was set aside; `swarmd volume rm` deletes it';
     if (directoryOf(stack, name) !== null) return 'it stands for a bind, which Compose never deletes';
     if (inventory.shared.includes(name)) return 'a service outside the stack mounts it';
     // A report names no owners. The node checks again before it deletes.

@@ -2,9 +2,28 @@
 import { Buffer } from 'node:buffer';
 import type { TaskId } from '../../../model/ids.ts';
 import { containersOf } from '../../../model/pod.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
 import { indexValues, MASK, withoutValues } from '../../../model/access/value-search.ts';
 import type { AssignmentTables } from '../assignments.ts';
 import type { Observation, WorkerEvent, WorkerState } from '../local-task.ts';
+
+export function concealedText(
+  text: string,
+  spec: TaskSpec | undefined,
+  tables: Pick<AssignmentTables, 'secret' | 'config'>,
+): string {
+  const payloads = (spec === undefined ? [] : containersOf(spec)).flatMap((container) =>
+    (['secret', 'config'] as const).flatMap((kind) =>
+      container[`${kind}s`].flatMap(({ id, variable }) =>
+        variable === true ? [tables[kind].get(id)?.data] : [],
+      ),
+    ),
+  );
+  // A restarted daemon has no payloads until it reaches the managers. Only the start of a message is swarmd's own.
+  if (payloads.includes(undefined)) return text.replace(/: .*/s, `: ${MASK}`);
+  const values = payloads.map((data = '') => Buffer.from(data, 'base64').toString());
+  return withoutValues(text, [indexValues(values)]);
+}
 
 /** Engines quote a command that they cannot run, and probes and hooks quote a program's output. */
 export function concealedEvent(
@@ -12,20 +31,8 @@ export function concealedEvent(
   { tasks }: WorkerState,
   tables: Pick<AssignmentTables, 'secret' | 'config'>,
 ): WorkerEvent {
-  const conceal = (taskId: TaskId, text: string): string => {
-    const spec = text === '' ? undefined : tasks.get(taskId)?.task?.spec;
-    const payloads = (spec === undefined ? [] : containersOf(spec)).flatMap((container) =>
-      (['secret', 'config'] as const).flatMap((kind) =>
-        container[`${kind}s`].flatMap(({ id, variable }) =>
-          variable === true ? [tables[kind].get(id)?.data] : [],
-        ),
-      ),
-    );
-    // A restarted daemon has no payloads until it reaches the managers. Only the start of a message is swarmd's own.
-    if (payloads.includes(undefined)) return text.replace(/: .*/s, `: ${MASK}`);
-    const values = payloads.map((data = '') => Buffer.from(data, 'base64').toString());
-    return withoutValues(text, [indexValues(values)]);
-  };
+  const conceal = (taskId: TaskId, text: string): string =>
+    concealedText(text, text === '' ? undefined : tasks.get(taskId)?.task?.spec, tables);
   const observation = (seen: Observation): Observation => {
     const { taskId, error, reason, checkOutput } = seen;
     if (error === '' && reason === undefined && checkOutput === undefined) return seen;

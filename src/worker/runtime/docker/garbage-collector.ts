@@ -9,6 +9,7 @@ import { writeFileAtomically } from '../../../base/durable-files.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { NEEDS_NAMES_MAX } from '../../../model/session/needs.ts';
+import { keptFrom } from '../../../model/volumes/kept.ts';
 import type { DockerEngine } from './engine.ts';
 import { statusOf } from './errors.ts';
 import type { Needs } from '../../types.ts';
@@ -106,6 +107,7 @@ export class GarbageCollector {
     const leftovers = await this.#load();
     let hasNew = false;
     for (const one of found) {
+      if (one.kind === 'volume' && keptFrom(one.name) !== null) continue;
       const key = keyOf(one);
       hasNew ||= !leftovers.has(key);
       leftovers.set(key, one);

@@ -25,6 +25,16 @@ export interface EngineVolume extends Pick<Dockerode.VolumeInspectInfo, 'Name' |
 /** The names that the engine gives. */
 export const ANONYMOUS = /^[0-9a-f]{64}$/;
 
+/** Of the volumes that hold a clone or staged data for a while. */
+export const SCRATCH_VOLUME_PREFIX = 'swarmd-scratch-';
+
+export const COMPOSE_PROJECT = 'com.docker.compose.project';
+
+/** The stack or Compose project for which a volume was created; '' for none. */
+export function ownerOf({ Labels }: Pick<EngineVolume, 'Labels'>): string {
+  return Labels?.[STACK_LABEL] ?? Labels?.[COMPOSE_PROJECT] ?? '';
+}
+
 /** What the node reports of its engine's volumes. */
 export function volumeReport(engineId: string, volumes: readonly EngineVolume[]): NodeVolumes {
   const createdAt = ({ CreatedAt = '' }: EngineVolume): number => Date.parse(CreatedAt) || 0;
@@ -34,7 +44,7 @@ export function volumeReport(engineId: string, volumes: readonly EngineVolume[])
     .filter(
       ({ Name }) =>
         !ANONYMOUS.test(Name) &&
-        ![FILES_VOLUME_PREFIX, TASK_VOLUME_PREFIX].some((one) => Name.startsWith(one)),
+        ![FILES_VOLUME_PREFIX, TASK_VOLUME_PREFIX, SCRATCH_VOLUME_PREFIX].some((one) => Name.startsWith(one)),
     )
     .sort((a, b) => rank(a) - rank(b) || createdAt(b) - createdAt(a) || (a.Name < b.Name ? -1 : 1));
   const names = (isLocal: boolean): string[] =>

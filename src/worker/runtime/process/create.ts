@@ -157,6 +157,7 @@ export async function createTaskDirectory(
     surroundings: options.isolate
       ? await sandboxOf(task, setup, { partial, directory, secrets }, mounts)
       : null,
+    ...(!options.isolate && mounts.length > 0 && { linked: mounts.flatMap(({ source }) => source ?? []) }),
     stopSignal: signalName(container.stopSignal || 'SIGTERM'),
     stopGraceMs: container.stopGraceMs,
     ...(task.spec.apiAccess === true ? { apiAccess: true } : {}),

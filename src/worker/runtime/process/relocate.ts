@@ -30,6 +30,7 @@ function relocatedRecord(record: ProcessRecord, root: string): ProcessRecord {
     argv: argv.map(move),
     env: Object.fromEntries(Object.entries(env).map(([name, value]) => [name, move(value)])),
     cwd: move(cwd),
+    ...(record.linked && { linked: record.linked.map(move) }),
     ...(surroundings && { surroundings: { ...surroundings, mounts, ...(writableOnly && { writableOnly }) } }),
     ...(secretsFolder === undefined ? {} : { secretsFolder: move(secretsFolder) }),
   };

@@ -42,6 +42,8 @@ export interface ProcessRecord {
   readonly oomScoreAdj?: number;
   /** The task's sandbox; null or absent if it is not isolated. */
   readonly surroundings?: Sandbox | null;
+  /** The sources of the mounts that a task without a sandbox has as links. */
+  readonly linked?: readonly string[];
   /** Its service requested access to the API socket. */
   readonly apiAccess?: boolean;
   /** The directory of its secrets, normally on a tmpfs. */

@@ -1,0 +1,300 @@
+/** Captures volumes at one moment (ADR 101). Invariant: no pause waits for a network. */
+import { constants, copyFile, statfs, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { Captured, CaptureItem, Steps, VolumeRef } from '../../../model/volumes/steps.ts';
+import type { BackupHooks } from '../../tasks/hooks.ts';
+import {
+  inodeOf,
+  NEVER,
+  removeTree,
+  requireRoom,
+  roomBytes,
+  runTool,
+  syncFileSystem,
+  usedBytes,
+  withinRoom,
+} from '../disk.ts';
+import { localSnapshots } from '../restic/restic.ts';
+import type { ReadableVolume, StoreOf } from '../stores/types.ts';
+import { allEnded, type Pauses } from './pause.ts';
+import { type QuietWork, type VolumeSet, whileQuiet } from './quiet.ts';
+import { Series, type SeriesContext } from './series.ts';
+
+/** The magic numbers of XFS, btrfs, bcachefs and ZFS. */
+const MAY_HAVE_REFLINKS = [0x58465342, 0x9123683e, 0xca451a4e, 0x2fc12fc1];
+/** Each leaves less for the pause. */
+const LIVE_PASSES_MAX = 3;
+const PURPOSE = 'to capture a volume';
+
+export interface CaptureContext extends SeriesContext {
+  readonly log: Logger;
+  readonly storeOf: StoreOf;
+  readonly runHooks: BackupHooks;
+  pausesOf(runtime: VolumeRef['runtime']): Pauses;
+  homeOf(volumeId: string): string;
+  /** On the file system of the node's repositories. */
+  readonly root: string;
+}
+
+interface Source extends ReadableVolume {
+  readonly item: CaptureItem;
+}
+
+interface Part extends Source {
+  readonly series: Series;
+}
+
+type Result = Steps['capture']['result'];
+
+/** One run of the step. */
+export class Capture {
+  readonly #params: Steps['capture']['params'];
+  readonly #context: CaptureContext;
+  readonly #sources: Source[] = [];
+  readonly #warnings: string[] = [];
+  #parts: readonly Part[] = [];
+  #pausedMs = 0;
+
+  constructor(params: Steps['capture']['params'], context: CaptureContext) {
+    this.#params = params;
+    this.#context = context;
+  }
+
+  async run(signal: AbortSignal): Promise<Result> {
+    const { storeOf, restic, log } = this.#context;
+    for (const item of this.#params.items) {
+      const { name, runtime } = item.volume;
+      const found = await storeOf(runtime).find(name, signal);
+      if (found === null) throw new SwarmdError('NOT_FOUND', `volume ${name} does not exist on its node`);
+      if (found.directory === null)
+        throw failedPrecondition(`volume ${name} cannot be read: ${found.unmovable}`);
+      this.#sources.push({ ...found, directory: found.directory, item });
+    }
+    await restic.ready(signal);
+    const captured = await this.#attempt(signal).catch(async (error: unknown) => {
+      if (signal.aborted || !(await this.#removeDamaged(error, signal))) throw error;
+      log.warn("the node's repository of a volume is damaged, and is rebuilt", {
+        error: errorMessage(error),
+      });
+      return await this.#attempt(signal);
+    });
+    return { captured, pausedMs: this.#pausedMs, warnings: this.#warnings };
+  }
+
+  /** The node's repository has nothing that the volume lacks, and standby copies do not depend on it. */
+  async #removeDamaged(error: unknown, signal: AbortSignal): Promise<boolean> {
+    if (!hasCode(error, 'CORRUPT', 'PERMISSION_DENIED', 'NOT_FOUND', 'RUNTIME')) return false;
+    let isRemoved = false;
+    for (const { series } of this.#parts) {
+      if (!series.isLocal || (await inodeOf(series.local.directory)) === null) continue;
+      const isDamaged = await this.#context.restic.check(series.local, [], { signal, isWriter: true }).then(
+        (damage) => damage !== '',
+        (cause: unknown) => hasCode(cause, 'CORRUPT', 'PERMISSION_DENIED', 'NOT_FOUND'),
+      );
+      if (isDamaged) await removeTree(series.local.directory);
+      isRemoved ||= isDamaged;
+    }
+    return isRemoved;
+  }
+
+  async #attempt(signal: AbortSignal): Promise<Captured[]> {
+    const { restic, onProgress } = this.#context;
+    const { mode } = this.#params.capture;
+    try {
+      if (mode !== 'pause' || !(await this.#fromClones(signal))) await this.#fromOriginals(signal);
+      const captured: Captured[] = [];
+      for (const {
+        series,
+        item: { remote },
+        labels,
+        directory,
+      } of this.#parts) {
+        let { snapshot } = series.result;
+        if (series.isLocal && remote !== undefined) {
+          const options = { mayCreate: remote.mayCreate, isWriter: true, signal, onProgress };
+          snapshot = await restic.copy(series.local, remote, snapshot, options);
+        }
+        // restic counts holes, which need no room in a restore.
+        const sizeBytes = Math.min(series.result.sizeBytes, await usedBytes(directory, signal));
+        captured.push({ ...series.result, snapshot, sizeBytes, labels });
+      }
+      return captured;
+    } finally {
+      // The tasks are down meanwhile. The next capture prunes.
+      if (mode !== 'stop' && !signal.aborted) await this.#prune(signal);
+    }
+  }
+
+  async #prune(signal: AbortSignal): Promise<void> {
+    const { root, clock, log } = this.#context;
+    for (const { series, name } of this.#parts) {
+      await withinRoom([root], PURPOSE, { clock, signal }, (inner) => series.prune(inner)).catch(
+        (error: unknown) => {
+          if (hasCode(error, 'CORRUPT')) throw error;
+          log.warn("cannot prune the node's repository of a volume", {
+            volume: name,
+            error: errorMessage(error),
+          });
+        },
+      );
+    }
+  }
+
+  /** Opens the series, and runs `work` while there is room for them and on `paths`. */
+  async #withSeries<T>(
+    isDirect: boolean,
+    paths: readonly string[],
+    signal: AbortSignal,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const { root, clock, homeOf } = this.#context;
+    this.#parts = this.#sources.map((one) => ({
+      ...one,
+      series: new Series(one.item, homeOf(one.item.volume.id), isDirect, this.#context),
+    }));
+    let neededBytes = 0;
+    for (const { series, directory } of this.#parts) {
+      const damage = await series.open(this.#params.capture.mode !== 'stop', signal);
+      if (damage !== '') throw new SwarmdError('CORRUPT', damage);
+      if (series.isLocal && (await localSnapshots(series.local.directory)).length === 0) {
+        await removeTree(series.local.directory);
+        neededBytes += await usedBytes(directory, signal);
+      }
+    }
+    const local = this.#parts.filter(({ series }) => series.isLocal);
+    try {
+      if (local.length > 0) await requireRoom(root, neededBytes, PURPOSE);
+      return await withinRoom(local.length > 0 ? [root, ...paths] : paths, PURPOSE, { clock, signal }, work);
+    } catch (error) {
+      // The tasks need the space more, and pruning would need some too.
+      if ((await roomBytes(root)) === 0)
+        for (const { series } of local) await removeTree(series.local.directory);
+      throw error;
+    }
+  }
+
+  /** Returns false if the file system cannot clone them. */
+  async #fromClones(outer: AbortSignal): Promise<boolean> {
+    const clones = new Map<string, string>();
+    await using cleanup = new AsyncDisposableStack();
+    for (const {
+      directory,
+      item: { volume },
+    } of this.#sources) {
+      if (!MAY_HAVE_REFLINKS.includes((await statfs(directory)).type >>> 0)) return false;
+      const [store, key] = [this.#context.storeOf(volume.runtime), `${volume.id}-clone`];
+      await store.removeScratch(key);
+      cleanup.defer(() =>
+        store.removeScratch(key).catch((error: unknown) => {
+          this.#warnings.push(
+            `the clone of volume ${volume.name} could not be removed: ${errorMessage(error)}`,
+          );
+        }),
+      );
+      const scratch = await store.scratch(key);
+      if (!(await hasReflinks(scratch))) return false;
+      clones.set(directory, join(scratch, 'data'));
+    }
+    const cloneOf = ({ directory }: Source): string => clones.get(directory) as string;
+    return await this.#withSeries(true, [...clones.keys()], outer, async (signal) => {
+      let isCloned = true;
+      const clone = (part: Part, inner: AbortSignal): Promise<unknown> =>
+        runTool(
+          ['cp', '-axT', '--preserve=xattr', '--reflink=always', part.directory, cloneOf(part)],
+          inner,
+        ).catch((error: unknown) => {
+          inner.throwIfAborted();
+          // As with a file on btrfs that has copy-on-write turned off.
+          this.#context.log.warn('cannot clone a volume', { volume: part.name, error: errorMessage(error) });
+          isCloned = false;
+        });
+      await this.#withHooks(signal, async () => {
+        await this.#flush(signal);
+        await this.#whileQuiet(signal, {
+          read: (inner) => allEnded(this.#parts.map((part) => clone(part, inner))),
+          listingOf: (part) => (part as Part).series.listing,
+          advice: 'raise max_pause in x-capture',
+        });
+      });
+      if (isCloned) for (const part of this.#parts) await part.series.addClone(cloneOf(part), signal);
+      return isCloned;
+    });
+  }
+
+  async #fromOriginals(outer: AbortSignal): Promise<void> {
+    const { clock } = this.#context;
+    const { mode, maxPauseMs } = this.#params.capture;
+    // A stopped task has no mappings, so it needs no flush.
+    let flushedAt = clock.nowMs();
+    const prepare = (signal: AbortSignal): Promise<unknown> =>
+      allEnded(this.#parts.map(({ series, directory }) => series.markChanges(directory, signal)));
+    const read = (signal: AbortSignal, isLive = false): Promise<unknown> =>
+      allEnded(
+        this.#parts.map(({ series, directory }) => series.addOriginal(directory, flushedAt, isLive, signal)),
+      );
+    const passes = async (signal: AbortSignal): Promise<void> => {
+      for (let left = { stop: 0, live: 1, pause: LIVE_PASSES_MAX }[mode]; left > 0; left--) {
+        flushedAt = clock.nowMs();
+        await this.#flush(signal);
+        await prepare(signal);
+        await read(signal, true);
+        if (clock.nowMs() - flushedAt < maxPauseMs) break;
+      }
+      const advice =
+        'raise max_pause in x-capture, keep volumes on a file system with reflinks (XFS, btrfs), or write a dump in a pre_backup hook and use the mode live';
+      if (mode !== 'live') await this.#whileQuiet(signal, { prepare, read, advice });
+    };
+    await this.#withSeries(mode === 'live', [], outer, (signal) =>
+      this.#withHooks(signal, () => passes(signal)),
+    );
+  }
+
+  async #flush(signal: AbortSignal): Promise<void> {
+    for (const { directory } of this.#sources) await syncFileSystem(directory, signal);
+  }
+
+  #sets(): VolumeSet[] {
+    const { storeOf, pausesOf } = this.#context;
+    return [...Map.groupBy(this.#parts, ({ item }) => item.volume.runtime)].map(([runtime, volumes]) => ({
+      store: storeOf(runtime),
+      pauses: pausesOf(runtime),
+      volumes,
+    }));
+  }
+
+  async #whileQuiet(signal: AbortSignal, work: QuietWork): Promise<void> {
+    this.#pausedMs += await whileQuiet(this.#sets(), this.#params.capture, work, {
+      clock: this.#context.clock,
+      signal,
+    });
+  }
+
+  async #withHooks(signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+    if (!this.#params.runsHooks) return await work();
+    const { runHooks } = this.#context;
+    const users = await Promise.all(this.#sets().map(({ store, volumes }) => store.users(volumes, signal)));
+    const begun: string[] = [];
+    try {
+      for (const taskId of new Set(users.flat().map((user) => user.taskId))) {
+        begun.unshift(taskId);
+        const [failure] = await runHooks(taskId, 'preBackup', signal);
+        signal.throwIfAborted();
+        if (failure !== undefined) throw failedPrecondition(failure);
+      }
+      await work();
+    } finally {
+      for (const taskId of begun) this.#warnings.push(...(await runHooks(taskId, 'postBackup', NEVER)));
+    }
+  }
+}
+
+async function hasReflinks(directory: string): Promise<boolean> {
+  const probe = join(directory, 'probe');
+  await writeFile(probe, 'probe');
+  return await copyFile(probe, `${probe}.clone`, constants.COPYFILE_FICLONE_FORCE).then(
+    () => true,
+    () => false,
+  );
+}

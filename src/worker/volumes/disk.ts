@@ -1,0 +1,98 @@
+/** Work on whole directory trees. coreutils and findutils do it: they follow no link, and keep the daemon's memory flat. */
+import { spawn } from 'node:child_process';
+import { lstat, opendir, statfs } from 'node:fs/promises';
+import { type Clock, sleep } from '../../base/clock.ts';
+import { ignoreMissing, SwarmdError } from '../../base/errors.ts';
+import { formatBytes } from '../../model/quantities.ts';
+import { RESERVED_BYTES } from '../verified-files.ts';
+
+export const TOOLS_PATH = '/usr/local/bin:/usr/bin:/bin:/run/current-system/sw/bin';
+/** For cleaning up, which an aborted step must still do. */
+export const NEVER: AbortSignal = new AbortController().signal;
+const OUTPUT_MAX = 4_096;
+const ROOM_POLL_MS = 100;
+
+/** Settles only when the program has exited. `isLenient` accepts any exit code. */
+export async function runTool(
+  [program, ...args]: readonly [string, ...string[]],
+  signal: AbortSignal,
+  isLenient = false,
+): Promise<string> {
+  signal.throwIfAborted();
+  const env = { PATH: TOOLS_PATH, LC_ALL: 'C' };
+  const child = spawn(program, args, { cwd: '/', env, signal, stdio: ['ignore', 'pipe', 'pipe'] });
+  let [output, errors] = ['', ''];
+  child.stdout.on('data', (chunk) => (output = (output + String(chunk)).slice(0, OUTPUT_MAX)));
+  child.stderr.on('data', (chunk) => (errors = (errors + String(chunk)).slice(0, OUTPUT_MAX)));
+  child.on('error', ({ message }) => (errors = message));
+  const code = await new Promise((resolve) => child.on('close', resolve));
+  signal.throwIfAborted();
+  if (code === 0 || isLenient) return output;
+  throw new SwarmdError('RUNTIME', `${program} failed: ${errors.split('\n')[0]}`);
+}
+
+/** Null if nothing is there. */
+export async function inodeOf(path: string): Promise<string | null> {
+  return (await lstat(path, { bigint: true }).catch(ignoreMissing))?.ino.toString() ?? null;
+}
+
+export async function isEmpty(path: string): Promise<boolean> {
+  await using directory = await opendir(path).catch(ignoreMissing);
+  return directory === undefined || (await directory.read()) === null;
+}
+
+export async function removeTree(path: string): Promise<void> {
+  if ((await inodeOf(path)) !== null) await runTool(['rm', '-rf', '--one-file-system', path], NEVER);
+}
+
+export async function syncFileSystem(path: string, signal: AbortSignal): Promise<void> {
+  await runTool(['sync', '-f', path], signal);
+}
+
+/** Files may vanish meanwhile, and a missing directory has no bytes. */
+export async function usedBytes(path: string, signal: AbortSignal): Promise<number> {
+  return (Number.parseInt(await runTool(['du', '-skx', path], signal, true), 10) || 0) * 1_024;
+}
+
+/** The free bytes, less a reserve for the tasks, which is a tenth of a small file system. */
+export async function roomBytes(path: string): Promise<number> {
+  const { bavail, blocks, bsize } = await statfs(path);
+  return Math.max(0, bavail * bsize - Math.min(RESERVED_BYTES, Math.ceil((blocks * bsize) / 10)));
+}
+
+export async function requireRoom(path: string, neededBytes: number, purpose: string): Promise<void> {
+  const room = await roomBytes(path);
+  if (room > Math.max(0, neededBytes)) return;
+  const amount =
+    neededBytes > 0
+      ? `has ${formatBytes(room)} to spare, and ${formatBytes(neededBytes)} are needed`
+      : 'is nearly full';
+  throw new SwarmdError(
+    'RESOURCE_EXHAUSTED',
+    `not enough room ${purpose}: the disk of ${path} ${amount}; free some space there`,
+  );
+}
+
+/** Aborts `work` before it fills a disk. */
+export async function withinRoom<T>(
+  paths: readonly string[],
+  purpose: string,
+  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const abort = new AbortController();
+  const watch = async (): Promise<void> => {
+    for (;;) {
+      for (const path of paths) await requireRoom(path, 0, purpose);
+      await sleep(clock, ROOM_POLL_MS, abort.signal);
+    }
+  };
+  watch().catch((error: unknown) => abort.abort(error));
+  try {
+    return await work(AbortSignal.any([signal, abort.signal]));
+  } catch (error) {
+    throw abort.signal.aborted ? abort.signal.reason : error;
+  } finally {
+    abort.abort();
+  }
+}

@@ -1,0 +1,78 @@
+/** What a node must remember of its volumes through a crash. One file, so that one write commits an activation. */
+import { mkdir, readFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { syncDirectory, writeFileAtomically } from '../../base/durable-files.ts';
+import { ignoreMissing } from '../../base/errors.ts';
+import { Semaphore } from '../../base/semaphore.ts';
+import type { VolumeRef } from '../../model/volumes/steps.ts';
+import { decodeWorkerFile, encodeWorkerFile } from '../store.ts';
+import { NEVER } from './disk.ts';
+import type { Epochs } from './step-server.ts';
+
+/** The inode tells whether it has happened. */
+export interface Rename {
+  readonly from: string;
+  readonly to: string;
+  readonly inode: string;
+}
+
+/** How to undo an activation that is not committed. */
+export interface Journal {
+  readonly created: readonly Pick<VolumeRef, 'name' | 'runtime'>[];
+  readonly renames: readonly Rename[];
+}
+
+interface Content {
+  /** By volume id. `keptAs` is present while the data that was activated for the epoch is in place. */
+  readonly volumes: Readonly<Record<string, { readonly epoch: number; readonly keptAs?: readonly string[] }>>;
+  readonly journal: Journal | null;
+}
+
+export class Ledger implements Epochs {
+  readonly #path: string;
+  readonly #writes = new Semaphore(1);
+  #content: Content;
+
+  static async open(path: string): Promise<Ledger> {
+    await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+    await syncDirectory(dirname(dirname(path)));
+    const text = await readFile(path, 'utf8').catch(ignoreMissing);
+    return new Ledger(
+      path,
+      text === undefined ? { volumes: {}, journal: null } : (decodeWorkerFile(path, text) as Content),
+    );
+  }
+
+  private constructor(path: string, content: Content) {
+    this.#path = path;
+    this.#content = content;
+  }
+
+  get journal(): Journal | null {
+    return this.#content.journal;
+  }
+
+  epochOf(volumeId: string): number {
+    return this.#content.volumes[volumeId]?.epoch ?? 0;
+  }
+
+  /** The result of the activation for this epoch, if there was one. */
+  activated({ id, epoch }: VolumeRef): readonly string[] | undefined {
+    return this.epochOf(id) === epoch ? this.#content.volumes[id]?.keptAs : undefined;
+  }
+
+  async raise(volumes: readonly VolumeRef[]): Promise<void> {
+    for (const { id, epoch } of volumes)
+      if (epoch > this.epochOf(id)) await this.write({ volumes: { [id]: { epoch } } });
+  }
+
+  /** Other volumes keep their entries. */
+  write(change: Partial<Content>): Promise<void> {
+    return this.#writes.run(NEVER, async () => {
+      const next = { ...this.#content, ...change, volumes: { ...this.#content.volumes, ...change.volumes } };
+      await writeFileAtomically(this.#path, encodeWorkerFile(next));
+      this.#content = next;
+      await syncDirectory(dirname(this.#path));
+    });
+  }
+}

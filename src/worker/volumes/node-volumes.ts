@@ -1,0 +1,273 @@
+/**
+ * A node's side of volume operations. Its files are in `<dataDir>/volume-data`: the ledger, the lists of what is paused,
+ * and a directory for each volume with its repositories.
+ */
+import { join } from 'node:path';
+import { timeLimit } from '../../base/abort.ts';
+import { type Clock, sleep } from '../../base/clock.ts';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { StepHandlers, Steps, VolumeRef } from '../../model/volumes/steps.ts';
+import type { BackupHooks } from '../tasks/hooks.ts';
+import { Capture } from './capture/capture.ts';
+import { Pauses } from './capture/pause.ts';
+import { removeTree, requireRoom, roomBytes, syncFileSystem, usedBytes, withinRoom } from './disk.ts';
+import { Ledger } from './ledger.ts';
+import { adoptRepository, Mirror, type MirrorDependencies, ownRepository } from './mirror.ts';
+import { Restic } from './restic/restic.ts';
+import { type OnProgress, serialized, type StepRunner, volumesOf } from './step-server.ts';
+import { engineStore } from './stores/engine.ts';
+import { processStore } from './stores/process.ts';
+import type { StoredVolume, StoreOf, VolumeStore } from './stores/types.ts';
+import { VolumeSwitch } from './switch.ts';
+
+const RECOVERY_RETRY_MS = 2_000;
+
+type RuntimeName = VolumeRef['runtime'];
+
+export interface NodeVolumesDependencies extends Pick<MirrorDependencies, 'connect' | 'admit'> {
+  readonly dataDir: string;
+  /** For its own files. */
+  readonly root: string;
+  readonly engineHost: string | null;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly runHooks: BackupHooks;
+  /** Volumes were created or removed. It must not reject. */
+  onChange(): Promise<void>;
+}
+
+interface RuntimeVolumes {
+  readonly store: VolumeStore;
+  readonly pauses: Pauses;
+  /** The removal of an earlier daemon's scratch directories. */
+  swept: Promise<void> | null;
+}
+
+export class NodeVolumes {
+  readonly mirror: Mirror;
+  readonly #dependencies: NodeVolumesDependencies;
+  readonly #restic: Restic;
+  readonly #switch: VolumeSwitch;
+  readonly #runner: StepRunner;
+  readonly #runtimes = new Map<RuntimeName, RuntimeVolumes>();
+  /** By volume id. No staging directory outlives the daemon. */
+  readonly #staged = new Map<string, { readonly snapshot: string; readonly directory: string }>();
+  readonly #running = new Set<Promise<unknown>>();
+  readonly #abort = new AbortController();
+  readonly #storeOf: StoreOf = (runtime) => this.#runtime(runtime).store;
+  readonly #homeOf = (volumeId: string): string => join(this.#dependencies.root, 'volumes', volumeId);
+  readonly #repositoriesOf = (volumeId: string): string => join(this.#homeOf(volumeId), 'repositories');
+
+  /** Resolves once tasks may mount volumes. The rest of the recovery from a crash goes on in the background. */
+  static async open(dependencies: NodeVolumesDependencies): Promise<NodeVolumes> {
+    const volumes = new NodeVolumes(dependencies, await Ledger.open(join(dependencies.root, 'ledger.json')));
+    await volumes.#switch.undoRenames();
+    for (const runtime of volumes.#runtimes.keys()) void volumes.#track(volumes.#keepRecovering(runtime, 0));
+    return volumes;
+  }
+
+  private constructor(dependencies: NodeVolumesDependencies, ledger: Ledger) {
+    const { dataDir, root, engineHost, clock } = dependencies;
+    this.#dependencies = dependencies;
+    const add = (runtime: RuntimeName, store: VolumeStore): void => {
+      const onStuck = (): void => void this.#track(this.#keepRecovering(runtime, RECOVERY_RETRY_MS));
+      this.#runtimes.set(runtime, {
+        store,
+        pauses: new Pauses(join(root, 'paused', runtime), store, onStuck),
+        swept: null,
+      });
+    };
+    add('process', processStore(dataDir));
+    if (engineHost !== null) add('docker', engineStore(engineHost, dataDir, dependencies));
+    this.#restic = new Restic({ directory: join(dataDir, 'restic'), dockerHost: engineHost, clock });
+    this.mirror = new Mirror({ ...dependencies, directoryOf: this.#repositoriesOf });
+    this.#switch = new VolumeSwitch(ledger, this.#storeOf, clock);
+    this.#runner = serialized(this.#handlers(), ledger);
+  }
+
+  readonly run: StepRunner = async (request, signal, onProgress) => {
+    // A standby copy needs no runtime.
+    if (request.step !== 'pull')
+      for (const { runtime } of volumesOf(request))
+        if (this.#runtimes.has(runtime)) await this.#recover(runtime);
+    return await this.#track(
+      this.#runner(request, AbortSignal.any([signal, this.#abort.signal]), onProgress),
+    );
+  };
+
+  /** Aborts the steps, and waits until their writers run again. Repositories stay: one may be the last copy. */
+  async stop(): Promise<void> {
+    this.#abort.abort(new SwarmdError('UNAVAILABLE', 'the node is stopping'));
+    await Promise.allSettled(this.#running);
+  }
+
+  /** For a node that leaves, after {@link stop}. */
+  async removeScratch(): Promise<void> {
+    await this.#switch.recover();
+    for (const { store } of this.#runtimes.values()) await store.removeScratch();
+  }
+
+  #track<T>(work: Promise<T>): Promise<T> {
+    this.#running.add(work);
+    return work.finally(() => this.#running.delete(work));
+  }
+
+  #runtime(runtime: RuntimeName): RuntimeVolumes {
+    const found = this.#runtimes.get(runtime);
+    if (found === undefined) throw failedPrecondition('the node has no container engine');
+    return found;
+  }
+
+  async #recover(runtime: RuntimeName): Promise<void> {
+    const own = this.#runtime(runtime);
+    await own.pauses.resumeAbandoned();
+    await this.#switch.recover();
+    own.swept ??= own.store.removeScratch().catch((error: unknown) => {
+      own.swept = null;
+      throw error;
+    });
+    await own.swept;
+  }
+
+  async #keepRecovering(runtime: RuntimeName, firstDelayMs: number): Promise<void> {
+    const { clock, log } = this.#dependencies;
+    const { signal } = this.#abort;
+    for (
+      let delayMs = firstDelayMs;
+      !signal.aborted;
+      delayMs = Math.min(60_000, delayMs + RECOVERY_RETRY_MS)
+    ) {
+      try {
+        await sleep(clock, delayMs, signal);
+        return await this.#recover(runtime);
+      } catch (error) {
+        log.debug('cannot clean up after volume operations yet', { runtime, error: errorMessage(error) });
+      }
+    }
+  }
+
+  #handlers(): StepHandlers {
+    const { root, clock, onChange } = this.#dependencies;
+    const restic = this.#restic;
+    const context = {
+      ...this.#dependencies,
+      restic,
+      storeOf: this.#storeOf,
+      homeOf: this.#homeOf,
+      pausesOf: (runtime: RuntimeName) => this.#runtime(runtime).pauses,
+    };
+    return {
+      capture: (params, signal, onProgress) => new Capture(params, { ...context, onProgress }).run(signal),
+      upload: async ({ item: { volume, key, remote }, snapshot }, signal, onProgress) => {
+        const local = { directory: ownRepository(this.#repositoriesOf(volume.id)), password: key };
+        const options = { mayCreate: remote.mayCreate, isWriter: true, signal, onProgress };
+        try {
+          return { snapshot: await restic.copy(local, remote, snapshot, options) };
+        } catch (error) {
+          if (hasCode(error, 'CORRUPT')) await removeTree(local.directory);
+          throw error;
+        }
+      },
+      pull: async (params, signal, onProgress) => {
+        await withinRoom([root], `for a copy of volume ${params.volume.name}`, { clock, signal }, (inner) =>
+          this.mirror.pull(params, inner, onProgress),
+        );
+        return null;
+      },
+      stage: (params, signal, onProgress) => this.#stage(params, signal, onProgress),
+      activate: async ({ items }, signal) => {
+        const staged = items.map(({ volume, snapshot }) => {
+          const found = this.#staged.get(volume.id);
+          return { volume, directory: found?.snapshot === snapshot ? found.directory : null };
+        });
+        const result = await this.#switch.activate(staged, signal);
+        if ('keptAs' in result) for (const { volume } of items) await this.#unstage(volume);
+        await onChange();
+        return result;
+      },
+      setAside: async ({ volume }, signal) => {
+        const keptAs = await this.#switch.setAside(volume, signal);
+        await onChange();
+        return { keptAs };
+      },
+      discard: async ({ volume, keepsRepository }) => {
+        await this.#unstage(volume);
+        if (!keepsRepository) await removeTree(this.#homeOf(volume.id));
+        return null;
+      },
+      forget: async ({ remote, snapshots, isWriter }, signal, onProgress) => {
+        await restic.forget(remote, snapshots, { prunes: true, isWriter, signal, onProgress });
+        return null;
+      },
+      verify: async ({ remote, snapshots, isWriter }, signal, onProgress) => ({
+        damage: await restic.check(remote, snapshots, { isWriter, signal, onProgress }),
+      }),
+      measure: (params, signal) => this.#measure(params, signal),
+    };
+  }
+
+  async #stage(
+    { volume, source, snapshot, sizeBytes }: Steps['stage']['params'],
+    signal: AbortSignal,
+    onProgress: OnProgress,
+  ): Promise<null> {
+    await this.#switch.findReplaceable(volume, signal);
+    const repository =
+      'key' in source
+        ? {
+            directory: await adoptRepository(this.#repositoriesOf(volume.id), snapshot),
+            password: source.key,
+          }
+        : source;
+    const base = this.#staged.get(volume.id)?.snapshot;
+    this.#staged.delete(volume.id);
+    const purpose = `for the data of volume ${volume.name}`;
+    try {
+      const scratch = await this.#storeOf(volume.runtime).scratch(volume.id);
+      const directory = join(scratch, 'data');
+      if (base === undefined) await requireRoom(scratch, sizeBytes, purpose);
+      await withinRoom([scratch], purpose, { clock: this.#dependencies.clock, signal }, (inner) =>
+        this.#restic.restore(repository, snapshot, directory, { signal: inner, onProgress, base }),
+      );
+      await syncFileSystem(directory, signal);
+      this.#staged.set(volume.id, { snapshot, directory });
+      return null;
+    } catch (error) {
+      // If this fails too, `discard` or the next daemon removes it.
+      await this.#unstage(volume).catch(() => {});
+      throw error;
+    }
+  }
+
+  async #unstage({ id, runtime }: VolumeRef): Promise<void> {
+    this.#staged.delete(id);
+    await this.#runtimes.get(runtime)?.store.removeScratch(id);
+  }
+
+  async #measure(
+    { names, withinMs }: Steps['measure']['params'],
+    signal: AbortSignal,
+  ): Promise<Steps['measure']['result']> {
+    const found = new Map<string, StoredVolume>();
+    let freeBytes: number | null = null;
+    // The engine comes last, and so counts if it answers.
+    for (const { store } of this.#runtimes.values()) {
+      const root = await store.root(signal).catch(() => null);
+      if (root === null) continue;
+      freeBytes = await roomBytes(root).catch(() => null);
+      for (const name of names) {
+        const volume = await store.find(name, signal);
+        if (volume !== null) found.set(name, volume);
+      }
+    }
+    using limit = timeLimit(this.#dependencies.clock, withinMs, undefined, signal);
+    const volumes = [];
+    for (const { name, directory, unmovable } of found.values()) {
+      const sizeBytes =
+        directory === null ? null : await usedBytes(directory, limit.signal).catch(() => null);
+      volumes.push({ name, sizeBytes, ...(unmovable === undefined ? {} : { unmovable }) });
+    }
+    return { volumes, freeBytes };
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * The volumes of an engine on this machine. Scratch directories are volumes too: only that puts them on the right file
+ * system wherever the engine keeps its data.
+ */
+import { hash } from 'node:crypto';
+import { once } from 'node:events';
+import { access, chmod, realpath } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { dirname, isAbsolute, join } from 'node:path';
+import type { Clock } from '../../../base/clock.ts';
+import { failedPrecondition, hasCode } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { TaskId } from '../../../model/ids.ts';
+import type { Labels } from '../../../model/meta.ts';
+import { parseShape } from '../../core/pod.ts';
+import { requestText } from '../../images/engine.ts';
+import { POD_LABEL, TASK_LABEL } from '../../runtime/docker/container-options.ts';
+import { DockerContainers } from '../../runtime/docker/containers.ts';
+import { DockerEngine, engineAddress } from '../../runtime/docker/engine.ts';
+import { SUBPATHS_ROOT } from '../../runtime/docker/storage/host-mounts.ts';
+import { DockerVolumes, type EngineVolume, SCRATCH_VOLUME_PREFIX } from '../../runtime/docker/volumes.ts';
+import { isWithin } from '../../runtime/process/sandbox/hidden-paths.ts';
+import { isEmpty, NEVER, removeTree } from '../disk.ts';
+import type { StoredVolume, VolumeStore, VolumeUser } from './types.ts';
+
+interface Container {
+  readonly Id: string;
+  readonly Names: readonly string[];
+  readonly Labels: Labels;
+  readonly Mounts: readonly { readonly Name?: string; readonly Source: string; readonly RW: boolean }[];
+}
+
+const titleOf = ({ Names, Id }: Container): string => `container ${Names[0]?.slice(1) ?? Id}`;
+
+async function stored(volume: EngineVolume, isOnThisMachine: boolean): Promise<StoredVolume> {
+  const { Name: name, Driver, Mountpoint = '' } = volume;
+  const { device = '', o = '' } = volume.Options ?? {};
+  const base = { name, labels: volume.Labels ?? {} };
+  const unreadable = (unmovable: string): StoredVolume => ({ ...base, directory: null, unmovable });
+  if (Driver !== 'local') return unreadable(`the plugin ${Driver} keeps its data`);
+  const isBind = isAbsolute(device) && o.split(',').some((one) => /^r?bind$/.test(one));
+  if (device !== '' && !isBind) return unreadable('its driver options mount another file system');
+  const isVisible = await access(dirname(Mountpoint)).then(
+    () => isOnThisMachine,
+    () => false,
+  );
+  if (!isVisible)
+    return unreadable("swarmd cannot reach the engine's files; run it as root on the engine's machine");
+  if (isBind)
+    return {
+      ...base,
+      directory: await realpath(device).catch(() => null),
+      unmovable: `its driver options bind ${device}`,
+    };
+  const hasOptions = Object.keys(volume.Options ?? {}).length > 0;
+  return { ...base, directory: Mountpoint, ...(hasOptions && { unmovable: 'it has driver options' }) };
+}
+
+/** A container that binds a parent directory, as monitoring agents do, is not taken for a user. */
+function asUser(container: Container, volumes: readonly StoredVolume[]): VolumeUser[] {
+  const { Id: id, Labels: labels, Mounts } = container;
+  const mounts = Mounts.filter(({ Name, Source }) =>
+    volumes.some(
+      ({ name, directory }) =>
+        Name === name || (directory !== null && isAbsolute(Source) && isWithin(directory, Source)),
+    ),
+  );
+  if (mounts.length === 0) return [];
+  const subpaths = Mounts.filter(({ Source }) => Source.startsWith(`${SUBPATHS_ROOT}/`));
+  const member = (labels[TASK_LABEL] ?? '') as TaskId;
+  const taskId = parseShape(labels[POD_LABEL], member)?.taskId ?? member;
+  return [{ id, taskId, title: titleOf(container), writes: [...mounts, ...subpaths].some(({ RW }) => RW) }];
+}
+
+export function engineStore(
+  host: string,
+  dataDir: string,
+  { clock, log }: { readonly clock: Clock; readonly log: Logger },
+): VolumeStore {
+  // It is never started, so it follows no events.
+  const engine = new DockerEngine(host, { clock, log, labels: [], onEvent() {}, onConnected() {} });
+  const [volumes, containers] = [new DockerVolumes(engine), new DockerContainers(engine)];
+  const { socketPath = '' } = engineAddress(host);
+  const prefix = `${SCRATCH_VOLUME_PREFIX}${hash('sha256', dataDir).slice(0, 8)}-`;
+  const remove = (path: string): Promise<unknown> =>
+    requestText(host, 'DELETE', path, NEVER).catch((error: unknown) => {
+      if (!hasCode(error, 'NOT_FOUND')) throw error;
+    });
+  /** The engine refuses a change that is needless, or whose container has ended. */
+  const setPaused = async (id: string, isPaused: boolean): Promise<void> => {
+    try {
+      await engine.json('POST', `/containers/${id}/${isPaused ? 'pause' : 'unpause'}`, NEVER);
+    } catch (error) {
+      const state = (await containers.inspect(id, NEVER))?.State;
+      if (state?.Status === (isPaused ? 'running' : 'paused')) throw error;
+    }
+  };
+  const store: VolumeStore = {
+    async find(name, signal) {
+      const found = await volumes.find(encodeURIComponent(name), signal);
+      return found && (await stored(found, socketPath !== ''));
+    },
+    async create(name, labels) {
+      await volumes.create(name, labels, NEVER);
+      const { directory = null, unmovable } = (await store.find(name, NEVER)) ?? {};
+      if (directory !== null && unmovable === undefined) return directory;
+      throw failedPrecondition(`cannot fill volume ${name}: ${unmovable ?? 'another program removed it'}`);
+    },
+    async release(name, signal) {
+      const all = await engine.json<Container[]>('GET', '/containers/json?all=1', signal);
+      const holders = all.filter(({ Mounts }) => Mounts.some(({ Name }) => Name === name));
+      const foreign = holders.find((one) => one.Labels[TASK_LABEL] === undefined);
+      if (foreign !== undefined)
+        throw failedPrecondition(
+          `the stopped ${titleOf(foreign)} still has volume ${name}; remove that container`,
+        );
+      for (const { Id } of holders) await remove(`/containers/${Id}`);
+    },
+    async removeIfEmpty(name) {
+      const directory = (await store.find(name, NEVER))?.directory ?? null;
+      if (directory !== null && (await isEmpty(directory))) await remove(`/volumes/${name}`);
+    },
+    async scratch(key) {
+      const directory = await store.create(prefix + key, {});
+      await chmod(directory, 0o700);
+      return directory;
+    },
+    async removeScratch(key) {
+      const all =
+        key === undefined
+          ? (await engine.json<{ Volumes: EngineVolume[] | null }>('GET', '/volumes', NEVER)).Volumes
+          : [await volumes.find(prefix + key, NEVER)];
+      for (const one of all ?? []) {
+        if (one === null || !one.Name.startsWith(prefix)) continue;
+        // The engine blocks calls about other volumes while it deletes files.
+        const { directory, unmovable } = await stored(one, socketPath !== '');
+        if (directory !== null && unmovable === undefined) await removeTree(join(directory, 'data'));
+        await remove(`/volumes/${one.Name}`);
+      }
+    },
+    root: async (signal) =>
+      join((await engine.json<{ DockerRootDir: string }>('GET', '/info', signal)).DockerRootDir, 'volumes'),
+    users: async (wanted, signal) =>
+      (await engine.json<Container[]>('GET', '/containers/json', signal)).flatMap((one) =>
+        asUser(one, wanted),
+      ),
+    async unpaused(users, signal) {
+      const found = await Promise.all(users.map(({ id }) => containers.inspect(id, signal)));
+      return found.flatMap((one) => (one?.State.Status === 'running' ? one.Id : []));
+    },
+    pause: (id) => setPaused(id, true),
+    resume: (id) => setPaused(id, false),
+    async connect(signal) {
+      const socket = connect(socketPath).on('error', () => {});
+      try {
+        // The engine closes a connection that never had a request.
+        socket.write('HEAD /_ping HTTP/1.1\r\nHost: docker\r\n\r\n');
+        await engine.call('ping', signal, (inner) => once(socket, 'data', { signal: inner }));
+        return socket.pause();
+      } catch (error) {
+        socket.destroy();
+        throw error;
+      }
+    },
+  };
+  return store;
+}

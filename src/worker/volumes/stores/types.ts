@@ -1,0 +1,53 @@
+/** What the steps need from the runtime that has a volume. */
+import type { Socket } from 'node:net';
+import type { Labels } from '../../../model/meta.ts';
+import type { VolumeRef } from '../../../model/volumes/steps.ts';
+
+export interface StoredVolume {
+  readonly name: string;
+  readonly labels: Labels;
+  /** Null if the daemon cannot read its files. */
+  readonly directory: string | null;
+  /** Why its directory cannot be replaced, or read. */
+  readonly unmovable?: string;
+}
+
+export type ReadableVolume = StoredVolume & { readonly directory: string };
+
+/** A running container or process task that mounts a volume. */
+export interface VolumeUser {
+  readonly id: string;
+  /** For messages, such as `container web`. */
+  readonly title: string;
+  /** '' if it is no task. */
+  readonly taskId: string;
+  readonly writes: boolean;
+}
+
+/** A paused container, or a stopped process, as one line that says how to resume it. */
+export type PauseEntry = string;
+
+export interface VolumeStore {
+  find(name: string, signal: AbortSignal): Promise<StoredVolume | null>;
+  /** Returns the directory. The volume may exist. */
+  create(name: string, labels: Labels): Promise<string>;
+  /** Removes the stopped tasks that keep a volume from being removed. Fails if something else does. */
+  release(name: string, signal: AbortSignal): Promise<void>;
+  removeIfEmpty(name: string): Promise<void>;
+  /** Creates a directory on the volumes' file system, for a clone or for staging. */
+  scratch(key: string): Promise<string>;
+  /** Without a key, removes all. */
+  removeScratch(key?: string): Promise<void>;
+  /** A directory on the volumes' file system. */
+  root(signal: AbortSignal): Promise<string>;
+  users(volumes: readonly StoredVolume[], signal: AbortSignal): Promise<VolumeUser[]>;
+  /** What of these users is not paused. */
+  unpaused(users: readonly VolumeUser[], signal: AbortSignal): Promise<PauseEntry[]>;
+  pause(entry: PauseEntry): Promise<void>;
+  /** Succeeds if it runs, or has ended. */
+  resume(entry: PauseEntry): Promise<void>;
+  /** A connection on which the pause's watchdog can resume containers. */
+  connect?(signal: AbortSignal): Promise<Socket>;
+}
+
+export type StoreOf = (runtime: VolumeRef['runtime']) => VolumeStore;

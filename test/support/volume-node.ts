@@ -1,0 +1,33 @@
+/** A node's volume steps as a program that tests can kill. It takes a data directory and an engine, and requests by IPC. */
+import { appendFileSync, existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { systemClock } from '../../src/base/clock.ts';
+import { errorMessage } from '../../src/base/errors.ts';
+import { silentLogger } from '../../src/base/log.ts';
+import type { StepRequest } from '../../src/model/volumes/steps.ts';
+import { NodeVolumes } from '../../src/worker/volumes/node-volumes.ts';
+
+const [dataDir = '', engineHost = ''] = process.argv.slice(2);
+const alone = (): Promise<never> => Promise.reject(new Error('there is no other node'));
+const opened = NodeVolumes.open({
+  dataDir,
+  engineHost,
+  root: join(dataDir, 'volume-data'),
+  clock: systemClock(),
+  log: silentLogger,
+  connect: alone,
+  admit: alone,
+  onChange: () => Promise.resolve(),
+  async runHooks(_taskId, hook) {
+    appendFileSync(join(dataDir, 'hooks'), `${hook}\n`);
+    return existsSync(join(dataDir, hook)) ? [`${hook} failed`] : [];
+  },
+});
+process.on('message', (request: StepRequest) => {
+  opened
+    .then((volumes) => volumes.run(request, new AbortController().signal, () => {}))
+    .then(
+      (result) => process.send?.({ result }),
+      (error: unknown) => process.send?.({ error: errorMessage(error) }),
+    );
+});
