@@ -3,6 +3,7 @@
  * Invariant: the addresses it probes come from the managers, never from a client of the API. The handlers are served only on
  * connections that this node opened to a manager.
  */
+import { join } from 'node:path';
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { systemClock } from '../base/clock.ts';
@@ -53,7 +54,9 @@ export async function examineDaemonHost(
 ): Promise<NodeExamination> {
   // Loaded on demand: most daemons are never examined.
   const { examineHost } = await import('../host/doctor/observe-host.ts');
-  return await examineHost(
+  const { probeRestic } = await import('../worker/volumes/restic/probe.ts');
+  const restic = probeRestic({ directory: join(dataDir, 'restic'), dockerHost: engineHost }, clock, signal);
+  const host = await examineHost(
     {
       dataDir,
       engineHost,
@@ -64,6 +67,7 @@ export async function examineDaemonHost(
     },
     signal,
   );
+  return { ...host, checks: [...host.checks, await restic] };
 }
 
 /** Adds the calls of the leader's `cluster.doctor` to the handlers of a connection to a manager. */

@@ -236,6 +236,21 @@ const checks = {
       'docker-compose 5: export PATH="$(.ci/fetch-conda docker-compose 5):$PATH"',
     ),
   ],
+  restic: [
+    root,
+    namespaces,
+    commands([{ command: 'python3', from: 'python3' }]),
+    condition(
+      (machine) => machine.hasCommand('restic'),
+      'restic 0.18: export PATH="$(.ci/fetch-conda restic 0.18):$PATH"',
+    ),
+  ],
+  s3: [
+    condition(
+      (machine) => machine.hasCommand('weed'),
+      'SeaweedFS: export PATH="$(.ci/fetch-conda weed 4 seaweedfs):$PATH"',
+    ),
+  ],
   postgres: [
     condition(
       (machine) => machine.hasFile(`${POSTGRES_HOME}/bin/postgres`),

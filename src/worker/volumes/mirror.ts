@@ -5,7 +5,7 @@
  * unchanged files with the earlier ones as hard links. It is built in `incoming`. The node captures into `repository`.
  * Invariants: a pull changes no repository, and deletes one only as a whole; a copy gets its name once it is on disk.
  */
-import { hash, randomInt, randomUUID } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { link, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -158,7 +158,7 @@ export class Mirror {
     const missing: RepositoryFile[] = [];
     for (const file of files) {
       signal.throwIfAborted();
-      const scrubs = randomInt(allBytes + 1) < SCRUB_BYTES;
+      const scrubs = Math.random() * allBytes < SCRUB_BYTES;
       if (file.path === 'config' || !(await reuse(file, earlier, incoming, scrubs))) missing.push(file);
     }
     const totalBytes = sumBytes(missing);

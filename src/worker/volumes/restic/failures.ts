@@ -8,7 +8,7 @@ import { EXIT_REFUSED, EXIT_UNAVAILABLE } from './confine.ts';
 /** How long one request to a target may keep failing. restic itself would retry for 15 minutes. */
 export const RETRY_MS_MAX = 20_000;
 
-const EXIT_INCOMPLETE = 3;
+export const EXIT_INCOMPLETE = 3;
 export const EXIT_NO_REPOSITORY = 10;
 const EXIT_LOCKED = 11;
 const EXIT_WRONG_PASSWORD = 12;
@@ -42,6 +42,10 @@ const CAUSES: readonly (readonly [ErrorCode, string, RegExp])[] = [
   ],
 ];
 
+/** A file was removed or replaced between two looks at it. */
+const RACE =
+  /(no such file or directory|not a directory|too many levels of symbolic links|changed type, refusing to archive|readlink .*: invalid argument)$/;
+
 export class Failures {
   readonly #secrets: readonly string[];
   /** The first few, and the last. */
@@ -50,6 +54,8 @@ export class Failures {
   readonly #failingSinceMs = new Map<string, number>();
   /** Whether restic should be stopped. */
   isHopeless = false;
+  /** Whether a file failed for another reason than that it was removed or replaced. */
+  hasUnreadableFile = false;
 
   constructor(secrets: readonly string[]) {
     this.#secrets = secrets.filter((secret) => secret !== '');
@@ -58,6 +64,7 @@ export class Failures {
   add(line: string, nowMs: number): void {
     if (this.isHopeless) return;
     const text = textOf(line);
+    if (line.startsWith('{"message_type":"error"') && !RACE.test(text)) this.hasUnreadableFile = true;
     const recovered = /^(\w+\(.*\)) operation successful after/.exec(text)?.[1];
     const [, request, reason = text] =
       /^(\w+\(.*\)) returned error, retrying after \S+ (.*)/.exec(text) ?? [];
@@ -82,10 +89,9 @@ export class Failures {
   }
 
   /** `exit` is a code or a signal's name. */
-  toError(repository: string, exit: number | string, wasConfined: boolean): SwarmdError {
+  toError(name: string, exit: number | string, wasConfined: boolean): SwarmdError {
     const said = this.#lines.join('; ') || `it ended with ${exit}`;
-    const error = (code: ErrorCode, text: string): SwarmdError =>
-      new SwarmdError(code, `repository ${repository}: ${text}`);
+    const error = (code: ErrorCode, text: string): SwarmdError => new SwarmdError(code, `${name}: ${text}`);
     if (exit === EXIT_REFUSED) return new SwarmdError('FAILED_PRECONDITION', said);
     if (exit === EXIT_NO_REPOSITORY)
       return error('NOT_FOUND', 'it does not exist; check that its disk is mounted and its address is right');

@@ -122,10 +122,12 @@ function s3Needs({ CA_CERTIFICATE: authority, ...keys }: Labels): Needs {
 
 function sftpNeeds({ user, host, port }: TargetAddress & { kind: 'sftp' }, credentials: Labels): Needs {
   return {
-    args: ['--option=sftp.args=-F /ssh/config'],
+    args: ['--option=sftp.command=sh /ssh/connect'],
     checks: [check('command -v ssh >/dev/null', "SFTP needs OpenSSH's client on this node", EXIT_REFUSED)],
     files: {
       '/ssh/config': `HostName ${host.replace(/^\[|\]$/g, '')}\nPort ${port}\nUser ${user}\n${SSH_CONFIG}`,
+      // restic can lose the error message of a command that exits at once.
+      '/ssh/connect': 'ssh -F /ssh/config -s target sftp || { sleep 1; exit 255; }',
       '/ssh/key': credentials['SSH_PRIVATE_KEY'] ?? '',
       '/ssh/known_hosts': credentials['SSH_KNOWN_HOSTS'] ?? '',
     },

@@ -23,8 +23,8 @@ import {
   repositoryNeeds,
   secretsOf,
 } from './repository.ts';
-import { runRestic } from './run.ts';
-import { CHANGES_MAX, markChanged, unlinkShared } from './staging.ts';
+import { requireConfinement, runRestic } from './run.ts';
+import { CHANGES_MAX, deleteSparse, markChanged, unlinkShared } from './staging.ts';
 
 export type { Repository };
 
@@ -42,10 +42,12 @@ export interface CreateOptions extends CallOptions {
 }
 
 export interface BackupOptions extends CreateOptions {
-  /** Files that look as they did in this snapshot are not read. Default: the latest. */
+  /** Files that look as they did in this snapshot are not read. If it is gone, all are. Default: the latest. */
   readonly parent?: string | undefined;
   /** For clones. Only the size and mtime then tell that a file has changed. */
   readonly ignoresInodes?: boolean | undefined;
+  /** Whether writers are running, so that files may vanish. */
+  readonly isLive?: boolean | undefined;
   readonly readsAll?: boolean | undefined;
   readonly tags?: readonly string[];
 }
@@ -71,6 +73,7 @@ interface Command {
   readonly access: Access;
   readonly source?: Repository | undefined;
   readonly volume?: Needs;
+  readonly isLive?: boolean | undefined;
   readonly activity?: string;
   onMessage?(message: Message): void;
 }
@@ -121,8 +124,7 @@ export class Restic {
     if (existsSync(this.#program)) return;
     const search = async (abort: AbortController): Promise<string> => {
       const program = await findRestic(this.#options, abort.signal);
-      const run = { program, root, needs: [{ args: ['version'] }], name: program, secrets: [] };
-      await runRestic(run, this.#options.clock, abort.signal);
+      await requireConfinement(program, root, this.#options.clock, abort.signal);
       return program;
     };
     this.#program = await this.#searches.join('', search, signal);
@@ -150,7 +152,7 @@ export class Restic {
     directory: string,
     options: BackupOptions,
   ): Promise<Omit<Captured, 'labels'>> {
-    const { parent, ignoresInodes, readsAll, tags = [] } = options;
+    const { parent, ignoresInodes, readsAll, isLive, tags = [] } = options;
     const args = ['backup', '/data', '--json', '--host=swarmd', ...tags.map((tag) => `--tag=${tag}`)];
     if (ignoresInodes) args.push('--ignore-inode');
     if (readsAll) args.push('--force');
@@ -160,7 +162,14 @@ export class Restic {
       if (message.message_type === 'summary') summary = message;
     };
     const volume = volumeNeeds(resolve(directory), '/data', 'ro');
-    await this.#write(repository, { args, access: 'write', volume, activity: 'reading', onMessage }, options);
+    const command: Command = { args, access: 'write', volume, isLive, activity: 'reading', onMessage };
+    try {
+      await this.#write(repository, command, options);
+    } catch (error) {
+      if (readsAll || parent === undefined || !hasCode(error, 'RUNTIME')) throw error;
+      if ((await this.snapshots(repository, options)).some(({ id }) => id === parent)) throw error;
+      return await this.backup(repository, directory, { ...options, readsAll: true });
+    }
     const { snapshot_id: snapshot = '', total_bytes_processed = 0, data_added_packed = 0 } = summary;
     if (!ID.test(snapshot)) throw new SwarmdError('RUNTIME', 'restic reported no snapshot');
     return { snapshot, sizeBytes: total_bytes_processed, addedBytes: data_added_packed };
@@ -207,6 +216,7 @@ export class Restic {
     await unlinkShared(directory, options.signal);
     const changed = base === undefined ? null : await this.#changedFiles(repository, base, snapshot, options);
     if (changed !== null && (await markChanged(directory, changed))) args.push('--overwrite=if-changed');
+    else await deleteSparse(directory, options.signal);
     const volume = volumeNeeds(resolve(directory), '/restore/data', 'rw');
     await this.#run(repository, { args, access: 'read', volume, activity: 'restoring' }, options);
   }
@@ -302,7 +312,7 @@ export class Restic {
   }
 
   async #run(repository: Repository, command: Command, { signal, onProgress }: CallOptions): Promise<void> {
-    const { args, access, source, volume = {}, activity } = command;
+    const { args, access, source, volume = {}, activity, isLive } = command;
     const needs = [
       { args: access === 'read' ? [...args, '--no-lock'] : args, env: { RESTIC_PROGRESS_FPS: '2' } },
       volume,
@@ -318,9 +328,9 @@ export class Restic {
     await this.ready(signal);
     const { clock, directory } = this.#options;
     // Of two repositories, that at a target is the one that fails.
-    const name = nameOf('directory' in repository ? (source ?? repository) : repository);
+    const name = `repository ${nameOf('directory' in repository ? (source ?? repository) : repository)}`;
     const secrets = [repository, source ?? repository].flatMap(secretsOf);
-    const run = { program: this.#program, root: join(directory, 'root'), name, secrets, onLine };
+    const run = { program: this.#program, root: join(directory, 'root'), name, secrets, isLive, onLine };
     const runWith = (cache: Needs): Promise<void> =>
       runRestic({ ...run, needs: [...needs, cache] }, clock, signal);
     if (!isOverNetwork(repository)) return await runWith({ args: ['--no-cache'] });

@@ -6,7 +6,7 @@ import { onAbort } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import { CONFINED, confinedCommand, EXIT_UNAVAILABLE, type Needs } from './confine.ts';
-import { Failures } from './failures.ts';
+import { EXIT_INCOMPLETE, Failures } from './failures.ts';
 
 /** For an interrupted restic to remove its lock. */
 const STOP_GRACE_MS = 2_000;
@@ -16,10 +16,25 @@ export interface Run {
   readonly program: string;
   readonly root: string;
   readonly needs: readonly Needs[];
-  /** The repository's, for errors. */
+  /** What errors start with. */
   readonly name: string;
   readonly secrets: readonly string[];
+  readonly isLive?: boolean | undefined;
   readonly onLine?: ((line: string) => void) | undefined;
+}
+
+/** Rejects unless the program runs under a root of its own. */
+export function requireConfinement(
+  program: string,
+  root: string,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  return runRestic(
+    { program, root, needs: [{ args: ['version'] }], name: program, secrets: [] },
+    clock,
+    signal,
+  );
 }
 
 export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Promise<void> {
@@ -70,5 +85,6 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
   timer.cancel();
   signal.throwIfAborted();
   exit ??= child.signalCode ?? child.exitCode ?? 1;
+  if (exit === EXIT_INCOMPLETE && run.isLive && !failures.hasUnreadableFile) exit = 0;
   if (exit !== 0 || isStopping) throw failures.toError(run.name, exit, wasConfined);
 }

@@ -1,0 +1,109 @@
+/**
+ * Real restic, with S3 and SFTP servers and an engine.
+ *
+ * @needs restic s3 ssh
+ */
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, it } from 'node:test';
+import { importImage } from '../../../examples/voting/lib/node-image.ts';
+import { systemClock } from '../../../src/base/clock.ts';
+import { repositoryOf } from '../../../src/model/volumes/target.ts';
+import { Restic } from '../../../src/worker/volumes/restic/restic.ts';
+import { Engine } from '../../e2e/lib/engine.ts';
+import { makeTestBed } from '../../e2e/lib/hosts.ts';
+import { type BackupServer, startS3, startSftp } from '../../support/backup-servers.ts';
+import { contentsOf, creating, enterNetwork, makeVolume, plain, resticIn, sh } from './fixture.ts';
+
+const bed = await makeTestBed({ hosts: 1 });
+const host = bed.hosts[0] ?? assert.fail();
+const root = host.directory;
+const [, , holder] = host.command([]);
+const leave = enterNetwork(`/proc/${holder}/ns/net`);
+after(() => {
+  leave();
+  bed.remove();
+});
+const s3 = startS3(host);
+const restic = resticIn(root);
+const volume = makeVolume(root, 'volume');
+
+function repositoryAt({ url, credentials }: BackupServer, changes = {}) {
+  return repositoryOf({ url, key: 'the-key', credentials: { ...credentials, ...changes } }, 'volumes/v/1');
+}
+
+async function backUpAndRestore(server: BackupServer, name: string): Promise<void> {
+  const repository = repositoryAt(server);
+  assert.equal(await restic.exists(repository, plain), false);
+  const { snapshot } = await restic.backup(repository, volume, creating);
+  await restic.restore(repository, snapshot, join(root, name), plain);
+  assert.deepEqual(contentsOf(join(root, name)), contentsOf(volume));
+  assert.equal(await restic.check(repository, [snapshot], plain), '');
+}
+
+it('uses SFTP, but only with the pinned host key', async () => {
+  const server = await startSftp(host);
+  await backUpAndRestore(server, 'from-sftp');
+  const SSH_KNOWN_HOSTS = `[${host.address}]:2222 ${sh(root, 'cat sftp/user.pub')}`;
+  await assert.rejects(
+    restic.exists(repositoryAt(server, { SSH_KNOWN_HOSTS }), plain),
+    /not in SSH_KNOWN_HOSTS/,
+  );
+  const SSH_PRIVATE_KEY = sh(root, 'cat sftp/host');
+  await assert.rejects(restic.exists(repositoryAt(server, { SSH_PRIVATE_KEY }), plain), /access was refused/);
+  let seen: string[] | undefined;
+  const onProgress = (): void => {
+    seen ??= readdirSync(`/proc/${sh(root, `pgrep -P ${process.pid} -x restic`)}/root/ssh`);
+    abort.abort(new Error('enough'));
+  };
+  const abort = new AbortController();
+  sh(root, 'mkdir endless; truncate -s 1T endless/file');
+  await assert.rejects(
+    restic.backup(repositoryAt(server), join(root, 'endless'), { signal: abort.signal, onProgress }),
+    /enough/,
+  );
+  assert.deepEqual(
+    seen,
+    ['config', 'connect', 'known_hosts'],
+    'the private key is gone while the volume is read',
+  );
+  await server.process.stop(0);
+  await assert.rejects(restic.exists(repositoryAt(server), plain), { code: 'UNAVAILABLE' });
+});
+
+it('uses S3, and gives up on wrong credentials or a server that is gone', async () => {
+  const server = await s3;
+  await backUpAndRestore(server, 'from-s3');
+  const wrong = repositoryAt(server, { AWS_SECRET_ACCESS_KEY: 'another' });
+  await assert.rejects(restic.backup(wrong, volume, creating), { code: 'PERMISSION_DENIED' });
+  await server.process.stop(0);
+  await assert.rejects(restic.exists(repositoryAt(server), plain), { code: 'UNAVAILABLE' });
+  await assert.rejects(restic.check(repositoryAt(server), [], plain), { code: 'UNAVAILABLE' });
+});
+
+it('copies restic out of an image once', async () => {
+  const engine = new Engine(host);
+  await engine.start();
+  const image = '127.0.0.1:5000/restic:1';
+  const env = { SWARMD_RESTIC_IMAGE: image };
+  const options = {
+    directory: join(root, 'brought'),
+    dockerHost: `unix://${engine.socketPath}`,
+    clock: systemClock(),
+    env,
+  };
+  const brought = new Restic(options);
+  await assert.rejects(
+    brought.ready(plain.signal),
+    /cannot get restic from the image .*refused.*install restic/,
+  );
+  const from = sh(root, 'command -v restic');
+  await importImage(engine.socketPath, image, [{ kind: 'file', path: 'usr/bin/restic', mode: 0o755, from }], {
+    command: ['restic'],
+  });
+  await brought.ready(plain.signal);
+  assert.deepEqual(await engine.callJson({ method: 'GET', path: '/containers/json?all=1' }), []);
+  await engine.stop();
+  await assert.doesNotReject(new Restic(options).ready(plain.signal));
+});
