@@ -15,6 +15,8 @@ export const nameKinds = [
   'secret',
   'config',
   'stack',
+  'volume',
+  'backup-target',
   'framework',
   'context',
 ] as const;

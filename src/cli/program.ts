@@ -36,7 +36,7 @@ import { registerUp } from './commands/project/up.ts';
 import { registerQuota } from './commands/access/quota.ts';
 import { registerQuickstart } from './commands/quickstart.ts';
 import { registerRoute } from './commands/route.ts';
-import { registerVolume } from './commands/volume.ts';
+import { registerVolume } from './commands/volume/index.ts';
 import { registerFileObjects } from './commands/secret-config.ts';
 import { registerServiceCreate } from './commands/service/create.ts';
 import { registerServiceLogs } from './commands/service/logs.ts';

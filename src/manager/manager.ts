@@ -451,6 +451,7 @@ export class Manager {
       connectionOf: (nodeId) => this.#leadership?.dispatcher.connectionOf(nodeId) ?? null,
       repositories: this.#dependencies.repositories,
       autoscaling: () => this.#leadership?.autoscaler.views() ?? new Map(),
+      volumeProgress: (id) => this.#leadership?.volumes.progressOf(id) ?? null,
       leaderMeasurements: () => this.watches.measurements(),
     };
   }

@@ -1,5 +1,8 @@
 /** The API methods that tell what uses a network, secret, config or volume, and that give up a volume's data. */
+import type { ManagedVolumeView } from './volumes/views.ts';
 
+/** How long a node may count the sizes of its volumes. */
+export const MEASURE_MS = 2_000;
 /** The most volumes in one result. */
 export const LISTED_VOLUMES_MAX = 5_000;
 /** The most nodes that a list gives for each volume. */
@@ -23,7 +26,13 @@ export interface VolumeView {
   /** Empty unless a service that mounts it names one. */
   readonly driver: string;
   readonly serviceIds: readonly string[];
-  /** The nodes that have it: all if it was asked for by name, otherwise the first few. */
+  /** The nodes that have it: all if it was asked for by name or with `allNodes`, otherwise the first few. */
   readonly nodeIds: readonly string[];
   readonly nodes: number;
+  /** For each node on which it has a policy or had an operation, also if only backups are left. */
+  readonly managed?: readonly ManagedVolumeView[];
+  /** It holds data of that volume, which a move, a restore or a failover set aside. */
+  readonly keptFrom?: string;
+  /** The volumes that hold such data of this one. */
+  readonly keptAs?: readonly string[];
 }

@@ -44,7 +44,7 @@ import { NODE_PROBLEMS_MAX } from '../../src/manager/api/routes.ts';
 import * as routeLimits from '../../src/model/routes/limits.ts';
 import * as frameworks from '../../src/model/frameworks/limits.ts';
 import { POLICY_ENTRIES_MAX } from '../../src/model/network/network-policy.ts';
-import { LISTED_VOLUMES_MAX } from '../../src/model/resource-api.ts';
+import { LISTED_VOLUMES_MAX, MEASURE_MS } from '../../src/model/resource-api.ts';
 import { HOST_LENGTH_MAX, PATH_LENGTH_MAX } from '../../src/model/routes/normalize.ts';
 import { GRANT_LENGTH_MAX, GRANTS_MAX } from '../../src/model/access/grant.ts';
 import { SUBNET_PREFIX_MAX } from '../../src/manager/planning/allocator/network-allocation.ts';
@@ -895,6 +895,11 @@ const blocks: readonly string[] = [
       'volumes in the result of `volume.list`',
       count(LISTED_VOLUMES_MAX),
       'the rest are counted, and can be read by name',
+    ],
+    [
+      'time in which a node counts the sizes of its volumes',
+      time(MEASURE_MS),
+      'the rest have no size in the list',
     ],
     ['external names that lead to one another', count(ALIASES_MAX), 'NXDOMAIN'],
     ['DNS queries waiting for upstream servers', count(WAITING_CLIENTS_MAX), 'SERVFAIL'],

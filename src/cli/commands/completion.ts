@@ -130,6 +130,10 @@ async function listNames(api: ApiConnection, kind: ClusterKind): Promise<string[
       return named(await listConfigs(api, null));
     case 'node':
       return (await api.call('node.list', {})).map((node) => node.description.hostname);
+    case 'volume':
+      return (await api.call('volume.list', { name: null })).volumes.map(({ name }) => name);
+    case 'backup-target':
+      return (await api.call('backup-target.list', {})).map(({ id }) => id);
     case 'framework':
       return (await api.call('framework.list', {})).map(({ name }) => name);
     case 'stack':

@@ -7,6 +7,7 @@ export type Filters = ReadonlyMap<string, readonly string[]>;
 
 /** The valid values of filters that take an enumeration. */
 const WORDS: Readonly<Record<string, readonly string[]>> = {
+  dangling: ['true', 'false'],
   'desired-state': ['running', 'ready', 'complete', 'shutdown', 'remove', 'accepted'],
   membership: ['accepted', 'pending'],
   mode: ['replicated', 'global', 'replicated-job', 'global-job', 'selector'],

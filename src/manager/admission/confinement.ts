@@ -91,6 +91,12 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
     change.table === 'chunk' ||
     // Only `certificate.retry` writes it, for the caller's own hosts.
     change.table === 'certificate' ||
+    // Only the methods of volume operations write these, after the checks of volume-access.ts.
+    change.table === 'volumeOperation' ||
+    change.table === 'managedVolume' ||
+    // A volume's first record is written with its unchanged node.
+    (change.table === 'node' &&
+      deepEqual({ ...change.before, meta: null }, { ...change.after, meta: null })) ||
     (change.table === 'identity' && change.id === caller.identityId && change.after === null);
   const isAllowed = isInert || (caller.stacks === null && change.table !== 'grant');
   return isAllowed ? [] : problem(`the table ${change.table}`, 'is out of its reach');

@@ -9,6 +9,7 @@ import { foreignName, foreignVolume } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
 import { namePattern, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
+import { keptFrom } from '../../model/volumes/kept.ts';
 import { isNamedVolume } from '../../model/workload/volumes.ts';
 import { filesOfRoute } from '../../model/routes/files.ts';
 import { ONE_OFF_LABEL, originOf } from '../../model/stack/one-off.ts';
@@ -25,14 +26,16 @@ function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec)
   ];
 }
 
-/** Applies `needsOf` to every mount of a named volume. */
+/** Applies `needsOf` to every mount of a named volume. Kept data counts as the volume that it was. */
 export function inVolumes(spec: ServiceSpec, needsOf: (volume: string, mount: Mount) => Need[]): Need[] {
   return inContainers(spec, ({ mounts }) =>
     below(
       'mounts',
-      each(mounts, (mount) =>
-        isNamedVolume(mount) ? needsOf(namePattern(mount.source ?? '', spec), mount) : [],
-      ),
+      each(mounts, (mount) => {
+        if (!isNamedVolume(mount)) return [];
+        const volume = namePattern(mount.source ?? '', spec);
+        return needsOf(keptFrom(volume) ?? volume, mount);
+      }),
     ),
   );
 }

@@ -38,7 +38,7 @@ import { webhookHandlers } from '../controllers/webhooks/methods.ts';
 import { sampleHandlers } from '../records/samples/methods.ts';
 import { statsHandlers } from './stats.ts';
 import { routeHandlers } from './routes.ts';
-import { volumeHandlers } from './volumes.ts';
+import { volumeHandlers } from './volumes/handlers.ts';
 
 export const handlers: Required<Handlers> = {
   ...backupTargetHandlers,

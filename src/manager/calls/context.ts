@@ -3,6 +3,7 @@ import type { Random } from '../../base/random.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import type { AutoscaleView } from '../../model/api.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
+import type { StepProgress } from '../../model/volumes/steps.ts';
 import type { RaftStatus } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 import type { Repositories } from './repositories.ts';
@@ -54,6 +55,8 @@ export interface NodeApiContext extends FollowContext {
   transferLeadership(signal: AbortSignal): Promise<void>;
   /** Members that are being removed and must not be added again meanwhile. */
   readonly leaving: PendingRemovals;
+  /** What a node last reported of an operation on volumes. Absent in tests of one method. */
+  readonly volumeProgress?: (operationId: string) => StepProgress | null;
   /** This leader's last measurement of each autoscaled service. */
   autoscaling(): ReadonlyMap<ServiceId, AutoscaleView>;
   /** The same from any manager, by service id; null if the leader does not answer. Absent in tests of one method. */

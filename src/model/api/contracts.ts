@@ -7,6 +7,7 @@ import { recordContracts } from './records.ts';
 import { resourceContracts } from './resources.ts';
 import { serviceContracts } from './services.ts';
 import { stackContracts } from './stacks.ts';
+import { volumeContracts } from './volumes.ts';
 
 export const methodContracts: typeof clusterContracts &
   typeof accessContracts &
@@ -14,6 +15,7 @@ export const methodContracts: typeof clusterContracts &
   typeof serviceContracts &
   typeof stackContracts &
   typeof resourceContracts &
+  typeof volumeContracts &
   typeof recordContracts &
   typeof frameworkContracts = {
   ...clusterContracts,
@@ -22,6 +24,7 @@ export const methodContracts: typeof clusterContracts &
   ...serviceContracts,
   ...stackContracts,
   ...resourceContracts,
+  ...volumeContracts,
   ...recordContracts,
   ...frameworkContracts,
 };

@@ -1,11 +1,10 @@
-/** The methods of what services use: networks, secrets, configs, volumes and images. */
+/** The methods of what services use: networks, secrets, configs and images. */
 import { LEVEL_0_3 } from '../../base/feature-level.ts';
-import type { InventoryQuery, StackInventory } from '../stack/project.ts';
 import type { Keyed } from './views.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { ImageView } from '../images/objects.ts';
 import type { Network, Secret, Config } from '../objects.ts';
-import type { ReferenceKind, References, VolumeView } from '../resource-api.ts';
+import type { ReferenceKind, References } from '../resource-api.ts';
 import type { NetworkSpec, SecretSpec, Labels, ConfigSpec, Placement } from '../spec.ts';
 import { about, onDaemon, onLeader, onManager } from './contract.ts';
 
@@ -89,30 +88,6 @@ export const resourceContracts = {
     'reference.list': onManager<{ kind: ReferenceKind } & AtTime, References[]>('viewer', 'read', {
       readsPast: true,
     }),
-  }),
-
-  ...about('volume', {
-    /** Those that services mount come first. `total` counts those beyond the limit too. */
-    'volume.list': onManager<{ name: string | null }, { volumes: VolumeView[]; total: number }>(
-      'viewer',
-      'read',
-    ),
-    /** Asks the nodes, unlike `volume.list`. */
-    'volume.inventory': onLeader<InventoryQuery, StackInventory>('deployer', 'read', {
-      level: [LEVEL_0_3, 'asking the nodes for their volumes'],
-      isLarge: true,
-    }),
-    /** Deletes one node's copy. `isRemoved` is false while a container of the removed stack still has it. */
-    'volume.remove': onLeader<{ stack: string; name: string; node: string }, { isRemoved: boolean }>(
-      'operator',
-      'change',
-      { locks: 'none', audit: 'before', level: [LEVEL_0_3, 'deleting volumes'] },
-    ),
-    'volume.abandon': onLeader<{ name: string; node: string | null; once?: string }, null>(
-      'operator',
-      'change',
-      { locks: 'none', retriedBy: 'manager' },
-    ),
   }),
 
   ...about('image', {

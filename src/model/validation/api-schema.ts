@@ -467,6 +467,8 @@ function parseWith(schema: z.ZodObject, name: string, params: unknown): unknown 
   if (value === undefined) throw invalid(`${name} needs the parameter ${parameter}`);
   if (isObject(value) && issue !== undefined && (issue.path.length > 1 || issue.code === 'unrecognized_keys'))
     throw invalid(`parameter ${issue.path.join('.')} of ${name}: ${issue.message}`);
+  if (issue?.code === 'invalid_format' || issue?.code === 'too_big' || issue?.code === 'too_small')
+    throw invalid(`parameter ${parameter} of ${name}: ${issue.message}`);
   const type = Array.isArray(value) ? 'array' : typeof value;
   const expected = issue?.code === 'invalid_type' ? issue.expected : 'object';
   const orNull = z.safeParse(schema.shape[parameter], null).success ? ' or null' : '';

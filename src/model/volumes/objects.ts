@@ -158,7 +158,7 @@ export interface VolumeOperation {
   readonly notes: readonly string[];
 }
 
-export function hasEnded({ phase }: VolumeOperation): boolean {
+export function hasEnded({ phase }: Pick<VolumeOperation, 'phase'>): boolean {
   return phase === 'done' || phase === 'failed';
 }
 

@@ -84,7 +84,14 @@ describe('the table of permissions', () => {
     );
     assert.deepEqual(
       ofOperators.map(([name]) => name),
-      ['node.update', 'volume.remove', 'volume.abandon', 'framework.set-weight'],
+      [
+        'node.update',
+        'volume.remove',
+        'volume.abandon',
+        'volume.move',
+        'volume.failover',
+        'framework.set-weight',
+      ],
     );
   });
 

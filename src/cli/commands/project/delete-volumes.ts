@@ -62,7 +62,7 @@ export async function deleteVolumes(
   const deleted: VolumeFate[] = [];
   for (const volume of volumes) {
     try {
-      await deleteVolume(cli, api, stack, volume);
+      await deleteVolume(cli, api, volume, stack);
       deleted.push(volume);
       printLine(cli, escapeValue(`Deleted volume ${volume.name} on ${volume.hostname}`));
     } catch (error) {
@@ -74,17 +74,22 @@ export async function deleteVolumes(
   return deleted.length === volumes.length;
 }
 
-async function deleteVolume(
+/** @param stack refuses a volume that is not this stack's. */
+export async function deleteVolume(
   cli: CliEnv,
   api: ApiConnection,
-  stack: string,
-  { name, nodeId, hostname }: VolumeFate,
+  { name, nodeId, hostname }: Pick<VolumeFate, 'name' | 'nodeId' | 'hostname'>,
+  stack?: string,
 ): Promise<void> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    if ((await api.call('volume.remove', { stack, name, node: nodeId })).isRemoved) return;
+    if (
+      (await api.call('volume.remove', { ...(stack !== undefined && { stack }), name, node: nodeId }))
+        .isRemoved
+    )
+      return;
     await sleep(cli.clock, RETRY_MS, cli.interrupt);
   }
   throw failedPrecondition(
-    `cannot delete volume ${name} on ${hostname}: a container of the stack still has it; try again`,
+    `cannot delete volume ${name} on ${hostname}: ${stack === undefined ? 'a former task' : 'a container of the stack'} still has it; try again`,
   );
 }

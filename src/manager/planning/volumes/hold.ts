@@ -150,6 +150,20 @@ function onlyReads(task: Task, keys: readonly string[]): boolean {
   return localVolumes(task).some(isHeld) && !writtenVolumes(task).some(isHeld);
 }
 
+function mayStillRun(view: StateView, { serviceAnnotations, nodeId }: Task): string {
+  const where = view.get('node', nodeId)?.description.hostname ?? 'the removed node';
+  return `${serviceAnnotations.name} may still run on ${where}: turn that machine off, since what it writes now stays there`;
+}
+
+/** The notes of {@link usersStopped} that are known before the operation begins. */
+export function unfencedNotes(view: StateView, operation: VolumeOperation): string[] {
+  const { cause, fromNode, toNode } = operation;
+  if (cause !== 'user' || toNode === fromNode || !isLost(view.get('node', fromNode))) return [];
+  return usersOf(view, operation)
+    .filter((task) => !isFenced(task.spec) && !onlyReads(task, keysOf(operation)))
+    .map((task) => mayStillRun(view, task));
+}
+
 /** Whether nothing writes the volumes of an operation that holds its tasks. */
 export function usersStopped(view: StateView, operation: VolumeOperation, time: PlanTime): StopStatus {
   const waiting = (waitsFor: string, wakeAt: number | null = null): StopStatus => ({
@@ -173,9 +187,7 @@ export function usersStopped(view: StateView, operation: VolumeOperation, time: 
     if (endMs <= time.nowMs) continue;
     if (endMs < Infinity) return waiting(`the lease of ${name} on ${where} has not ended`, endMs);
     if (cause === 'policy') return waiting(`${name} has no fence, and may still run on ${where}`);
-    notes.add(
-      `${name} may still run on ${where}: turn that machine off, since what it writes now stays there`,
-    );
+    notes.add(mayStillRun(view, task));
   }
   return { isStopped: true, wakeAt: null, waitsFor: '', notes: [...notes] };
 }

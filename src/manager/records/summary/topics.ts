@@ -78,6 +78,12 @@ function topicsOf(scope: CallerScope, change: Change): readonly Topic[] {
         either(before, after, (location) => isOwnVolume(scope, location)),
         'volume',
       );
+    case 'managedVolume':
+    case 'volumeOperation':
+      return when(
+        either(before, after, ({ stack }) => scope.seesStack(stack || undefined)),
+        'volume',
+      );
     case 'identity':
     case 'provider':
       return ['identity'];

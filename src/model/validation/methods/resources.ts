@@ -7,6 +7,58 @@ import { at } from './past.ts';
 const stack = z.string().regex(STACK_NAME).describe('The name of the stack, which need not be deployed.');
 const names = z.array(z.string()).max(INVENTORY_NAMES_MAX).default([]);
 
+const volumeName = z
+  .string()
+  .max(255)
+  .regex(/^[a-zA-Z0-9][\w.-]*$/, 'must start with a letter or digit, followed by those or by _ . -');
+const optional = (text: string) => z.string().min(1).exactOptional().describe(text);
+const only = z.string().nullable().default(null).describe('One volume; null for all.');
+
+function operationShapes(once: z.ZodType<string | null>) {
+  const choice = {
+    name: volumeName.describe('The name of the volume.'),
+    node: optional('Host name or id of the node, if several have the volume.'),
+    dryRun: z.boolean().exactOptional().describe('Returns the operation, and changes nothing.'),
+    once,
+  };
+  return {
+    'volume.backup': {
+      summary: 'Starts a backup of a volume.',
+      parameters: { ...choice, target: optional('The backup target, if not that of its policy.') },
+    },
+    'volume.verify': { summary: "Starts reading all data of a volume's backups.", parameters: choice },
+    'volume.restore': {
+      summary: 'Starts restoring a backup. The data that it replaces is kept under another name.',
+      parameters: {
+        ...choice,
+        until: z
+          .number()
+          .min(0)
+          .max(8.64e15)
+          .exactOptional()
+          .describe('Takes the newest backup up to this time, in milliseconds since the epoch.'),
+        backup: optional('The id of the backup, or its prefix.'),
+        as: volumeName.exactOptional().describe('The name of a new volume to restore into.'),
+        target: optional('Takes a backup of this target.'),
+        to: optional('Host name or id of the node to restore on.'),
+      },
+    },
+    'volume.move': {
+      summary: 'Starts moving a volume, those used with it and their tasks to another node.',
+      parameters: { ...choice, to: z.string().min(1).describe('Host name or id of the destination.') },
+    },
+    'volume.failover': {
+      summary: 'Starts replacing a volume by a standby copy, which lacks the writes since it was made.',
+      parameters: { ...choice, to: optional('Host name or id of the node that has the copy.') },
+    },
+    'volume.cancel': { summary: 'Ends the operation of a volume as failed.', parameters: choice },
+    'volume.operation': {
+      summary: 'Returns an operation on volumes, with its progress.',
+      parameters: { ref: z.string().describe('The id of the operation.') },
+    },
+  };
+}
+
 /** @param once the schema of an idempotency key. */
 export const resourceShapes = (once: z.ZodType<string | null>) => ({
   'reference.list': {
@@ -15,8 +67,13 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
   },
   'volume.list': {
     summary: 'Lists named volumes, with the services that mount them and the nodes that have them.',
-    parameters: { name: z.string().nullable().default(null).describe('One volume; null for all.') },
+    parameters: {
+      name: only,
+      allNodes: z.boolean().exactOptional().describe('Lists every node of each volume.'),
+    },
   },
+  'volume.measure': { summary: 'Asks the nodes for the sizes of local volumes.', parameters: { name: only } },
+  ...operationShapes(once),
   'volume.inventory': {
     summary: "Asks every node for a stack's volumes, their other writers, and images.",
     parameters: {
@@ -26,14 +83,10 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
     },
   },
   'volume.remove': {
-    summary:
-      'Deletes a volume and its data from one node, unless it is in use or does not belong to the stack.',
+    summary: "Deletes one node's volume with its data and standby copies, unless it is in use. Backups stay.",
     parameters: {
-      stack,
-      name: z
-        .string()
-        .regex(/^[a-zA-Z0-9][\w.-]*$/)
-        .describe('The name of the volume.'),
+      stack: stack.exactOptional().describe("Deletes only an engine's volume that belongs to this stack."),
+      name: volumeName.describe('The name of the volume.'),
       node: z.string().describe('Host name or id of the node.'),
     },
   },

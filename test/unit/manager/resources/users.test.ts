@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listReferences } from '../../../../src/manager/api/references.ts';
-import { listVolumes } from '../../../../src/manager/api/volume-list.ts';
+import { listVolumes } from '../../../../src/manager/api/volumes/list.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { type Authority, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import type { NetworkId, NodeId } from '../../../../src/model/ids.ts';
@@ -90,7 +90,7 @@ test('volumes come from mounts, records and reports, and a scoped caller gets on
     create('volume', { id: 'data-2', meta: NEW_META, nodeId: 'n2', user }),
   );
   const rows = (caller: Authority, name: string | null = null): string[] =>
-    listVolumes(view, caller, name).volumes.map(
+    listVolumes(view, caller, { name }, 0).volumes.map(
       (one) => `${one.name} ${one.isLocal} [${one.serviceIds.join()}] [${one.nodeIds.join()}]`,
     );
   assert.deepEqual(rows(SHOP), [
@@ -113,8 +113,8 @@ test('a list of volumes is bounded, and a volume by name has all its nodes', () 
   const view = clusterOf(
     ...Array.from({ length: 21 }, (_, node) => holder(`n${node}`, ['all', ...names(node)])),
   );
-  const { volumes, total } = listVolumes(view, LOCAL_ADMIN, null);
+  const { volumes, total } = listVolumes(view, LOCAL_ADMIN, { name: null }, 0);
   assert.deepEqual([volumes.length, total], [LISTED_VOLUMES_MAX, 21 * 250 + 1]);
   assert.deepEqual([volumes[0]?.nodeIds.length, volumes[0]?.nodes], [LISTED_HOLDERS_MAX, 21]);
-  assert.equal(listVolumes(view, LOCAL_ADMIN, 'all').volumes[0]?.nodeIds.length, 21);
+  assert.equal(listVolumes(view, LOCAL_ADMIN, { name: 'all' }, 0).volumes[0]?.nodeIds.length, 21);
 });

@@ -10,6 +10,7 @@ import { newId, type NodeId } from '../../../../model/ids.ts';
 import { NEW_META } from '../../../../model/meta.ts';
 import type { ManagedVolume, VolumeOperation } from '../../../../model/volumes/objects.ts';
 import { type CapturePolicy, DEFAULT_CAPTURE } from '../../../../model/volumes/policy.ts';
+import { unfencedNotes } from '../../../planning/volumes/hold.ts';
 import type { Action } from '../../../state/actions.ts';
 import { requireLevel } from '../../../state/feature-levels.ts';
 import { backupsOf, openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
@@ -27,7 +28,7 @@ import {
   type RestoreChoice,
 } from './drafts.ts';
 import { findVolume, type VolumeChoice } from './lookup.ts';
-import { ended, planFailure } from './outcomes.ts';
+import { ended, planFailure, withNotes } from './outcomes.ts';
 import { put, withNodes } from './records.ts';
 
 export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
@@ -68,7 +69,7 @@ function plan(drafting: Drafting, request: VolumeRequest): PlannedRequest {
   if (request.kind !== 'restore' || request.as === undefined) yielding(drafting, [volume]);
   const { volumes, backupIds, toNode, ...details } = draft(drafting, request);
   const fromNode = volumes[0]?.nodeId ?? volume.nodeId;
-  const operation: VolumeOperation = {
+  const drafted: VolumeOperation = {
     id: newId(random),
     meta: NEW_META,
     kind,
@@ -88,6 +89,7 @@ function plan(drafting: Drafting, request: VolumeRequest): PlannedRequest {
     notes: [],
     ...details,
   };
+  const operation = withNotes(drafted, unfencedNotes(view, drafted));
   const adopter = volumes.some(({ meta }) => meta.version === 0) ? view.get('node', fromNode) : undefined;
   const actions = [
     put('volumeOperation', operation),

@@ -1,21 +1,30 @@
 /**
  * The API method `volume.list`, from the mounts of services, the scheduler's records and the reports of nodes.
- * Invariant: a scoped caller gets only the volumes of its services, and only the nodes where those have used them.
+ * Invariant: a scoped caller gets only the volumes of its services, on the nodes where those have used them, and the
+ * managed volumes that it may reach, with their kept data.
  */
-import { type Authority, isInScope } from '../../model/access/caller.ts';
-import type { ApiResult } from '../../model/api.ts';
-import { type Service, STACK_LABEL } from '../../model/objects.ts';
-import { isLocalStorage, localVolumeSources, volumeName } from '../../model/placement/local-volumes.ts';
-import { containersOf } from '../../model/pod.ts';
-import type { Mount } from '../../model/spec.ts';
-import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
-import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../../model/task-template.ts';
-import { LISTED_HOLDERS_MAX, LISTED_VOLUMES_MAX } from '../../model/resource-api.ts';
-import type { StateView } from '../state/view.ts';
+import { type Authority, isInScope } from '../../../model/access/caller.ts';
+import type { ApiParams, ApiResult } from '../../../model/api.ts';
+import { type Service, STACK_LABEL } from '../../../model/objects.ts';
+import { isLocalStorage, localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
+import { containersOf } from '../../../model/pod.ts';
+import type { Mount } from '../../../model/spec.ts';
+import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
+import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../../../model/task-template.ts';
+import { LISTED_HOLDERS_MAX, LISTED_VOLUMES_MAX } from '../../../model/resource-api.ts';
+import { keptFrom } from '../../../model/volumes/kept.ts';
+import type { ManagedVolumeView } from '../../../model/volumes/views.ts';
+import { ProposedState } from '../../admission/proposed-state.ts';
+import { reachesName } from '../../admission/volume-access.ts';
+import type { StateView } from '../../state/view.ts';
+import { managedViews } from './views.ts';
 
 interface Found {
   isLocal: boolean;
   driver: string;
+  managed?: ManagedVolumeView[];
+  keptFrom?: string;
+  keptAs?: string[];
   readonly services: Set<string>;
   readonly nodes: Set<string>;
 }
@@ -57,10 +66,30 @@ function addMounts(view: StateView, service: Service, entry: Entry): void {
   }
 }
 
+/** Kept data belongs to whoever has the volume that it was. */
+function addKeptData(
+  view: StateView,
+  caller: Authority,
+  entry: Entry,
+  all: ReadonlyMap<string, Found>,
+): void {
+  const state = new ProposedState(view);
+  for (const { id, description } of view.all('node')) {
+    for (const name of description.volumes?.local ?? []) {
+      const origin = keptFrom(name);
+      if (origin === null || !reachesName(state, caller, origin)) continue;
+      const [kept, current] = [entry(name), all.get(origin)];
+      if (kept !== undefined) Object.assign(kept, { keptFrom: origin }).nodes.add(id);
+      if (current !== undefined) current.keptAs = [...new Set(current.keptAs).add(name)];
+    }
+  }
+}
+
 export function listVolumes(
   view: StateView,
   caller: Authority,
-  only: string | null,
+  { name: only, allNodes = only !== null }: ApiParams<'volume.list'>,
+  nowMs: number,
 ): ApiResult<'volume.list'> {
   const all = new Map<string, Found>();
   const entry: Entry = (name) => {
@@ -82,6 +111,11 @@ export function listVolumes(
     if (isPerSlot) found?.services.add(service.id);
     if (found?.services.has(service.id) === true) found.nodes.add(record.nodeId);
   }
+  for (const [name, managed] of managedViews(view, caller, only, nowMs)) {
+    const found = entry(name) as Found;
+    (found.managed ??= []).push(managed);
+    if (!managed.isRemoved && view.get('node', managed.nodeId) !== undefined) found.nodes.add(managed.nodeId);
+  }
   for (const { id, description } of caller.stacks === null ? view.all('node') : []) {
     for (const name of description.volumes?.local ?? []) entry(name)?.nodes.add(id);
     for (const name of description.volumes?.other ?? []) {
@@ -90,11 +124,12 @@ export function listVolumes(
       if (found?.services.size === 0) found.isLocal = false;
     }
   }
+  addKeptData(view, caller, entry, all);
   const volumes = [...all].slice(0, LISTED_VOLUMES_MAX).map(([name, { services, nodes, ...storage }]) => ({
     name,
     ...storage,
     serviceIds: [...services],
-    nodeIds: [...nodes].slice(0, only === null ? LISTED_HOLDERS_MAX : undefined),
+    nodeIds: [...nodes].slice(0, allNodes ? undefined : LISTED_HOLDERS_MAX),
     nodes: nodes.size,
   }));
   return { volumes, total: all.size };

@@ -1,0 +1,119 @@
+/** `volume ls`, `inspect` and `backups`. */
+import { formatBytes } from '../../../model/quantities.ts';
+import { shortId } from '../../../presentation/format.ts';
+import {
+  ageText,
+  lastBackup,
+  type NodeVolume,
+  statusText,
+  storageText,
+  verifiedText,
+} from '../../../presentation/volumes.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
+import { findEach } from '../../connection/lookup.ts';
+import { runWithApi } from '../../connection/run.ts';
+import type { ApiConnection } from '../../context.ts';
+import { matchesFilter, parseFilters } from '../../flags/filters.ts';
+import { localTimeText } from '../../flags/time.ts';
+import { columnsOf, type ListOptions, printInspect, printList } from '../../output/format.ts';
+import { withListFlags } from '../service/list.ts';
+import { findVolumes, isOnNode, readVolumes, withNodeFlag } from './lookup.ts';
+
+type Flags = ListOptions & { readonly filter: string[]; readonly node?: string };
+
+async function readUsers(api: ApiConnection): Promise<(one: NodeVolume) => string[]> {
+  const services = await api.call('service.list', { stack: null });
+  const names = new Map<string, string>(services.map(({ id, spec }) => [id, spec.name]));
+  return ({ volume }) => volume.serviceIds.flatMap((id) => names.get(id) ?? []).sort();
+}
+
+function registerList(parent: SwarmdCommand, run: Run): void {
+  const command = withListFlags(parent.sub('ls', 'list the volumes of all nodes').alias('list'));
+  runWithApi(command, run, async (api, cli) => {
+    const options = command.opts<Flags>();
+    const filters = parseFilters(options.filter, ['name', 'node', 'service', 'driver', 'dangling']);
+    const isQuiet = options.quiet === true && options.format === undefined;
+    const [all, usersOf] = await Promise.all([readVolumes(cli, api, null, !isQuiet), readUsers(api)]);
+    const nowMs = cli.clock.nowMs();
+    const rows = all
+      .filter(
+        (one) =>
+          matchesFilter(filters, 'name', (value) => one.volume.name.includes(value)) &&
+          matchesFilter(filters, 'node', (value) => isOnNode(one, value)) &&
+          matchesFilter(filters, 'service', (value) => usersOf(one).includes(value)) &&
+          matchesFilter(filters, 'driver', (value) => (one.volume.driver || 'local') === value) &&
+          matchesFilter(
+            filters,
+            'dangling',
+            (value) => value.toLowerCase() === String(one.volume.serviceIds.length === 0),
+          ),
+      )
+      .map((one) => ({
+        Name: one.volume.name,
+        Node: one.hostname,
+        Storage: storageText(one.volume),
+        Size: one.sizeBytes === null ? '' : formatBytes(one.sizeBytes),
+        UsedBy: usersOf(one).join(', '),
+        LastCopy: ageText(one.managed?.copies[0], nowMs),
+        LastBackup: ageText(lastBackup(one), nowMs),
+        Status: statusText(one),
+      }))
+      .filter(({ Name }, at, sorted) => !isQuiet || sorted[at - 1]?.Name !== Name);
+    const columns = columnsOf('Name', 'Node', 'Size', 'UsedBy', 'LastCopy', 'LastBackup', 'Status');
+    printList(cli, rows, columns, options, 'Name');
+  });
+}
+
+function registerInspect(parent: SwarmdCommand, run: Run): void {
+  const command = withNodeFlag(parent.sub('inspect', 'show details of volumes, for each node'))
+    .argument('<volume...>', 'names')
+    .value('-f, --format <format>', 'json or a template');
+  runWithApi(command, run, async (api, cli, names) => {
+    const { node, format } = command.opts<Flags>();
+    const usersOf = await readUsers(api);
+    const { found, exitCode } = await findEach(cli, names, (name) =>
+      findVolumes(cli, api, name, { node, withSizes: true }),
+    );
+    const details = found.flat().map((one) => {
+      const { volume, managed, ...place } = one;
+      const { name, driver, isLocal, keptFrom, keptAs = [] } = volume;
+      const state = managed ?? { conditions: [], failures: [], copies: [], backups: [], operations: [] };
+      return { name, ...place, driver, isLocal, usedBy: usersOf(one), keptFrom, keptAs, ...state };
+    });
+    printInspect(cli, details, format);
+    return exitCode;
+  });
+}
+
+function registerBackups(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('backups', 'list the backups of a volume, newest first')
+    .argument('<volume>', 'name');
+  runWithApi(withListFlags(withNodeFlag(command)), run, async (api, cli, [name = '']) => {
+    const options = command.opts<Flags>();
+    const filters = parseFilters(options.filter, ['target']);
+    const nowMs = cli.clock.nowMs();
+    const rows = (await findVolumes(cli, api, name, options))
+      .flatMap(({ managed, hostname }) => managed?.backups.map((one) => ({ ...one, hostname })) ?? [])
+      .filter(({ target }) => matchesFilter(filters, 'target', (value) => value === target))
+      .sort((a, b) => b.at - a.at)
+      .map((backup) => ({
+        ID: shortId(backup.id),
+        Time: localTimeText(backup.at),
+        Age: ageText(backup, nowMs),
+        Node: backup.hostname,
+        Size: formatBytes(backup.sizeBytes),
+        Target: backup.target,
+        Verified: verifiedText(backup, nowMs),
+        Path: backup.path,
+        Snapshot: backup.snapshot,
+      }));
+    printList(cli, rows, columnsOf('ID', 'Time', 'Age', 'Node', 'Size', 'Target', 'Verified'), options);
+  });
+}
+
+export function registerVolumeReads(parent: SwarmdCommand, run: Run): void {
+  registerList(parent, run);
+  registerInspect(parent, run);
+  registerBackups(parent, run);
+}

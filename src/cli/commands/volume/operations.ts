@@ -1,0 +1,102 @@
+/** The commands that start and cancel operations on volumes. */
+import { escapeValue } from '../../../base/control-characters.ts';
+import type { VolumeChoice } from '../../../model/api/volumes.ts';
+import type { VolumeOperationView } from '../../../model/volumes/views.ts';
+import { operationTitle } from '../../../presentation/volumes.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { runForEach } from '../../connection/run.ts';
+import type { ApiConnection } from '../../context.ts';
+import { parseTime } from '../../flags/time.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { confirmRecoverable } from '../backup-target.ts';
+import { withNodeFlag } from './lookup.ts';
+import { continuationText, waitForOperation } from './wait.ts';
+
+type Flags = Partial<
+  Record<'node' | 'to' | 'from' | 'at' | 'backup' | 'as', string> & Record<'detach' | 'dryRun', boolean>
+>;
+type Start = (
+  api: ApiConnection,
+  choice: VolumeChoice,
+  flags: Flags,
+  args: readonly string[],
+) => Promise<VolumeOperationView>;
+
+/** A script must not take an interrupted backup or move for a finished one. */
+const INTERRUPTED = 130;
+
+/** Without the flags that were not given. */
+function given<T extends object>(values: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
+  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never;
+}
+
+function runOperation(command: SwarmdCommand, run: Run, start: Start): void {
+  withNodeFlag(command)
+    .flag('-d, --detach', 'do not wait for it to end')
+    .flag('--dry-run', 'say what it would do, and change nothing');
+  withConnectionFlags(command).run(run, ([name = '', ...args]) =>
+    withApi(command, run.cli, async (api) => {
+      const [{ cli }, flags] = [run, command.opts<Flags>()];
+      const { node, dryRun = false, detach = false } = flags;
+      const started = await start(api, { name, dryRun, ...given({ node }) }, flags, args);
+      printLine(cli, escapeValue(`${dryRun ? 'Would start' : 'Started'} the ${operationTitle(started)}`));
+      if (dryRun || detach) {
+        for (const note of started.notes) printLine(cli, escapeValue(note));
+        if (!dryRun) printError(cli, continuationText(started));
+        return 0;
+      }
+      const done = await waitForOperation(cli, api, started);
+      if (done?.kind === 'backup') await confirmRecoverable(api, cli);
+      return done === null ? INTERRUPTED : 0;
+    }),
+  );
+}
+
+export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void {
+  const sub = (verb: string, text: string): SwarmdCommand =>
+    parent.sub(verb, text).argument('<volume>', 'name');
+  runOperation(
+    sub('backup', 'back up a volume now').value(
+      '--to <backup-target>',
+      'the target (default: that of x-backup)',
+    ),
+    run,
+    (api, choice, { to }) => api.call('volume.backup', { ...choice, ...given({ target: to }) }),
+  );
+  runOperation(sub('verify', "read all data of a volume's backups, to find damage"), run, (api, choice) =>
+    api.call('volume.verify', choice),
+  );
+  const restore = sub('restore', 'restore a backup, and keep the data that it replaces')
+    .value('--at <time>', 'take the newest backup up to this time, such as 2h or "2026-01-31 12:00"')
+    .value('--backup <id>', 'take this backup (default: the newest)')
+    .value('--as <name>', 'restore into a new volume, and stop no task')
+    .value('--from <backup-target>', 'take a backup of this target')
+    .value('--to <node>', 'restore on this node');
+  runOperation(restore, run, (api, choice, { at, backup, as, from, to }) => {
+    if (at !== undefined && backup !== undefined)
+      throw new UsageError('give either --at or --backup', fullName(restore));
+    const until = at === undefined ? undefined : parseTime(restore, '--at', at, run.cli.clock.nowMs());
+    return api.call('volume.restore', { ...choice, ...given({ until, backup, as, target: from, to }) });
+  });
+  runOperation(
+    sub('move', 'move a volume and its tasks to another node').argument('<node>', 'host name or id'),
+    run,
+    (api, choice, _flags, [to = '']) => api.call('volume.move', { ...choice, to }),
+  );
+  runOperation(
+    sub('failover', 'go on from a standby copy, without the writes since it was made').value(
+      '--to <node>',
+      'the node of the copy (default: the newest copy)',
+    ),
+    run,
+    (api, choice, { to }) => api.call('volume.failover', { ...choice, ...given({ to }) }),
+  );
+  const cancel = withNodeFlag(
+    sub('cancel', "end a volume's operation; its tasks go on with the data that they had"),
+  );
+  runForEach(cancel, run, async (api, cli, name) => {
+    const ended = await api.call('volume.cancel', { name, ...given({ node: cancel.opts<Flags>().node }) });
+    printLine(cli, escapeValue(`Cancelled the ${operationTitle(ended)}`));
+  });
+}

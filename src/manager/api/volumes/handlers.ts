@@ -1,0 +1,57 @@
+/** The API methods of volumes. */
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import type { ApiParams } from '../../../model/api.ts';
+import { inScope } from '../../access/visibility.ts';
+import { stackInventory } from '../../controllers/stacks/inventory.ts';
+import { releaseClaims } from '../../planning/replacement/claims.ts';
+import { planAbandonment } from '../../planning/scheduler/volume-abandon.ts';
+import { recordReleasedClaim } from '../../planning/scheduler/volume-records.ts';
+import type { Action } from '../../state/actions.ts';
+import { commitLatest } from '../../calls/commit.ts';
+import type { ApiContext } from '../../calls/context.ts';
+import type { Handlers } from '../handler.ts';
+import { listVolumes } from './list.ts';
+import { measureVolumes } from './measure.ts';
+import { operationHandlers } from './operations.ts';
+import { removeVolume } from './remove.ts';
+import { redactedVolume } from './views.ts';
+
+async function abandonVolume(
+  context: ApiContext,
+  { name, node }: ApiParams<'volume.abandon'>,
+  signal: AbortSignal,
+): Promise<null> {
+  const { view } = context;
+  const build = (): readonly Action[] => {
+    const plan = planAbandonment(view, name, node);
+    if (!plan.ok) throw failedPrecondition(plan.reason);
+    // Only the volume's record still knows the host name of a removed node.
+    const [chosen = node] = plan.value.flatMap((one) =>
+      'object' in one && one.table === 'volume' ? one.object.nodeId : [],
+    );
+    const released = releaseClaims(view, name, chosen, context.nowMs());
+    if (plan.value.length > 0) return [...plan.value, ...released];
+    const [holder] = released.flatMap((one) => (one.kind === 'patch-task' && view.get('task', one.id)) || []);
+    if (holder !== undefined) return [recordReleasedClaim(view, name, holder), ...released];
+    throw new SwarmdError(
+      'NOT_FOUND',
+      `no data of volume ${name} is recorded${node === null ? '' : ` on node ${node}`}; "swarmd service ps" names the volume that a task waits for`,
+    );
+  };
+  await commitLatest(context, build, signal);
+  return null;
+}
+
+export const volumeHandlers = {
+  'volume.inventory': { run: stackInventory, visibility: { params: inScope } },
+  'volume.remove': { run: removeVolume, visibility: 'closed' },
+  'volume.list': {
+    run: ({ view, caller, nowMs }, params) => listVolumes(view, caller, params, nowMs()),
+    visibility: {
+      result: (scope, list) => ({ ...list, volumes: list.volumes.map((one) => redactedVolume(scope, one)) }),
+    },
+  },
+  'volume.measure': { run: measureVolumes, visibility: 'self-filtered' },
+  ...operationHandlers,
+  'volume.abandon': { run: abandonVolume, visibility: 'closed', repeated: null },
+} satisfies Handlers;

@@ -1,0 +1,69 @@
+/** The methods of volumes and their data. */
+import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import type { VolumeView } from '../resource-api.ts';
+import type { InventoryQuery, StackInventory } from '../stack/project.ts';
+import type { VolumeOperationView, VolumeSize } from '../volumes/views.ts';
+import { about, onLeader, onManager, type Traits } from './contract.ts';
+import type { Keyed } from './views.ts';
+
+/** `node` is the host name or id of the node that has the volume, if several do. */
+export type VolumeChoice = { name: string; node?: string; dryRun?: boolean } & Keyed;
+
+const level: Traits['level'] = [LEVEL_0_3, 'backing up, moving and measuring volumes'];
+
+/** It returns once the operation is recorded. `volume.operation` tells how that ends. */
+const operation = <Params>(role: 'deployer' | 'operator') =>
+  onLeader<VolumeChoice & Params, VolumeOperationView>(role, 'change', {
+    locks: 'none',
+    retriedBy: 'client',
+    inDashboard: true,
+    level,
+  });
+
+export const volumeContracts = {
+  ...about('volume', {
+    /** Those that services mount come first. `total` counts those beyond the limit too. */
+    'volume.list': onManager<
+      { name: string | null; allNodes?: boolean },
+      { volumes: VolumeView[]; total: number }
+    >('viewer', 'read'),
+    /** Omits what the nodes cannot measure in time. */
+    'volume.measure': onLeader<{ name: string | null }, VolumeSize[]>('viewer', 'read', {
+      level,
+      isLarge: true,
+    }),
+    /** Asks the nodes, unlike `volume.list`. */
+    'volume.inventory': onLeader<InventoryQuery, StackInventory>('deployer', 'read', {
+      level: [LEVEL_0_3, 'asking the nodes for their volumes'],
+      isLarge: true,
+    }),
+    /** Deletes one node's volume and its standby copies. `isRemoved` is false while a former task still has it. */
+    'volume.remove': onLeader<{ stack?: string; name: string; node: string }, { isRemoved: boolean }>(
+      'operator',
+      'change',
+      { locks: 'none', audit: 'before', inDashboard: true, level: [LEVEL_0_3, 'deleting volumes'] },
+    ),
+    'volume.abandon': onLeader<{ name: string; node: string | null; once?: string }, null>(
+      'operator',
+      'change',
+      { locks: 'none', retriedBy: 'manager' },
+    ),
+  }),
+
+  ...about('volumeOperation', {
+    'volume.backup': operation<{ target?: string }>('deployer'),
+    'volume.verify': operation<unknown>('deployer'),
+    'volume.restore': operation<{
+      until?: number;
+      backup?: string;
+      as?: string;
+      target?: string;
+      to?: string;
+    }>('deployer'),
+    'volume.move': operation<{ to: string }>('operator'),
+    'volume.failover': operation<{ to?: string }>('operator'),
+    /** The caller must be allowed to start such an operation. */
+    'volume.cancel': operation<unknown>('deployer'),
+    'volume.operation': onLeader<{ ref: string }, VolumeOperationView>('viewer', 'read', { level }),
+  }),
+};

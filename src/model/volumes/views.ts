@@ -1,0 +1,48 @@
+/** What the API shows of volumes' data. No view has a key. */
+import type { VolumeCondition } from '../status/conditions.ts';
+import type {
+  Failure,
+  ManagedVolume,
+  OperationKind,
+  StandbyCopy,
+  VolumeBackup,
+  VolumeOperation,
+} from './objects.ts';
+import type { VolumePolicy } from './policy.ts';
+import type { StepProgress } from './steps.ts';
+
+export interface VolumeOperationView
+  extends Pick<VolumeOperation, 'id' | 'kind' | 'cause' | 'phase' | 'phaseSince' | 'error' | 'notes'> {
+  readonly volumes: readonly string[];
+  /** The host names of the owner before and after. */
+  readonly from: string;
+  readonly to: string;
+  /** Only from `volume.operation`, while a node reports any. */
+  readonly progress?: StepProgress;
+}
+
+export type VolumeBackupView = Omit<VolumeBackup, 'meta' | 'volumeId' | 'operationId' | 'index'>;
+
+/** One node's volume, once it has a policy or had an operation. */
+export interface ManagedVolumeView extends Pick<ManagedVolume, 'id' | 'stack' | 'nodeId' | 'hostname'> {
+  /** Its data was deleted from the node. */
+  readonly isRemoved: boolean;
+  readonly policy?: VolumePolicy;
+  readonly conditions: readonly VolumeCondition[];
+  /** For each kind of operation, the last failure since a success. */
+  readonly failures: readonly (Failure & { readonly kind: OperationKind })[];
+  /** Newest first, as are the next two. */
+  readonly copies: readonly (Pick<StandbyCopy, 'nodeId' | 'at' | 'sizeBytes'> & {
+    readonly hostname: string;
+  })[];
+  /** All if the volume was asked for by name, otherwise the newest that was not found damaged. */
+  readonly backups: readonly VolumeBackupView[];
+  /** The recent ones if the volume was asked for by name, otherwise the one that has not ended. */
+  readonly operations: readonly VolumeOperationView[];
+}
+
+export interface VolumeSize {
+  readonly name: string;
+  readonly nodeId: string;
+  readonly sizeBytes: number;
+}

@@ -1,0 +1,141 @@
+/** The texts of volumes, their backups and their operations. */
+import { formatBytes } from '../model/quantities.ts';
+import type { VolumeView } from '../model/resource-api.ts';
+import { hasEnded } from '../model/volumes/objects.ts';
+import type {
+  ManagedVolumeView,
+  VolumeBackupView,
+  VolumeOperationView,
+  VolumeSize,
+} from '../model/volumes/views.ts';
+import { humanDuration, naturalCompare } from './format.ts';
+
+/** A volume on one node. `nodeId` and `hostname` are empty if no node has it yet. */
+export interface NodeVolume {
+  readonly volume: VolumeView;
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly managed: ManagedVolumeView | undefined;
+  /** Null if it was not measured. */
+  readonly sizeBytes: number | null;
+}
+
+export function nodeVolumes(
+  volumes: readonly VolumeView[],
+  hostnameOf: (nodeId: string) => string | undefined,
+  sizes: readonly VolumeSize[] = [],
+): NodeVolume[] {
+  const measured = new Map(sizes.map(({ name, nodeId, sizeBytes }) => [`${name} ${nodeId}`, sizeBytes]));
+  const all = volumes.flatMap((volume) => {
+    const owned = new Map<string, ManagedVolumeView>(volume.managed?.map((one) => [one.nodeId, one]));
+    const ids = new Set([...owned.keys(), ...volume.nodeIds]);
+    return Array.from(ids.size === 0 ? [''] : ids, (nodeId) => ({
+      volume,
+      nodeId,
+      hostname: hostnameOf(nodeId) ?? owned.get(nodeId)?.hostname ?? nodeId,
+      managed: owned.get(nodeId),
+      sizeBytes: measured.get(`${volume.name} ${nodeId}`) ?? null,
+    }));
+  });
+  return all.sort(
+    (a, b) => naturalCompare(a.volume.name, b.volume.name) || naturalCompare(a.hostname, b.hostname),
+  );
+}
+
+export function storageText({ isLocal, driver }: VolumeView): string {
+  if (isLocal) return 'local';
+  return driver === '' || driver === 'local' ? 'network or memory' : driver;
+}
+
+export function ageText(capture: { readonly at: number } | undefined, nowMs: number): string {
+  return capture === undefined ? '' : `${humanDuration(Math.max(0, nowMs - capture.at))} ago`;
+}
+
+export function isDamaged({ verified }: VolumeBackupView): boolean {
+  return (verified?.error ?? '') !== '';
+}
+
+export function lastBackup({ managed }: NodeVolume): VolumeBackupView | undefined {
+  return managed?.backups.find((one) => !isDamaged(one));
+}
+
+export function openOperation({ managed }: NodeVolume): VolumeOperationView | undefined {
+  return managed?.operations.find((one) => !hasEnded(one));
+}
+
+export function verifiedText(backup: VolumeBackupView, nowMs: number): string {
+  return isDamaged(backup) ? `damaged: ${backup.verified?.error}` : ageText(backup.verified, nowMs);
+}
+
+/** Whether only its backups are left. */
+export function isDeleted({ volume, nodeId, managed }: NodeVolume): boolean {
+  return managed?.isRemoved === true && !volume.nodeIds.includes(nodeId);
+}
+
+/** Empty for a volume of which there is nothing to say. */
+export function statusText(one: NodeVolume): string {
+  const { volume, managed } = one;
+  const open = openOperation(one);
+  return [
+    ...(isDeleted(one) ? ['only backups'] : []),
+    ...(volume.keptFrom === undefined ? [] : ['kept data']),
+    ...(open === undefined ? [] : [`${open.kind} ${open.phase === 'queued' ? 'queued' : 'running'}`]),
+    ...(managed?.conditions.map(({ type }) => type) ?? []),
+  ].join(', ');
+}
+
+/** `move of shop_data from db1 to db2`. */
+export function operationTitle({ kind, volumes, from, to }: VolumeOperationView): string {
+  const place = from === to ? `on ${to}` : `from ${from} to ${to}`;
+  return `${kind === 'verify' ? 'verification' : kind} of ${volumes.join(', ')} ${place}`;
+}
+
+const PHASES = {
+  queued: 'waiting for its turn',
+  working: 'working',
+  holding: 'stopping its tasks',
+  switching: 'replacing the data',
+  done: 'done',
+  failed: 'failed',
+} as const;
+
+export function activityText({ phase, progress }: VolumeOperationView): string {
+  if (progress === undefined) return PHASES[phase];
+  return phase === 'holding' || phase === 'switching'
+    ? `${progress.activity} (tasks are held)`
+    : progress.activity;
+}
+
+/** The activity, and how far it is. */
+export function progressText(operation: VolumeOperationView): string {
+  const { doneBytes = 0, totalBytes = null } = operation.progress ?? {};
+  const total = totalBytes === null ? '' : ` of ${formatBytes(totalBytes)}`;
+  return activityText(operation) + (doneBytes === 0 ? '' : `: ${formatBytes(doneBytes)}${total}`);
+}
+
+/** What removing a volume deletes, and what it leaves. The volume must have been read by name. */
+export function removalTexts({ volume, nodeId, hostname, managed }: NodeVolume): {
+  goes: string[];
+  stays: string[];
+} {
+  const { name, isLocal, nodeIds, keptAs = [] } = volume;
+  const others = nodeIds.filter((id) => id !== nodeId).length;
+  const isReachable = nodeIds.includes(nodeId);
+  return {
+    goes: [
+      `${isReachable ? '' : 'the record of '}volume ${name} on ${hostname}${isLocal ? '' : ' (its driver decides what becomes of the data)'}`,
+      ...(managed?.copies.map((copy) => `its standby copy on ${copy.hostname}`) ?? []),
+    ],
+    stays: [
+      ...Array.from(
+        Map.groupBy(managed?.backups ?? [], ({ target }) => target),
+        ([target, { length }]) =>
+          `${length} ${length === 1 ? 'backup' : 'backups'} at ${target}, for "swarmd volume restore ${name}"`,
+      ),
+      ...keptAs.map((kept) => `its earlier data, as volume ${kept}`),
+      ...(others === 0
+        ? []
+        : [`the volume of that name on ${others} other ${others === 1 ? 'node' : 'nodes'}`]),
+    ],
+  };
+}

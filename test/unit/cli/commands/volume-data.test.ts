@@ -1,0 +1,258 @@
+/** The `volume` commands against the real API methods, on the nodes `vm` and `far`. The tests play the controller. */
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
+import { withInventoryCalls } from '../../../../src/daemon/inventory-calls.ts';
+import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
+import { NEW_META, STACK_LABEL } from '../../../../src/model/meta.ts';
+import { reportVolumes } from '../../../../src/worker/runtime/process/volumes.ts';
+import { aNode } from '../../../support/fixtures/builders.ts';
+import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+import { aConnection } from '../../../support/fixtures/manager.ts';
+
+const HOUR_MS = 3_600_000;
+const KEPT = 'shop_data.kept-20260131-120000';
+const as = (role, stacks): Caller => ({ name: 'ann', via: 'token', from: '127.0.0.1', role, stacks });
+const [SHOP, VIEWER] = [as('deployer', ['shop']), as('viewer', null)];
+
+async function site(t: TestContext) {
+  const cli = await ManagedCli.start(t);
+  const dataDir = mkdtempSync(join(tmpdir(), 'swarmd-volumes-'));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const { log, nodeId, connections } = cli.node;
+  const { store } = log;
+  cli.api.nowMs = log.nowMs;
+  const create = (table, object) =>
+    log.apply([{ kind: 'create', table, object: { meta: NEW_META, ...object } }]);
+  const patch = (table, id, over) => {
+    const stored = store.get(table, id);
+    log.apply([{ kind: 'update', table, object: { ...stored, ...over }, expect: stored.meta.version }]);
+  };
+  const describe = (id, over) =>
+    patch('node', id, { description: { ...store.get('node', id).description, ...over } });
+  const pathOf = (name: string) => join(dataDir, 'volumes', name);
+  for (const name of ['shop_data', 'bank_data', 'loose', KEPT, KEPT.replace('shop', 'bank')])
+    mkdirSync(pathOf(name), { recursive: true });
+  create('node', aNode('far'));
+  describe('far', { featureLevel: LEVEL_0_3 });
+  describe(nodeId, { featureLevel: LEVEL_0_3, ...(await reportVolumes(dataDir)) });
+  const { calls } = withInventoryCalls({ calls: {} } as never, nodeId, { engineHost: null, dataDir });
+  const call = async (method, params, options) => {
+    const answer = await calls[method](params, options);
+    describe(nodeId, await reportVolumes(dataDir));
+    return answer;
+  };
+  const noSteps = () => assert.fail('the node serves no steps');
+  connections.set(nodeId, { ...aConnection(null, noSteps), call });
+  create('backupTarget', { id: 'offsite', url: '/backups', key: 'secret-key', credentials: {} });
+  for (const stack of ['shop', 'bank']) {
+    const capture = (hours: number) => ({
+      snapshot: 'a'.repeat(64),
+      at: log.nowMs - hours * HOUR_MS,
+      sizeBytes: 2048,
+      operationId: `${stack}${hours}`,
+    });
+    const copies = [{ ...capture(2), nodeId: 'far', epoch: 1 }];
+    const rest = { runtime: 'docker', labels: {}, epoch: 1, backupEpoch: 1, formerNodes: [], failures: {} };
+    create('managedVolume', {
+      id: stack,
+      name: `${stack}_data`,
+      stack,
+      nodeId,
+      hostname: 'vm',
+      key: 'secret-key',
+      copies,
+      ...rest,
+    });
+    for (const hours of [9, 3])
+      create('volumeBackup', {
+        id: `${stack}${hours}`,
+        volumeId: stack,
+        target: 'offsite',
+        path: 'p',
+        ...capture(hours),
+      });
+  }
+  const run = async (exitCode: number, line: string, caller = LOCAL_ADMIN): Promise<string> => {
+    const result = await cli.runAs(caller, ...line.split(' '));
+    assert.equal(result.exitCode, exitCode, `${line}: ${result.stdout}${result.stderr}`);
+    return result.stdout + result.stderr;
+  };
+  const mount = async (name: string, volumes: string[], flags = ''): Promise<void> => {
+    const mounts = volumes.map((one) => `--mount src=${one},dst=/${one}`).join(' ');
+    await run(
+      0,
+      `service create -d --no-resolve-image --name ${name} -l ${STACK_LABEL}=shop ${mounts}${flags} pg`,
+    );
+    cli.node.plan();
+    const status = { state: 'running', at: log.nowMs, message: '', error: '' } as const;
+    log.apply(Array.from(store.all('task'), ({ id }) => ({ kind: 'report-task', id, nodeId, status })));
+  };
+  /** One for each poll: a change of the open operation, or a function that runs in the poll's place. */
+  const play = (...[step, ...later]): void =>
+    void cli.interceptors.set('volume.operation', async (send) => {
+      if (later.length > 0) play(...later);
+      if (typeof step === 'function') step();
+      else
+        patch(
+          'volumeOperation',
+          [...store.all('volumeOperation')].find(({ phase }) => !/done|failed/.test(phase)).id,
+          step,
+        );
+      return await send();
+    });
+  const loseNode = () =>
+    patch('node', nodeId, { status: { ...store.get('node', nodeId).status, state: 'down' } });
+  return { cli, store, nodeId, patch, describe, pathOf, run, mount, play, loseNode };
+}
+
+test('lists show users, ages and kept data, and no key', async (t) => {
+  const { run, mount, patch } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  assert.match(
+    await run(0, 'volume ls'),
+    /^shop_data +vm +shop_db +2 hours ago +3 hours ago\n\S+ +vm +kept data$/m,
+  );
+  assert.equal(await run(0, 'volume ls -q -f dangling=true -f name=shop'), `${KEPT}\n`);
+  assert.equal(await run(0, 'volume ls -q -f node=far'), '');
+  patch('volumeBackup', 'shop3', { verified: { at: 1, error: 'pack 12 is short' } });
+  assert.equal(await run(0, 'volume ls -f service=shop_db --format {{.LastBackup}}'), '9 hours ago\n');
+  assert.match(
+    await run(0, 'volume backups shop_data'),
+    /shop3 .* 2KiB +offsite +damaged: pack 12 is short\nshop9/,
+  );
+  const text = await run(0, 'volume inspect shop_data');
+  const [{ keptAs, usedBy, copies }] = JSON.parse(text);
+  assert.deepEqual([keptAs, usedBy, copies[0].hostname], [[KEPT], ['shop_db'], 'far']);
+  assert.doesNotMatch(text, /secret-key/);
+  assert.match(await run(1, 'volume inspect shop_dta'), /not found.*shop_data/s);
+});
+
+test('rm refuses what is in use, says what stays, and leaves backups restorable', async (t) => {
+  const { run, mount, store, pathOf, nodeId, describe } = await site(t);
+  await mount('shop_db', ['bank_data']);
+  assert.match(await run(1, 'volume rm bank_data'), /service shop_db mounts it/);
+  await run(0, 'volume verify -d shop_data');
+  assert.match(await run(1, 'volume rm shop_data'), /has not ended/);
+  await run(0, 'volume cancel shop_data');
+  symlinkSync(pathOf('bank_data'), pathOf('shop_data/link'));
+  assert.deepEqual((await run(0, 'volume rm shop_data')).trim().split('\n'), [
+    'Deleted volume shop_data on vm',
+    'Deleted its standby copy on far',
+    'Keeping 2 backups at offsite, for "swarmd volume restore shop_data"',
+    `Keeping its earlier data, as volume ${KEPT}`,
+  ]);
+  assert.deepEqual(['shop_data', 'bank_data', KEPT].map(pathOf).map(existsSync), [false, true, true]);
+  assert.deepEqual(store.get('managedVolume', 'shop').scratchNodes, [nodeId, 'far']);
+  assert.match(await run(0, 'volume ls', SHOP), /shop_data +vm +3 hours ago +only backups/);
+  assert.match(await run(1, 'volume rm shop_data'), /already deleted/);
+  assert.match(await run(0, 'volume restore -d shop_data', SHOP), /backup shop3/);
+
+  describe('far', { volumes: { engineId: 'far', local: ['loose'], other: [] } });
+  assert.match(await run(1, 'volume rm loose'), /choose one with --node: far/);
+  assert.match(await run(1, 'volume rm loose --node far'), /not connected/);
+  assert.match(await run(0, 'volume rm loose --node vm'), /Keeping .* on 1 other node/);
+  assert.equal(existsSync(pathOf('loose')), false);
+});
+
+test("rm waits for a removed service's process", async (t) => {
+  const { run, mount, pathOf, describe, nodeId } = await site(t);
+  describe(nodeId, { runtimes: ['process'] });
+  await mount('shop_db', ['loose'], ' --runtime process');
+  await run(0, 'service rm shop_db');
+  assert.match(await run(1, 'volume rm loose'), /a former task still has it/);
+  assert.ok(existsSync(pathOf('loose')));
+});
+
+test('a wait outlasts an election, prints each note once, and reports the end', async (t) => {
+  const { cli, run, play, store } = await site(t);
+  const election = () => {
+    throw new SwarmdError('NO_LEADER', 'no leader');
+  };
+  cli.interceptors.set('volume.restore', async (send) => {
+    await send();
+    throw new SwarmdError('OUTCOME_UNKNOWN', 'leadership was lost');
+  });
+  play(election, { phase: 'working', notes: ['kept as\nx'] }, election, { phase: 'done' });
+  const output = await run(0, 'volume restore shop_data --at 4h', SHOP);
+  assert.match(output, /backup shop9 at offsite.*\nRestore of shop_data on vm is done\n$/s);
+  assert.equal(output.match(/kept as.+x/g).length, 1);
+  assert.equal(store.count('volumeOperation'), 1);
+
+  play({ phase: 'failed', error: 'the hook printed hunter2' });
+  assert.match(
+    await run(1, 'volume backup shop_data --to offsite'),
+    /backup of shop_data on vm failed: the hook/,
+  );
+  assert.match(await run(0, 'volume inspect shop_data', SHOP), /hunter2/);
+  assert.doesNotMatch(await run(0, 'volume inspect shop_data', VIEWER), /hunter2/);
+
+  play(() => cli.interrupt.abort());
+  assert.match(
+    await run(130, 'volume move shop_data far'),
+    /from vm to far continues .* volume cancel shop_data/,
+  );
+});
+
+test('a failover states its loss and its risk before it starts', async (t) => {
+  const { run, mount, loseNode, store } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  loseNode();
+  assert.match(await run(0, 'volume failover shop_data --dry-run'), /2h.* old.*shop_db may still run on vm/s);
+  assert.equal(store.count('volumeOperation'), 0);
+});
+
+test('each operation is audited, and only its role starts or cancels it', async (t) => {
+  const { run, loseNode } = await site(t);
+  for (const words of ['backup --to offsite', 'verify', 'restore', 'move far', 'failover']) {
+    const [verb, ...rest] = words.split(' ');
+    const line = ['volume', verb, '-d', 'shop_data', ...rest].join(' ');
+    const [denied, allowed] = /move|failover/.test(verb) ? [SHOP, as('operator', null)] : [VIEWER, SHOP];
+    if (verb === 'failover') loseNode();
+    for (const one of [line, 'volume cancel shop_data']) {
+      assert.match(await run(1, one, denied), /may not/);
+      await run(0, one, allowed);
+    }
+    assert.match(
+      await run(0, 'audit'),
+      new RegExp(`ann .*volume.${verb} .*shop_data.*\n.*volume.cancel .*shop_data`),
+    );
+  }
+});
+
+test("another stack's volume is hidden, and needs a grant as a source, a name or a companion", async (t) => {
+  const { run, mount, store } = await site(t);
+  assert.equal(await run(0, 'volume ls -q', SHOP), `shop_data\n${KEPT}\n`);
+  for (const verb of ['inspect', 'backups', 'backup', 'verify', 'restore', 'cancel'])
+    assert.equal(
+      (await run(1, `volume ${verb} bank_data`, SHOP)).replaceAll('bank_data', 'bonk_data'),
+      await run(1, `volume ${verb} bonk_data`, SHOP),
+    );
+  assert.match(await run(1, 'volume restore shop_data --backup bank3', SHOP), /no such backup/);
+  assert.match(await run(1, 'volume restore shop_data --as bank_new', SHOP), /grant volume=bank_new/);
+  assert.match(await run(1, 'volume restore shop_data --as shop_../x', SHOP), /must start with a letter/);
+  assert.match(await run(1, 'volume restore bank_data --as shop_new', SHOP), /grant volume=bank_data/);
+  await mount('shop_db', ['shop_data', 'bank_data']);
+  assert.match(await run(1, 'volume backup shop_data --to offsite', SHOP), /a volume of another stack/);
+  assert.equal(store.count('volumeOperation'), 0);
+  await run(0, 'grant add shop volume=bank_data');
+  await run(0, 'volume restore -d bank_data --as shop_new', SHOP);
+  await run(0, 'volume backup -d shop_data --to offsite', SHOP);
+  assert.doesNotMatch(await run(0, 'volume ls', as('deployer', ['bank'])), /shop/);
+});
+
+test("a locked service's data is not restored, copied or mounted as kept data without a grant", async (t) => {
+  const { run, mount } = await site(t);
+  await mount('shop_db', ['shop_data'], ' --cap-add SYS_ADMIN');
+  for (const line of [
+    'volume restore shop_data',
+    'volume restore shop_data --as shop_new',
+    `service create -d --no-resolve-image --name shop_x -l ${STACK_LABEL}=shop --mount src=${KEPT},dst=/d pg`,
+  ])
+    assert.match(await run(1, line, SHOP), /needs volume=shop_data/);
+  await run(0, 'volume backup -d shop_data --to offsite', SHOP);
+});
