@@ -95,31 +95,34 @@ function engineTests(): void {
         container: { image: BUSYBOX_IMAGE, command: ['sh', '-c', script], ...container },
       });
 
-    test('a watchdog kills a fenced container by itself, and the engine refuses a late start', async (t) => {
-      const dataDir = mkdtempSync(join(tmpdir(), 'swarmd-fence-'));
-      const dependencies = { clock: systemClock(), log: silentLogger };
-      const watchdog = new ShellWatchdog(dataDir, dependencies);
-      const options = { engineHost: `unix://${engine.socketPath}`, nodeId, clusterId: 'c1' };
-      const fenced = new DockerRuntime(options, { ...dependencies, watchdog });
-      const task = shell('sleep 600', { stopGraceMs: 0 });
-      t.after(async () => {
-        watchdog.forget(task.id);
-        await fenced.close();
-        rmSync(dataDir, { recursive: true });
+    for (const state of ['running', 'paused'])
+      test(`a watchdog kills a ${state} fenced container by itself, and the engine refuses a late start`, async (t) => {
+        const dataDir = mkdtempSync(join(tmpdir(), 'swarmd-fence-'));
+        const dependencies = { clock: systemClock(), log: silentLogger };
+        const watchdog = new ShellWatchdog(dataDir, dependencies);
+        const options = { engineHost: `unix://${engine.socketPath}`, nodeId, clusterId: 'c1' };
+        const fenced = new DockerRuntime(options, { ...dependencies, watchdog });
+        const task = shell('sleep 600', { stopGraceMs: 0 });
+        t.after(async () => {
+          watchdog.forget(task.id);
+          await fenced.close();
+          rmSync(dataDir, { recursive: true });
+        });
+        watchdog.renew(dependencies.clock.monotonicMs() + 600_000);
+        watchdog.guard(task);
+        await fenced.create(task, plainSetup, signal());
+        await fenced.start(task.id, signal());
+        assert.equal((await fenced.inspect(task.id, signal()))?.phase, 'running');
+        assert.equal(fenced.canFence(), true);
+        if (state === 'paused')
+          await engine.call({ method: 'POST', path: `/containers/web.1.${task.id}/pause` });
+        watchdog.renew(0);
+        await waitFor(
+          'the kill',
+          async () => (await runtime.inspect(task.id, signal()))?.container.exitCode === 137,
+        );
+        await assert.rejects(runtime.start(task.id, signal()), /permit/);
       });
-      watchdog.renew(dependencies.clock.monotonicMs() + 600_000);
-      watchdog.guard(task);
-      await fenced.create(task, plainSetup, signal());
-      await fenced.start(task.id, signal());
-      assert.equal((await fenced.inspect(task.id, signal()))?.phase, 'running');
-      assert.equal(fenced.canFence(), true);
-      watchdog.renew(0);
-      await waitFor(
-        'the kill',
-        async () => (await runtime.inspect(task.id, signal()))?.container.exitCode === 137,
-      );
-      await assert.rejects(runtime.start(task.id, signal()), /permit/);
-    });
 
     test('a container carries the labels and the name users know', async () => {
       const task = shell('sleep 60');

@@ -251,6 +251,10 @@ const checks = {
       'SeaweedFS: export PATH="$(.ci/fetch-conda weed 4 seaweedfs):$PATH"',
     ),
   ],
+  xfs: [
+    commands([{ command: 'mkfs.xfs', from: 'xfsprogs' }]),
+    condition((machine) => machine.hasFile('/dev/loop-control'), 'loop devices: modprobe loop'),
+  ],
   postgres: [
     condition(
       (machine) => machine.hasFile(`${POSTGRES_HOME}/bin/postgres`),

@@ -1,5 +1,5 @@
 /** What a node must remember of its volumes through a crash. One file, so that one write commits an activation. */
-import { mkdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { syncDirectory, writeFileAtomically } from '../../base/durable-files.ts';
 import { ignoreMissing } from '../../base/errors.ts';
@@ -34,8 +34,6 @@ export class Ledger implements Epochs {
   #content: Content;
 
   static async open(path: string): Promise<Ledger> {
-    await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-    await syncDirectory(dirname(dirname(path)));
     const text = await readFile(path, 'utf8').catch(ignoreMissing);
     return new Ledger(
       path,

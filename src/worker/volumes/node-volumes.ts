@@ -2,9 +2,11 @@
  * A node's side of volume operations. Its files are in `<dataDir>/volume-data`: the ledger, the lists of what is paused,
  * and a directory for each volume with its repositories.
  */
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { timeLimit } from '../../base/abort.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
+import { syncDirectory } from '../../base/durable-files.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { StepHandlers, Steps, VolumeRef } from '../../model/volumes/steps.ts';
@@ -87,6 +89,10 @@ export class NodeVolumes {
   }
 
   readonly run: StepRunner = async (request, signal, onProgress) => {
+    const { root, dataDir } = this.#dependencies;
+    // Later daemons load this code only if the directory exists.
+    if (request.step !== 'measure' && (await mkdir(root, { recursive: true, mode: 0o700 })) !== undefined)
+      await syncDirectory(dataDir);
     // A standby copy needs no runtime.
     if (request.step !== 'pull')
       for (const { runtime } of volumesOf(request))
@@ -231,6 +237,7 @@ export class NodeVolumes {
         this.#restic.restore(repository, snapshot, directory, { signal: inner, onProgress, base }),
       );
       await syncFileSystem(directory, signal);
+      await requireRoom(scratch, 0, purpose);
       this.#staged.set(volume.id, { snapshot, directory });
       return null;
     } catch (error) {

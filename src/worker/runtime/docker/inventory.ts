@@ -20,12 +20,11 @@ import {
 import { ADOPTED_LABEL } from './anonymous-volumes.ts';
 import { NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { lateWrites } from './storage/replaced-files.ts';
-import { ANONYMOUS, type EngineVolume } from './volumes.ts';
+import { ANONYMOUS, COMPOSE_PROJECT, type EngineVolume, ownerOf } from './volumes.ts';
 
 /** Resolves to the body of the response. Throws NOT_FOUND for the status 404. */
 export type EngineRequest = (method: 'GET' | 'DELETE', path: string) => Promise<string>;
 
-const COMPOSE_PROJECT = 'com.docker.compose.project';
 /** Reported for one volume. */
 const LATE_WRITES_MAX = 20;
 
@@ -36,10 +35,6 @@ async function find<T>(request: EngineRequest, path: string): Promise<T | null> 
     if (hasCode(error, 'NOT_FOUND')) return null;
     throw error;
   }
-}
-
-function ownerOf({ Labels }: EngineVolume): string {
-  return Labels?.[STACK_LABEL] ?? Labels?.[COMPOSE_PROJECT] ?? '';
 }
 
 /** Tasks of Docker's Swarm mode, and of the machine's earlier membership, are not this node's. */

@@ -12,6 +12,9 @@ import { isTaskVolume, TASK_VOLUME_MODE } from '../../../model/workload/volumes.
 import { createDirectories, pathBelow } from './files.ts';
 import type { ProcessUser } from './sandbox/user.ts';
 
+/** Beside the volumes, for their clones and staged data. */
+export const SCRATCH_DIRECTORY = '.scratch';
+
 export interface VolumeContext {
   readonly dataDir: string;
   /** The process of the task that is removed last. */
@@ -95,5 +98,6 @@ export async function removeStrayVolumes(dataDir: string, taskIds: readonly stri
 export async function reportVolumes(dataDir: string): Promise<{ readonly volumes?: NodeVolumes }> {
   const names = await readdir(join(dataDir, 'volumes')).catch(() => null);
   if (names === null) return {};
-  return { volumes: { engineId: '', local: names.sort().slice(0, REPORTED_VOLUMES_MAX), other: [] } };
+  const local = names.filter((name) => name !== SCRATCH_DIRECTORY).sort();
+  return { volumes: { engineId: '', local: local.slice(0, REPORTED_VOLUMES_MAX), other: [] } };
 }

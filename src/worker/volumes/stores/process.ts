@@ -13,10 +13,9 @@ import {
   readRun,
   taskDirectory,
 } from '../../runtime/process/task-directory.ts';
+import { SCRATCH_DIRECTORY } from '../../runtime/process/volumes.ts';
 import { inodeOf, isEmpty, removeTree } from '../disk.ts';
 import type { PauseEntry, VolumeStore, VolumeUser } from './types.ts';
-
-const SCRATCH_DIRECTORY = '.scratch';
 
 function mountNamespace(pid: number): string | null {
   try {

@@ -366,6 +366,10 @@ test('a volume that is left on a node is found again, and down -v keeps it', asy
   const nodes = [reportedInventory(object, [name])];
   const [fate] = volumeFates('shop', null, deployed, { nodes, searched: [], records: [], shared: [] });
   assert.match(fate?.keptBecause ?? '', /stands for a bind/);
+  const kept = 'shop_db.kept-20260101-000000';
+  const later = { ...node, description: { ...node.description, volumes: { local: [kept], other: [] } } };
+  const inventory = { nodes: [reportedInventory(later, [kept])], searched: [], records: [], shared: [] };
+  assert.match(volumeFates('shop', null, deployed, inventory)[0]?.keptBecause ?? '', /set aside/);
 });
 
 test('a parent directory shows the volumes below it, and omits what other mounts cover', async (t) => {

@@ -94,6 +94,7 @@ test('what a service of other nodes needs stays, and everything does if the lead
     volume('last', 'elsewhere'),
     volume('data', 'former-id-of-svc'),
     volume('old', 'gone'),
+    volume('old.kept-20260101-000000', 'gone'),
   ]);
   const { signal } = new AbortController();
   const unanswered = { ...needs, neededAmong: () => Promise.reject(new Error('no leader')) };
