@@ -60,7 +60,7 @@ export interface StackDefinition {
   };
   /** Names of the secrets and configs that get a new version when their content changes. */
   readonly versioned: { readonly secrets: readonly string[]; readonly configs: readonly string[] };
-  /** Where the files declare each object (`compose.yml:12: configs.app`), by `KIND/NAME`. Errors quote it. */
+  /** Where the files declare each object (`compose.yml:12: configs.app`), by `KIND/NAME`. Errors quote it. A volume that it lacks keeps its policy. */
   readonly origins?: Readonly<Record<string, string>>;
   /** A deployed service that still has one of these values keeps it. */
   readonly formerValues?: readonly FormerValue[];

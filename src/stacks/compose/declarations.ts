@@ -193,12 +193,13 @@ export function defaultNetwork(stack: string, isProject = false): NetworkSpec {
 
 /** Top-level `volumes`. */
 export function readVolumes(root: MappingNode, context: LoadContext): Map<string, StackVolume> {
-  return readSection(root, 'volumes', (key, node, path) => {
+  return readSection(root, 'volumes', (key, node, path, mark) => {
     checkKeys(node, path, volumeKeys, context.warnings);
     const naming = readNaming(key, node, path, context);
     if (naming.external) warnOfExternalKeys(node, path, context);
     return {
       ...naming,
+      place: placeOf(mark, path),
       driverOptions: optional(node, path, 'driver_opts', textMap) ?? {},
       labels: optional(node, path, 'labels', textMap) ?? {},
       ...compact({

@@ -4,8 +4,8 @@ import type { StackPlan } from './load-stack.ts';
 
 export function toDefinition(plan: StackPlan): StackDefinition {
   const { name, services, networks, secrets, configs, external, declaredAt, versioned } = plan;
-  const origins = (['service', 'network', 'secret', 'config'] as const).flatMap((kind) =>
-    Array.from(declaredAt[`${kind}s`], ([object, place]) => [`${kind}/${object}`, place] as const),
+  const origins = (['service', 'network', 'secret', 'config', 'volume'] as const).flatMap((kind) =>
+    Array.from(declaredAt[`${kind}s`] ?? [], ([object, place]) => [`${kind}/${object}`, place] as const),
   );
   const disabledServices = [...plan.disabledServices, ...(plan.unselectedServices ?? [])];
   return {

@@ -13,6 +13,8 @@ export interface StackVolume {
   /** Name on the nodes: `stack_name` unless external or named. */
   readonly name: string;
   readonly external: boolean;
+  /** Where it is declared, such as `compose.yml:12: volumes.data`. */
+  readonly place: string;
   readonly driver?: string;
   readonly policy?: { readonly value: VolumePolicy; readonly mark: Mark };
   readonly driverOptions: Readonly<Record<string, string>>;

@@ -104,7 +104,9 @@ export interface StackPlan
   /** The networks to create. */
   readonly networks: readonly NetworkSpec[];
   /** Where the files declare each object (`compose.yml:12: configs.app`), by its name in the cluster. */
-  readonly declaredAt: Readonly<Record<`${StackObjectKind}s`, ReadonlyMap<string, string>>>;
+  readonly declaredAt: Readonly<
+    Record<`${StackObjectKind}s`, ReadonlyMap<string, string>> & { volumes?: ReadonlyMap<string, string> }
+  >;
   /** Names of the secrets and configs that get a new version when their content changes (file-versions.ts). */
   readonly versioned: { readonly secrets: ReadonlySet<string>; readonly configs: ReadonlySet<string> };
   /** Values that 0.1.0 read differently; a deployed service keeps them (compat/stacks/former-values.ts). */
@@ -203,6 +205,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
       networks: placesOf(networks),
       secrets: placesOf(secrets),
       configs: placesOf(configs),
+      volumes: placesOf(declared.volumes),
     },
     versioned: { secrets: unnamed(secrets), configs: unnamed(configs).difference(artifactConfigs(services)) },
     warnings,
@@ -220,7 +223,7 @@ function checkPayloads(
 }
 
 function placesOf(
-  objects: ReadonlyMap<string, DeclaredNetwork | DeclaredPayload>,
+  objects: ReadonlyMap<string, Pick<DeclaredNetwork, 'name' | 'place'>>,
 ): ReadonlyMap<string, string> {
   return new Map([...objects.values()].map(({ name, place }) => [name, place]));
 }

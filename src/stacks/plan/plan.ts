@@ -16,6 +16,7 @@ import { formerPayloadsIn, keepFormerPayloads, keepFormerValues } from '../../co
 import type { IdsByName } from './resolve.ts';
 import { replaceBridges } from './project/bridges.ts';
 import { isSentTo } from '../../model/stack/sent-files.ts';
+import { keepUnreadPolicies } from '../../compat/stacks/volume-policies.ts';
 
 export interface PlanOptions {
   readonly prune: boolean;
@@ -54,7 +55,9 @@ export function planDeployment(
   existing: ExistingObjects,
   { prune, isRevision, newId }: PlanOptions,
 ): Result<DeploymentPlan, readonly string[]> {
-  const spanning = replaceBridges(requested, existing);
+  const guarded = keepUnreadPolicies(requested, isRevision ? [] : existing.services);
+  if (guarded.problems.length > 0) return refuse(guarded.problems);
+  const spanning = replaceBridges(guarded.definition, existing);
   const former = keepFormerValues(spanning.definition, existing.services);
   const payloads = formerPayloadsIn(requested, existing).filter(
     ({ object, data }) => object.spec.data === data,

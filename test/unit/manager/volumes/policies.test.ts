@@ -76,6 +76,23 @@ test('an update that omits the policies keeps them; an empty list or dropping th
   );
 });
 
+test('a deployment by the CLI of 0.2.0 keeps the policies, and one of a file without them does not', async () => {
+  const cluster = await running(`${BACKUP}, x-single-writer: true`);
+  const { spec } = cluster.service('shop_db');
+  const older = (services?: string) => {
+    const sent = withVolume('', services);
+    const origins = { 'service/shop_db': 'compose.yml:1: services.db' };
+    return cluster.apply({ ...sent, definition: sent.definition && { ...sent.definition, origins } });
+  };
+  await older();
+  assert.deepEqual(cluster.service('shop_db').spec, spec);
+  await assert.rejects(
+    older('db: { image: db, volumes: [data:/data], deploy: { replicas: 2 } }'),
+    /single writer/,
+  );
+  assert.equal((await cluster.apply(withVolume(''))).warnings[0], ENDED);
+});
+
 test('the policy of a name with the slot applies to the volume of each slot', async () => {
   const { store } = await running(
     `name: "d-{{.Task.Slot}}", ${BACKUP}`,
