@@ -24,7 +24,7 @@ import { ApiListener } from './api-listener.ts';
 import { DashboardListener } from './dashboard-listener.ts';
 import { DUPLICATE_EXIT_CODE } from './identity/duplicates.ts';
 import { formatAddress } from '../rpc/address.ts';
-import { initRequest, joinRequest, type MembershipRequest } from './join-options.ts';
+import { initRequest, joinRequest, type MembershipRequest, recoverRequest } from './join-options.ts';
 import { dataDirError } from './data-dir/errors.ts';
 import { removeIdentity, readIdentity, isLocked } from './identity/identity.ts';
 import { type DataDirLock, lockDataDir } from './data-dir/lock.ts';
@@ -164,7 +164,7 @@ class Daemon implements RunningNode {
     } catch (error) {
       await this.#http?.close();
       await this.#member?.stop();
-      if (mode.kind === 'init' || mode.kind === 'join') await removeIdentity(this.#options.dataDir);
+      if (['init', 'join', 'from-backup'].includes(mode.kind)) await removeIdentity(this.#options.dataDir);
       throw error;
     }
     this.#dashboard?.start();
@@ -269,6 +269,11 @@ class Daemon implements RunningNode {
       }
       case 'node.join':
         return await this.#changeTo(false, joinRequest(this.#options, parseParams(method, params)));
+      case 'node.recover':
+        return await this.#changeTo(
+          false,
+          recoverRequest(this.#options, parseParams(method, params), signal),
+        );
       case 'node.unlock':
         return await this.#unlock(parseParams(method, params).key);
       case 'image.push': {

@@ -2,7 +2,7 @@
 import { invalidArgument } from '../base/errors.ts';
 import type { Result } from '../base/result.ts';
 import type { ApiParams, EnterParams } from '../model/api.ts';
-import { parseClusterSpec } from '../model/validation/objects.ts';
+import { parseClusterSpec, parseNodeSpec } from '../model/validation/objects.ts';
 import { defaultPort, type HostPort, parseEndpoint } from '../rpc/address.ts';
 import { resolveAdvertiseHost } from './addresses.ts';
 import type { NodeOptions, StartMode } from './types.ts';
@@ -54,6 +54,17 @@ export function initRequest(
   const clusterSpec = params.spec === null ? own : required(parseClusterSpec(params.spec));
   const settings = clusterSpec === undefined ? {} : { clusterSpec };
   return [{ options: { ...place, ...settings }, mode: { kind: 'init' } }];
+}
+
+export function recoverRequest(
+  options: NodeOptions,
+  params: ApiParams<'node.recover'>,
+  signal: AbortSignal,
+): readonly MembershipRequest[] {
+  const { source, labels = options.labels } = params;
+  const place = withAddresses(options, params);
+  required(parseNodeSpec({ labels, role: 'manager', availability: place.availability }));
+  return [{ options: { ...place, labels }, mode: { kind: 'from-backup', source, signal } }];
 }
 
 /** The node keeps its identity, except for any addresses given. */

@@ -61,6 +61,8 @@ import type { AuditSink } from './audit/auditor.ts';
 import { memberSink } from './audit/sinks.ts';
 import type { AccessObserver } from '../http/access/gate.ts';
 import { withFailedJoins } from './audit/failed-joins.ts';
+import { clusterArchive } from './recovery/archive.ts';
+import { resticOf } from './restic.ts';
 
 /** Handlers that are added and removed as the node's role changes. */
 interface OpenHandlers extends RpcHandlers {
@@ -295,6 +297,7 @@ export class Member {
         onFatal: (error) => this.#dependencies.onFatal(error),
         openRaft: (raftOptions, events) => this.#openConsensus(raftOptions, events),
         repositories: await GitRepositories.open({ directory: join(this.#options.dataDir, 'git') }),
+        archive: clusterArchive(this.#options.dataDir, resticOf(this.#options), this.images),
         historyCipher: this.#historyCipher,
         sampleInterval: this.#options.sampleInterval,
         onBlocked: (nodeIds) => this.#consensus?.block(nodeIds),

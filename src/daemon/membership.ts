@@ -24,6 +24,7 @@ import { formatAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
 import { hasExpired, readState, renewExpired } from './identity/expired-certificate.ts';
 import { abandonMembership } from './recovery/abandon.ts';
+import { restoreFromBackup } from './recovery/from-backup.ts';
 import { defaultAddressPool, reservePort, resolveAdvertiseHost } from './addresses.ts';
 import { rejectCopy } from './identity/duplicates.ts';
 import { movedIdentity } from './identity/address-change.ts';
@@ -90,6 +91,10 @@ export async function becomeMember(
     );
   }
   await removeIdentity(options.dataDir);
+  if (mode.kind === 'from-backup') {
+    const stored = await restoreFromBackup(options, mode.source, dependencies.random, mode.signal);
+    return { ...stored, start: { kind: 'resume' }, isNew: true };
+  }
   return mode.kind === 'init'
     ? await createCluster(options, dependencies.random)
     : await joinCluster(options, mode, dependencies.log);

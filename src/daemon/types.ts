@@ -5,6 +5,7 @@
 import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { LogLevel } from '../base/log.ts';
 import type { ClusterSpec, RuntimeKind } from '../model/spec.ts';
+import type { BackupSource } from '../model/volumes/cluster-backups.ts';
 
 /** Resolved options of one daemon. Addresses are host names or IPs; ports 0 .. 65535. */
 export interface NodeOptions {
@@ -95,6 +96,8 @@ export interface AddressChange {
 /** How the daemon starts. */
 export type StartMode =
   | { readonly kind: 'init' }
+  /** Creates the cluster from a backup target. `signal` ends the download. */
+  | { readonly kind: 'from-backup'; readonly source: BackupSource; readonly signal: AbortSignal }
   | {
       readonly kind: 'join';
       readonly token: string;

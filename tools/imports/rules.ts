@@ -84,6 +84,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/records/samples/core/**',
       'manager/controllers/certificates/core/**',
       'manager/controllers/follow/core/**',
+      'manager/controllers/backup-targets/schedule.ts',
       'manager/controllers/images/{plan,records}.ts',
       'manager/controllers/webhooks/core/**',
     ],

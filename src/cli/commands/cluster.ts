@@ -6,6 +6,8 @@ import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.t
 import { withConfigFile } from '../daemon/config-file.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { CLUSTER_PORT, parseAddress, withClusterFlags, withDaemonFlags } from '../flags/daemon.ts';
+import type { StartMode } from '../../daemon/types.ts';
+import { backupSourceOf, printRecovery, withBackupFlags } from '../daemon/from-backup.ts';
 import { runDaemon } from '../daemon/run.ts';
 import { configEntriesOf } from '../daemon/data-dir.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
@@ -19,34 +21,44 @@ import { runWithApi } from '../connection/run.ts';
 export function registerInit(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program.sub('init', 'initialize a cluster with this machine as its first manager');
-  withClusterFlags(withDaemonFlags(command as SwarmdCommand)).run(run, (_args, self) => {
-    const isForced = self.opts<{ forceNewCluster?: boolean }>().forceNewCluster === true;
-    const mode = { kind: isForced ? 'force-new-cluster' : 'init' } as const;
-    if (isForced) rejectClusterSettings(self);
-    return runDaemon(cli, self, mode, async (api, node) => {
-      printLine(
-        cli,
-        isForced
-          ? `Cluster forced: this machine (${node.nodeId}) is now its only manager, with the state it had.\nThe lost managers are listed as workers that are down. If one returns, it must leave and join again.\n`
-          : `Cluster initialized: this machine (${node.nodeId}) is its first manager.\n`,
-      );
-      if (isForced) await warnOfForcedCluster(cli, api);
-      await printJoinCommand(cli, api, 'worker', node.advertised);
-      printLine(cli, '');
-      printLine(cli, `To add a manager, run \`swarmd join-token manager\` and follow the instructions.\n`);
-      await printUnlockKey(cli, api);
-    });
-  });
+  withBackupFlags(withClusterFlags(withDaemonFlags(command as SwarmdCommand))).run(
+    run,
+    async (_args, self) => {
+      const isForced = self.opts<{ forceNewCluster?: boolean }>().forceNewCluster === true;
+      const source = await backupSourceOf(self, cli);
+      const mode: StartMode =
+        source === null
+          ? { kind: isForced ? 'force-new-cluster' : 'init' }
+          : { kind: 'from-backup', source, signal: cli.interrupt };
+      if (isForced) rejectClusterSettings(self, mode.kind);
+      if (source !== null)
+        rejectClusterSettings(self, mode.kind, ['force-new-cluster', 'autolock', 'placement-strategy']);
+      return await runDaemon(cli, self, mode, async (api, node) => {
+        printLine(
+          cli,
+          isForced
+            ? `Cluster forced: this machine (${node.nodeId}) is now its only manager, with the state it had.\nThe lost managers are listed as workers that are down. If one returns, it must leave and join again.\n`
+            : `Cluster ${source === null ? 'initialized' : 'recovered'}: this machine (${node.nodeId}) is its first manager.\n`,
+        );
+        if (source !== null) await printRecovery(cli, api);
+        if (isForced) await warnOfForcedCluster(cli, api);
+        await printJoinCommand(cli, api, 'worker', node.advertised);
+        printLine(cli, '');
+        printLine(cli, `To add a manager, run \`swarmd join-token manager\` and follow the instructions.\n`);
+        await printUnlockKey(cli, api);
+      });
+    },
+  );
 }
 
-/** Rejects cluster settings together with `--force-new-cluster`, which would silently ignore them. */
-function rejectClusterSettings(command: SwarmdCommand): void {
+/** Rejects cluster settings together with the flag of a recovery, which would silently ignore them. */
+function rejectClusterSettings(command: SwarmdCommand, flag: string, more: readonly string[] = []): void {
   const pool = ['default-addr-pool', 'default-addr-pool-mask-length'];
-  for (const name of [...pool, 'task-history-limit', 'dispatcher-heartbeat', 'cert-expiry']) {
+  for (const name of [...pool, ...more, 'task-history-limit', 'dispatcher-heartbeat', 'cert-expiry']) {
     const option = command.options.find((one) => one.name() === name);
     if (option === undefined || command.getOptionValueSource(option.attributeName()) !== 'cli') continue;
     throw new UsageError(
-      `--${name} cannot be used with --force-new-cluster, which keeps the existing settings`,
+      `--${name} cannot be used with --${flag}, which keeps the existing settings`,
       fullName(command),
     );
   }

@@ -61,7 +61,7 @@ export async function startMembership(
   api: ApiConnection,
   command: SwarmdCommand,
   options: NodeOptions,
-  mode: Extract<StartMode, { readonly kind: 'init' | 'join' }>,
+  mode: Extract<StartMode, { readonly kind: 'init' | 'join' | 'from-backup' }>,
   cli: CliEnv,
 ): Promise<InfoView> {
   const isGiven = (name: string): boolean => {
@@ -91,6 +91,10 @@ export async function startMembership(
     const info = await api.call('node.init', { ...params, force: false, spec });
     if (flags.has('label')) await setLabels(api, info.nodeId, labels);
     return info;
+  }
+  if (mode.kind === 'from-backup') {
+    const labelled = flags.has('label') && { labels: options.labels };
+    return await api.call('node.recover', { ...params, source: mode.source, ...labelled });
   }
   const { token, remote } = mode;
   const remotes = [formatAddress(remote.host, remote.port)];

@@ -187,7 +187,8 @@ async function waitUntilResponding(
   logFile: string,
   mode: StartMode,
 ): Promise<{ nodeId: string; advertiseAddress: string }> {
-  const deadline = cli.clock.monotonicMs() + START_MS;
+  // The images of a backup may take any time to download.
+  const deadline = mode.kind === 'from-backup' ? Infinity : cli.clock.monotonicMs() + START_MS;
   for (;;) {
     const ended = daemon.exitCode();
     if (ended !== null) {

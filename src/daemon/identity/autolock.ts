@@ -8,7 +8,7 @@ import { logKeysOf } from './key-file.ts';
 import type { ChangeQueue } from './change-queue.ts';
 import type { IdentityStore } from './identity-store.ts';
 
-const LOG_KEY_BYTES = 32;
+export const LOG_KEY_BYTES = 32;
 
 export interface AutolockDependencies {
   readonly stored: IdentityStore;

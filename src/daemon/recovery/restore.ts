@@ -5,6 +5,7 @@
  * - The member id and node id are new, so that no old node mistakes this one for a former manager.
  * - The root certificate is kept, so that the cluster's nodes trust this one.
  */
+import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
@@ -32,7 +33,15 @@ import { LevelStorage } from '../../raft/storage/level-storage.ts';
 import { encodePeerAddresses } from '../../raft/members.ts';
 import { formatAddress } from '../../rpc/address.ts';
 import { reservePort, resolveAdvertiseHost } from '../addresses.ts';
-import { removeIdentity, type Identity, readIdentity, writeIdentity } from '../identity/identity.ts';
+import {
+  removeIdentity,
+  type Identity,
+  readIdentity,
+  type StoredIdentity,
+  writeIdentity,
+} from '../identity/identity.ts';
+import { LOG_KEY_BYTES } from '../identity/autolock.ts';
+import { type KeyLock, logKeysOf, UNLOCKED } from '../identity/key-file.ts';
 import { lockDataDir } from '../data-dir/lock.ts';
 import { rejectNewerData } from '../data-dir/newer-data.ts';
 import type { SnapshotFile } from './snapshot-file.ts';
@@ -61,7 +70,8 @@ export async function restoreSnapshot(
   options: RestoreOptions,
   random: Random,
 ): Promise<Restored> {
-  const contents = readable(file);
+  // Before the directory is touched.
+  readable(file);
   const lock = await lockDataDir(options.dataDir);
   try {
     await rejectNewerData(options.dataDir);
@@ -73,7 +83,9 @@ export async function restoreSnapshot(
     }
     await removeIdentity(options.dataDir);
     try {
-      return await restore(file, contents, options, random);
+      const { restored, stored } = await restoreLog(file, options, random);
+      await writeIdentity(options.dataDir, stored.identity, stored.credentials);
+      return restored;
     } catch (error) {
       await removeIdentity(options.dataDir);
       throw error;
@@ -95,12 +107,18 @@ function readable({ state, checksumOk }: SnapshotFile): StoreContents {
   throw new SwarmdError('CORRUPT', `the state in the snapshot cannot be read: ${contents.reason}`);
 }
 
-async function restore(
-  { header }: SnapshotFile,
-  contents: StoreContents,
+/**
+ * Writes the new manager's log, and returns the identity that completes the directory.
+ * @param adapt changes the state, for a daemon that starts at once. Only then does autolock apply from the first byte:
+ *   otherwise the daemon would need an unlock key that may be lost.
+ */
+export async function restoreLog(
+  file: SnapshotFile,
   options: RestoreOptions,
   random: Random,
-): Promise<Restored> {
+  adapt?: (contents: StoreContents, own: ClusterNode) => StoreContents,
+): Promise<{ readonly restored: Restored; readonly stored: StoredIdentity }> {
+  const [{ header }, contents] = [file, readable(file)];
   const [cluster] = contents.tables.cluster;
   if (cluster === undefined)
     throw new SwarmdError('CORRUPT', 'the snapshot holds no cluster; use another one');
@@ -134,15 +152,21 @@ async function restore(
     node: [...nodes, own],
     audit: [...contents.tables.audit, ...records],
   };
-  const state = encodeCheckpoint({ ...contents, index, tables });
+  const saved = { ...contents, index, tables };
+  const state = adapt?.(saved, own) ?? saved;
+  const { unlockKey } = cluster;
+  const lock =
+    adapt && unlockKey ? { unlockKey, logKeys: [randomBytes(LOG_KEY_BYTES).toString('base64')] } : UNLOCKED;
   const term = header.term + FORCED_TERM_LEAP;
-  await writeLog(join(options.dataDir, 'raft'), { raftId, nodeId, address, index, term }, state);
-  await writeIdentity(options.dataDir, identity, {
-    rootPem: cluster.rootCertificatePem,
-    certificatePem: certificate.value,
-    keyPem,
-  });
-  return { nodeId, clusterId: cluster.id, advertised: address, index, services: tables.service };
+  await writeLog(
+    join(options.dataDir, 'raft'),
+    { raftId, nodeId, address, index: state.index, term },
+    encodeCheckpoint(state),
+    lock,
+  );
+  const credentials = { rootPem: cluster.rootCertificatePem, certificatePem: certificate.value, keyPem };
+  const restored = { nodeId, clusterId: cluster.id, advertised: address, index, services: tables.service };
+  return { restored, stored: { identity, credentials, lock } };
 }
 
 /** A restore undoes changes and revocations, and drops their records, so the audit log must show it. */
@@ -202,9 +226,10 @@ async function writeLog(
     readonly term: number;
   },
   state: Uint8Array,
+  lock: KeyLock,
 ): Promise<void> {
   const { raftId, nodeId, address, index, term } = place;
-  const storage = await LevelStorage.open(directory);
+  const storage = await LevelStorage.open(directory, logKeysOf(lock));
   try {
     await storage.load();
     await storage.initialise(raftId, { hardState: null, entries: [] });

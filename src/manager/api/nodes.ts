@@ -3,11 +3,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
 import { authorize } from '../../model/access/permissions.ts';
 import type { ApiParams, ApiResult, ClusterView, NodeView, RemovedNode } from '../../model/api.ts';
-import type { NodeId } from '../../model/ids.ts';
-import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts';
+import { type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.ts';
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
-import { nodeCertificateLifetimeMs } from '../../pki/certificate-authority.ts';
+import { nodeRemoval } from '../cluster/membership/removal.ts';
 import { createUnlockKey } from '../../pki/unlock-key.ts';
 import { shownNode } from '../access/shown.ts';
 import { listOf } from '../access/visibility.ts';
@@ -116,25 +115,13 @@ export async function removeNode(
   await context.leaving.during(raftId, async () => {
     if (node.manager !== undefined) await context.removeMember(raftId, signal);
     // Not cancellable: the member would be added back although its node is gone.
-    await forgetNode(context, node.id, new AbortController().signal);
+    await commitLatest(
+      context,
+      () => nodeRemoval(view, node.id, context.nowMs()),
+      new AbortController().signal,
+    );
   });
   return warnings.length === 0 ? left : { volumes: [], ...left, warnings };
-}
-
-/** Deletes the node and blocks its certificate. */
-async function forgetNode(context: NodeApiContext, id: NodeId, signal: AbortSignal): Promise<void> {
-  const { view } = context;
-  const build = (): Action[] => {
-    const current = view.get('node', id);
-    const [cluster] = view.all('cluster');
-    if (current === undefined || cluster === undefined) return [];
-    return [
-      { kind: 'delete', table: 'node', id, expect: null },
-      ...removeNodeVolumes(view, current).actions,
-      blockNode(cluster, current, context.nowMs()),
-    ];
-  };
-  await commitLatest(context, build, signal);
 }
 
 function requireRemovable(context: NodeApiContext, node: ClusterNode, force: boolean): void {
@@ -155,16 +142,6 @@ function requireRemovable(context: NodeApiContext, node: ClusterNode, force: boo
     throw failedPrecondition('the leader does not remove itself; run "swarmd leave --force" on it');
   }
   requireQuorumWithout(context, node, 'removing');
-}
-
-/** Blocks a removed node's certificate until it would have expired anyway. */
-function blockNode(cluster: Cluster, node: ClusterNode, nowMs: number): Action {
-  const blockedNodes = cluster.blockedNodes.filter((blocked) => blocked.until > nowMs);
-  const object = {
-    ...cluster,
-    blockedNodes: [...blockedNodes, { id: node.id, until: nowMs + nodeCertificateLifetimeMs }],
-  };
-  return { kind: 'update', table: 'cluster', object, expect: cluster.meta.version };
 }
 
 export function inspectCluster(view: StateView): ClusterView {

@@ -16,6 +16,7 @@ import type { Forecast } from '../forecast.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { ClusterSpec, NodeSpec } from '../spec.ts';
 import type { ClusterSummary, SummarySelection } from '../summary/api.ts';
+import type { BackupSource } from '../volumes/cluster-backups.ts';
 import { about, onDaemon, onLeader, onManager } from './contract.ts';
 
 export const clusterContracts = {
@@ -65,6 +66,12 @@ export const clusterContracts = {
     ),
     /** Joins this daemon, which must not be in a cluster, to one. `remotes` are managers, tried in order. */
     'node.join': onDaemon<EnterParams & { token: string; remotes: readonly string[] }, InfoView>(
+      'admin',
+      'change',
+      { audit: 'after' },
+    ),
+    /** As `node.init`, with the cluster that a backup target has. */
+    'node.recover': onDaemon<EnterParams & { source: BackupSource; labels?: NodeSpec['labels'] }, InfoView>(
       'admin',
       'change',
       { audit: 'after' },

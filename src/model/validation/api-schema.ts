@@ -26,7 +26,7 @@ import { frameworkShapes, subscribeParamsSchema } from './methods/frameworks.ts'
 import { quotaShapes } from './methods/quota.ts';
 import { resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
-import { backupTargetShapes } from './methods/backup-target.ts';
+import { backupTargetShapes, recoveryParameters } from './methods/backup-target.ts';
 import { webhookShapes } from './methods/webhook.ts';
 import { grantShapes } from './methods/grant.ts';
 import { at, pastShapes } from './methods/past.ts';
@@ -129,6 +129,11 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       force: flag('Continue the current cluster alone, because its other managers are permanently lost.'),
       spec: spec('ClusterSpec').nullable().default(null),
     },
+  },
+  'node.recover': {
+    summary:
+      'Brings back the cluster at a backup target, with this daemon as its only node. Returns the same as `info`.',
+    parameters: { ...nodeSettings, ...recoveryParameters },
   },
   'node.join': {
     summary: 'Joins this daemon to a cluster. Returns the same as `info`.',

@@ -36,6 +36,15 @@ export interface BackupTarget {
   readonly clusterFailure?: Failure;
   /** When the cluster came back from a backup. Earlier backups are the former cluster's, which may still run. */
   readonly recoveredAt?: number;
+  /** On the target that it came back from: what `init --from-backup` reported. */
+  readonly recovery?: {
+    readonly savedAt: number;
+    readonly objects: readonly string[];
+    readonly volumeCount: number;
+    /** With the times of their backups, oldest first; not all of them if there are many. */
+    readonly volumes: readonly { readonly name: string; readonly at: number }[];
+    readonly notes: readonly string[];
+  };
   /** The types of its conditions that have had their alert. */
   readonly alerted?: readonly string[];
 }

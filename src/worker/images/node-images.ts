@@ -237,6 +237,12 @@ export class NodeImages {
     await this.#fetches.join(digest, work, AbortSignal.any([signal, this.#abort.signal]), onProgress);
   }
 
+  /** Fetches an image, and adds it to a directory that is backed up. */
+  async linkInto(digest: string, directory: string, signal: AbortSignal): Promise<void> {
+    await this.#fetch(digest, signal);
+    await this.#store.linkInto(digest, directory);
+  }
+
   /** Serves the leader's `images.sync`. */
   async sync(params: unknown, signal: AbortSignal): Promise<null> {
     const { digest } = (params ?? {}) as { readonly digest?: unknown };

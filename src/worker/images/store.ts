@@ -7,7 +7,7 @@
  * - No layer is deleted while an image is being written.
  */
 import { hash } from 'node:crypto';
-import { mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { copyFile, link, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasCode, ignoreMissing, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import type { ImageReport } from '../../model/images/messages.ts';
@@ -154,6 +154,18 @@ export class ImageStore {
   async addLayer({ path, digest }: Incoming): Promise<void> {
     await rename(path, this.#path('layers', digest));
     this.#layers.add(digest);
+  }
+
+  /** Adds the files of an image to another store's directory, as hard links if it is on the same file system. */
+  async linkInto(digest: string, directory: string): Promise<void> {
+    for (const blob of [...(this.config(digest)?.layers ?? []), digest]) {
+      const part = blob === digest ? 'configs' : 'layers';
+      const [from, to] = [this.#path(part, blob), join(directory, part, hexOf(blob))];
+      await mkdir(join(directory, part), { recursive: true, mode: 0o700 });
+      await link(from, to).catch((error: unknown) =>
+        systemErrorCode(error) === 'EEXIST' ? undefined : copyFile(from, to),
+      );
+    }
   }
 
   /** Forgets an image. The next {@link tidy} deletes its layers. */

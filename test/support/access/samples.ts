@@ -117,6 +117,7 @@ function methodParams({
     'node.remove': { ref, force: false },
     'node.init': { ...entering, force: false, spec: null },
     'node.join': { ...entering, token: ref, remotes: [] },
+    'node.recover': { ...entering, source: { url: '', key: '', credentials: {} } },
     'node.leave': { force: false },
     'node.unlock': { key: ref },
 

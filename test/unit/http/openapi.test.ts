@@ -34,6 +34,7 @@ describe("swarmd's own API: its description", () => {
       'whoami',
       'node.init',
       'node.join',
+      'node.recover',
       'node.leave',
       'node.unlock',
       'node.doctor',

@@ -14,7 +14,7 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { engineSuccessor, volumeIndex } from '../../state/volume-index.ts';
-import { finishPlan, newPlanBuilder, updateService } from './plan-builder.ts';
+import { finishPlan, newPlanBuilder, type PlanBuilder, updateService } from './plan-builder.ts';
 import { liveVolumes } from '../../state/managed-volumes.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
@@ -30,22 +30,33 @@ export function planRejoined(view: StateView, context: PlanContext): Plan {
     if (service.pendingDelete || !isOfProject(service.spec)) continue;
     const moved = (spec: TaskSpec): TaskSpec =>
       withPins(spec, (id) => ownerAfter(view, service, id) ?? successorOf(id));
-    const next = withTaskSpecs(service, moved);
-    if (next === service || wouldRunAgain(view, service)) continue;
-    for (const task of view.tasksOfService(service.id)) {
-      // One that finished there before it was pinned would be outdated by its node alone.
-      const isKept = task.finished === true && isPinnedTo(service.spec.task, task.nodeId);
-      const spec = moved(isKept ? { ...task.spec, placement: service.spec.task.placement } : task.spec);
-      if (spec !== task.spec)
-        builder.actions.push({ kind: 'patch-task', id: task.id, patch: { spec }, expect: null });
-    }
-    updateService(builder, next);
+    if (!changePins(builder, view, service, moved)) continue;
     builder.notes.push({
       message: 'service follows its data to another node',
       fields: { service: service.spec.name },
     });
   }
   return finishPlan(builder);
+}
+
+/** Applies `moved` to every copy of the service's spec. False if nothing changes. */
+export function changePins(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  moved: (spec: TaskSpec) => TaskSpec,
+): boolean {
+  const next = withTaskSpecs(service, moved);
+  if (next === service || wouldRunAgain(view, service)) return false;
+  for (const task of view.tasksOfService(service.id)) {
+    // One that finished there before it was pinned would be outdated by its node alone.
+    const isKept = task.finished === true && isPinnedTo(service.spec.task, task.nodeId);
+    const spec = moved(isKept ? { ...task.spec, placement: service.spec.task.placement } : task.spec);
+    if (spec !== task.spec)
+      builder.actions.push({ kind: 'patch-task', id: task.id, patch: { spec }, expect: null });
+  }
+  updateService(builder, next);
+  return true;
 }
 
 /** The node that has the volumes which the service, or one that it shares with, had on node `id`. */

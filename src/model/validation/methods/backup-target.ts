@@ -9,6 +9,14 @@ const settings = {
   clusterSchedule: optional('When the cluster is saved, as a cron expression in UTC; empty for never.'),
 };
 
+const texts = z.record(z.string(), z.string());
+export const recoveryParameters = {
+  source: z
+    .strictObject({ url: z.string(), key: z.string(), credentials: texts, untilMs: z.number().optional() })
+    .describe('The target. States that were saved after `untilMs` are ignored.'),
+  labels: texts.describe("The node's labels; absent for those that the daemon was started with.").optional(),
+};
+
 /** @param once the schema of an idempotency key. */
 export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
   'backup-target.create': {

@@ -33,6 +33,8 @@ export interface CallOptions {
   readonly onProgress?: ((progress: StepProgress) => void) | undefined;
   /** Whether the caller is the repository's one writer, so that any lock is stale. */
   readonly isWriter?: boolean | undefined;
+  /** For one of several writers: clears the locks that restic itself finds stale. */
+  readonly clearsStaleLocks?: boolean;
 }
 
 export interface CreateOptions extends CallOptions {
@@ -306,6 +308,8 @@ export class Restic {
       const isWriter = options.isWriter ?? 'directory' in repository;
       if (hasCode(error, 'NOT_FOUND') && options.mayCreate) await this.#init(repository, options);
       else if (hasCode(error, 'LOCKED') && isWriter) await this.unlock(repository, options);
+      else if (hasCode(error, 'LOCKED') && options.clearsStaleLocks)
+        await this.#run(repository, { args: ['unlock'], access: 'recover' }, options);
       else throw error;
       await this.#run(repository, command, options);
     }

@@ -1,11 +1,13 @@
 /** What a volume's policy asks for next. Every deadline derives from stored times, so a new leader has the same ones. */
 import { nextTime, parseCron } from '../../../../model/cron.ts';
 import { stateSince } from '../../../../model/objects.ts';
+import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume, OperationKind } from '../../../../model/volumes/objects.ts';
 import type { BackupPolicy, CopiesPolicy } from '../../../../model/volumes/policy.ts';
 import { isDue, surelyDueAt } from '../../../planning/orchestrator/deadline.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { backupsOf, policyOf } from '../../../state/managed-volumes.ts';
+import { recordsOn } from '../../../planning/volumes/group.ts';
+import { backupsOf, lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
 import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
 import { recordsAt } from './adoption.ts';
@@ -37,6 +39,8 @@ export function retryAt(
 }
 
 export function nextDue(view: StateView, volume: ManagedVolume, time: PlanTime): Due | null {
+  if (volume.awaitsRecovery && view.get('node', volume.nodeId) === undefined)
+    return recoveryDue(view, volume, time.nowMs);
   const { backup, copies } = policyOf(view, volume) ?? {};
   if (volume.removed === true || recordsAt(view, volume).length === 0) return null;
   if (isLost(view.get('node', volume.nodeId)))
@@ -48,6 +52,26 @@ export function nextDue(view: StateView, volume: ManagedVolume, time: PlanTime):
   return at === Infinity
     ? null
     : { at, request: { kind, name: volume.name, node: volume.nodeId, cause: 'policy' } };
+}
+
+/** After `init --from-backup`, until the volume is restored or given up. A node that suits it may join at any time. */
+function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due | null {
+  const { id, name, nodeId, removed, failures } = volume;
+  const isAbandoned = recordsOn(view, nodeId).some(
+    (one) => one.abandoned === true && volumeName(one) === name,
+  );
+  if (removed === true || isAbandoned) return null;
+  const hasNewNode = [...view.all('node')].some(({ meta }) => meta.updatedAt > (failures.restore?.at ?? 0));
+  return {
+    at: retryAt(volume, 'restore', nowMs, hasNewNode ? RETRY_MIN_MS : 60_000),
+    request: {
+      kind: 'restore',
+      name,
+      node: nodeId,
+      cause: 'recovery',
+      backupId: lastGoodBackup(view, id)?.id,
+    },
+  };
 }
 
 /** Missed times are made up for by one backup. */

@@ -1,0 +1,131 @@
+/**
+ * The cluster's repository at a backup target. A snapshot has `state`, and `images/` as a node stores them.
+ * Invariants:
+ * - The state is encrypted before it touches the disk.
+ * - Other clusters may write there too, so only stale locks are cleared, and only this cluster's snapshots forgotten.
+ */
+import { createHmac } from 'node:crypto';
+import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { gunzip, gzip } from 'node:zlib';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
+import type { ClusterArchive } from '../../manager/controllers/backup-targets/archive.ts';
+import { retained } from '../../manager/controllers/volumes/core/retention.ts';
+import type { SnapshotInPieces } from '../../model/api.ts';
+import {
+  type BackupSource,
+  backupTags,
+  chooseBackup,
+  tagOf,
+  writerTag,
+} from '../../model/volumes/cluster-backups.ts';
+import type { BackupTarget } from '../../model/volumes/objects.ts';
+import { CLUSTER_PATH, repositoryOf } from '../../model/volumes/target.ts';
+import { Sealer } from '../../raft/storage/encryption.ts';
+import { version } from '../../system/program.ts';
+import type { NodeImages } from '../../worker/images/node-images.ts';
+import type { Restic } from '../../worker/volumes/restic/restic.ts';
+import { decodeSnapshotFile, encodeSnapshotFile, type SnapshotFile } from './snapshot-file.ts';
+
+const STAGING = 'cluster-backup';
+
+function sealerOf(key: string): Sealer {
+  return new Sealer({ keys: [createHmac('sha256', key).update('state').digest()], isSealing: true });
+}
+
+async function sealedState(
+  { state, ...header }: SnapshotInPieces,
+  takenAt: number,
+  key: string,
+): Promise<Uint8Array> {
+  const pieces: Uint8Array[] = [];
+  for (const piece of state) pieces.push(await setImmediate(piece));
+  const file = encodeSnapshotFile({ format: 1, ...header, takenAt, version }, Buffer.concat(pieces));
+  return sealerOf(key).seal(await promisify(gzip)(file), 0);
+}
+
+/** An empty directory for the time of a scope. */
+async function scratch(path: string): Promise<AsyncDisposable & { readonly path: string }> {
+  const remove = (): Promise<void> => rm(path, { recursive: true, force: true });
+  await remove();
+  await mkdir(join(path, 'images'), { recursive: true, mode: 0o700 });
+  return { path, [Symbol.asyncDispose]: remove };
+}
+
+export function clusterArchive(
+  dataDir: string,
+  restic: Restic,
+  store: Pick<NodeImages, 'linkInto'>,
+): ClusterArchive {
+  const repository = (target: BackupTarget) => repositoryOf(target, CLUSTER_PATH);
+  return {
+    async open(target, signal) {
+      const exists = await restic.exists(repository(target), { signal }).catch((error: unknown) => {
+        if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
+        throw failedPrecondition(
+          `${errorMessage(error)}; a target that was used before needs its --key-file`,
+        );
+      });
+      if (!exists) await restic.ensure(repository(target), { signal, mayCreate: true });
+      return exists;
+    },
+    async save(target, { state, at, images }, signal) {
+      await using staged = await scratch(join(dataDir, STAGING, `to-${target.id}`));
+      await writeFile(join(staged.path, 'state'), await sealedState(state, at, target.key), { mode: 0o600 });
+      const missing: string[] = [];
+      for (const digest of images)
+        await store.linkInto(digest, join(staged.path, 'images'), signal).catch(() => missing.push(digest));
+      signal.throwIfAborted();
+      const tags = backupTags(target, state.clusterId);
+      // A new link changes the ctime of a layer.
+      const options = { signal, tags, ignoresInodes: true, clearsStaleLocks: true };
+      const { snapshot } = await restic.backup(repository(target), staged.path, options);
+      return { snapshot, missing };
+    },
+    async prune(target, signal) {
+      if (target.cluster === undefined) return;
+      const all = await restic.snapshots(repository(target), { signal });
+      const own = all.filter(({ tags }) => tags.includes(writerTag(target))).reverse();
+      const kept = retained(own, target.cluster.keep);
+      const expired = own
+        .filter((one) => !kept.has(one) && one.id !== target.clusterBackup?.snapshot)
+        .map(({ id }) => id);
+      await restic.forget(repository(target), expired, { signal, prunes: true, clearsStaleLocks: true });
+    },
+  };
+}
+
+export interface FetchedBackup {
+  readonly file: SnapshotFile;
+  readonly snapshot: string;
+  /** The target's name in the saved state. */
+  readonly target: string;
+  readonly notes: readonly string[];
+}
+
+/** Reads a backup's state, and makes its images those of the data directory. It writes nothing to the target. */
+export async function fetchBackup(
+  dataDir: string,
+  restic: Restic,
+  source: BackupSource,
+  signal: AbortSignal,
+): Promise<FetchedBackup> {
+  const repository = repositoryOf(source, CLUSTER_PATH);
+  const chosen = chooseBackup(await restic.snapshots(repository, { signal }), source.untilMs);
+  if (!chosen.ok) throw failedPrecondition(chosen.reason);
+  const { backup, notes } = chosen.value;
+  await using staged = await scratch(join(dataDir, STAGING));
+  await restic.restore(repository, backup.id, staged.path, { signal });
+  const opened = sealerOf(source.key).open(await readFile(join(staged.path, 'state')), 0);
+  const file = opened && decodeSnapshotFile(await promisify(gunzip)(opened));
+  if (!file?.ok)
+    throw new SwarmdError(
+      'CORRUPT',
+      `the saved state cannot be used: ${file?.reason ?? 'the key does not open it'}; try an earlier one with --at`,
+    );
+  await rm(join(dataDir, 'images'), { recursive: true, force: true });
+  await rename(join(staged.path, 'images'), join(dataDir, 'images'));
+  return { file: file.value, snapshot: backup.id, target: tagOf(backup, 'target'), notes };
+}

@@ -1,0 +1,44 @@
+/** `init --from-backup`: restores the snapshot and the images at a target into a data directory that is in no cluster. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Random } from '../../base/random.ts';
+import { required } from '../../manager/calls/required.ts';
+import { withoutFormerMachines } from '../../manager/controllers/backup-targets/recovery.ts';
+import type { BackupSource } from '../../model/volumes/cluster-backups.ts';
+import { checkTarget } from '../../model/volumes/target.ts';
+import { ImageStore } from '../../worker/images/store.ts';
+import { removeIdentity, type StoredIdentity } from '../identity/identity.ts';
+import { resticOf } from '../restic.ts';
+import type { NodeOptions } from '../types.ts';
+import { fetchBackup } from './archive.ts';
+import { restoreLog } from './restore.ts';
+
+/** The caller saves the identity. A failure leaves nothing of the backup in the directory. */
+export async function restoreFromBackup(
+  options: NodeOptions,
+  source: BackupSource,
+  random: Random,
+  signal: AbortSignal,
+): Promise<StoredIdentity> {
+  const { dataDir } = options;
+  required(checkTarget(source.url, source.credentials));
+  try {
+    const { file, snapshot, ...fetched } = await fetchBackup(dataDir, resticOf(options), source, signal);
+    const store = new ImageStore(join(dataDir, 'images'));
+    await store.tidy();
+    const origin = {
+      ...fetched,
+      source,
+      backup: { at: file.header.takenAt, snapshot },
+      images: store.report.whole,
+    };
+    const { stored } = await restoreLog(file, options, random, (contents, own) =>
+      withoutFormerMachines(contents, own, origin, random),
+    );
+    return stored;
+  } catch (error) {
+    await removeIdentity(dataDir);
+    for (const name of ['images', 'restic']) await rm(join(dataDir, name), { recursive: true, force: true });
+    throw error;
+  }
+}

@@ -1,0 +1,29 @@
+/** The write that removes a node. */
+import type { NodeId } from '../../../model/ids.ts';
+import type { Cluster, ClusterNode } from '../../../model/objects.ts';
+import { nodeCertificateLifetimeMs } from '../../../pki/certificate-authority.ts';
+import { removeNodeVolumes } from '../../planning/scheduler/volume-records.ts';
+import type { Action } from '../../state/actions.ts';
+import type { StateView } from '../../state/view.ts';
+
+/** Deletes the node and blocks its certificate. */
+export function nodeRemoval(view: StateView, id: NodeId, nowMs: number): Action[] {
+  const current = view.get('node', id);
+  const [cluster] = view.all('cluster');
+  if (current === undefined || cluster === undefined) return [];
+  return [
+    { kind: 'delete', table: 'node', id, expect: null },
+    ...removeNodeVolumes(view, current).actions,
+    blockNode(cluster, current, nowMs),
+  ];
+}
+
+/** Blocks a removed node's certificate until it would have expired anyway. */
+function blockNode(cluster: Cluster, node: ClusterNode, nowMs: number): Action {
+  const blockedNodes = cluster.blockedNodes.filter((blocked) => blocked.until > nowMs);
+  const object = {
+    ...cluster,
+    blockedNodes: [...blockedNodes, { id: node.id, until: nowMs + nodeCertificateLifetimeMs }],
+  };
+  return { kind: 'update', table: 'cluster', object, expect: cluster.meta.version };
+}

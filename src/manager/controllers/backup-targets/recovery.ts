@@ -1,0 +1,262 @@
+/**
+ * Turns a saved state into that of a cluster whose machines are all gone, and says what is left to a person.
+ * Invariants:
+ * - All data of the former nodes becomes required, so no slot starts without it.
+ * - Nothing remains that would write to, or prune, the former cluster's repositories of volumes.
+ */
+import { assert } from '../../../base/assert.ts';
+import { counted } from '../../../base/counted.ts';
+import type { Random } from '../../../base/random.ts';
+import type { ClusterNode, Service, TableName, Tables } from '../../../model/objects.ts';
+import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
+import { immovablePath } from '../../../model/placement/host-paths.ts';
+import {
+  abandonAdvice,
+  localVolumeSources,
+  volumeName,
+  writtenSources,
+} from '../../../model/placement/local-volumes.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { isOfProject, parseAnonymous, PIN, withPins } from '../../../model/stack/project.ts';
+import type { BackupSource } from '../../../model/volumes/cluster-backups.ts';
+import type { BackupTarget } from '../../../model/volumes/objects.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
+import { holdStart } from '../../planning/orchestrator/hold.ts';
+import { newPlanBuilder } from '../../planning/orchestrator/plan-builder.ts';
+import { changePins } from '../../planning/orchestrator/rejoined.ts';
+import { ownerOf } from '../../planning/scheduler/volume-data.ts';
+import { volumeGroup, volumesOn } from '../../planning/volumes/group.ts';
+import { nodeRemoval } from '../../cluster/membership/removal.ts';
+import type { Action } from '../../state/actions.ts';
+import { backupsOf, lastGoodBackup, managedVolume } from '../../state/managed-volumes.ts';
+import { Store, type StoreContents } from '../../state/store.ts';
+import type { StateView } from '../../state/view.ts';
+import { nextEpoch } from '../volumes/core/adoption.ts';
+
+export interface Origin {
+  readonly source: BackupSource;
+  /** The name of its target in the state. */
+  readonly target: string;
+  readonly backup: Omit<NonNullable<BackupTarget['clusterBackup']>, 'index'>;
+  /** The digests of the images that came back. */
+  readonly images: readonly string[];
+  readonly notes: readonly string[];
+}
+
+/** The report is part of a record, which must fit in a log entry. */
+const REPORT_LINES_MAX = 200;
+
+function update<T extends TableName>(table: T, object: Tables[T]): Action {
+  return { kind: 'update', table, object, expect: object.meta.version } as Action;
+}
+
+function deletion(table: TableName, { id }: { readonly id: string }): Action {
+  return { kind: 'delete', table, id, expect: null } as Action;
+}
+
+/** @param own the new manager, which `contents` has already. */
+export function withoutFormerMachines(
+  contents: StoreContents,
+  own: ClusterNode,
+  origin: Origin,
+  random: Random,
+): StoreContents {
+  const nowMs = own.meta.createdAt;
+  const store = new Store();
+  store.load(contents);
+  const apply = (actions: readonly Action[]): void => {
+    const { result } = store.apply(store.index + 1, { at: nowMs, actions });
+    assert(result.ok, 'a step of the recovery was refused');
+  };
+  const former = store.all('node').filter(({ id }) => id !== own.id);
+  apply(resetVolumes(store, nowMs));
+  const ties = tiesOf(store, former);
+  const builder = newPlanBuilder({ nowMs, random });
+  for (const service of store.all('service'))
+    if (isOfProject(service.spec)) changePins(builder, store, service, repinning(service, own, ties));
+  apply(builder.actions);
+  apply(requireData(store));
+  for (const { id } of former) apply(nodeRemoval(store, id, nowMs));
+  apply(store.all('service').flatMap((service) => startAnew(store, service)));
+  apply(
+    store.all('image').map((image) => {
+      const { unusedSince: _expiring, ...rest } = image;
+      return update('image', { ...rest, holders: origin.images.includes(image.id) ? [own.id] : [] });
+    }),
+  );
+  const notes = [
+    ...origin.notes,
+    ...dataNotes(store),
+    ...store.all('service').flatMap((one) => serviceNotes(one, own, ties)),
+  ];
+  apply(
+    store
+      .all('backupTarget')
+      .map((one) => update('backupTarget', recoveredTarget(store, one, { ...origin, notes }, nowMs))),
+  );
+  return store.contents();
+}
+
+function resetVolumes(view: StateView, nowMs: number): Action[] {
+  const volumes = Array.from(view.all('managedVolume'), (volume) => {
+    // The former cluster may have written data or copies under later epochs.
+    const epoch = nextEpoch([volume], nowMs);
+    const isSaved = volume.removed !== true && backupsOf(view, volume.id).length > 0;
+    return update('managedVolume', {
+      ...volume,
+      epoch,
+      backupEpoch: epoch,
+      copies: [],
+      scratchNodes: [],
+      expired: [],
+      failures: {},
+      ...(isSaved && { awaitsRecovery: true }),
+    });
+  });
+  return [...volumes, ...Array.from(view.all('volumeOperation'), (one) => deletion('volumeOperation', one))];
+}
+
+function requireData(view: StateView): Action[] {
+  return [...view.all('volume')]
+    .filter(({ abandoned }) => abandoned !== true)
+    .map((record) => {
+      const owner = ownerOf(view, record);
+      const isPreferred = owner?.spec.task.placement.volumeAffinity === 'preferred';
+      return update('volume', {
+        ...record,
+        required: true,
+        ...(isPreferred && { keptAtSpecVersion: owner.specVersion }),
+      });
+    });
+}
+
+/** By the ids of services. */
+interface Ties {
+  /** They go where their volumes are restored. */
+  readonly followers: ReadonlySet<string>;
+  /** A node with anonymous volumes of theirs. No record locates those. */
+  readonly anonymous: ReadonlyMap<string, { readonly nodeId: string; readonly isSaved: boolean }>;
+}
+
+function tiesOf(view: StateView, nodes: readonly ClusterNode[]): Ties {
+  const followers = new Set<string>();
+  const anonymous = new Map<string, { nodeId: string; isSaved: boolean }>();
+  for (const { name, nodeId, awaitsRecovery } of view.all('managedVolume'))
+    if (awaitsRecovery === true)
+      for (const { service } of volumeGroup(view, [name], nodeId).users) followers.add(service.id);
+  for (const { id: nodeId } of nodes) {
+    for (const name of volumesOn(view, nodeId)) {
+      const serviceId = parseAnonymous(name)?.serviceId;
+      if (serviceId !== undefined && anonymous.get(serviceId)?.isSaved !== false)
+        anonymous.set(serviceId, {
+          nodeId,
+          isSaved: managedVolume(view, name, nodeId)?.awaitsRecovery === true,
+        });
+    }
+  }
+  return { followers, anonymous };
+}
+
+/** A pin to a former node holds a project's service back, until its volumes draw it elsewhere or `up` runs. */
+function repinning({ id, spec }: Service, own: ClusterNode, ties: Ties): (task: TaskSpec) => TaskSpec {
+  const holder = isGlobal({ spec }) ? undefined : ties.anonymous.get(id)?.nodeId;
+  const stays = holder !== undefined || ties.followers.has(id) || immovablePath(spec) !== undefined;
+  return (task) => {
+    if (!stays) return withPins(task, () => own.id);
+    const { constraints } = task.placement;
+    if (holder === undefined || constraints.some((one) => one.startsWith(PIN))) return task;
+    return { ...task, placement: { ...task.placement, constraints: [...constraints, PIN + holder] } };
+  };
+}
+
+/** What ran starts as if it were new: whatever its restart policy, and after its dependencies. What finished stays so. */
+function startAnew(view: StateView, service: Service): Action[] {
+  const { spec, launch, pendingDelete } = service;
+  const tasks = [...view.tasksOfService(service.id)].filter(({ finished }) => finished !== true);
+  if (isJob(spec) || isOneOff(spec) || launch !== undefined || pendingDelete || tasks.length === 0) return [];
+  const isChanging = (service.dependencyStatus?.hold ?? service.canaryStatus) !== undefined;
+  return [
+    ...tasks.map((task) => deletion('task', task)),
+    ...(isChanging ? [] : [update('service', holdStart(service))]),
+  ];
+}
+
+function dataNotes(view: StateView): string[] {
+  const volumes = [...view.all('volume')]
+    .filter(
+      (one) =>
+        one.abandoned !== true && managedVolume(view, volumeName(one), one.nodeId)?.awaitsRecovery !== true,
+    )
+    .map(
+      (one) =>
+        `volume ${volumeName(one)} of node ${one.removedFrom} has no backup, so its tasks wait; ${abandonAdvice([volumeName(one)])}`,
+    );
+  const images = [...view.all('image')]
+    .filter(({ holders }) => holders.length === 0)
+    .map(({ pushedAs }) => `image ${pushedAs} is not in the backup; build or push it again`);
+  return [...new Set(volumes), ...images];
+}
+
+function serviceNotes({ id, spec, pendingDelete }: Service, own: ClusterNode, ties: Ties): string[] {
+  if (pendingDelete) return [];
+  const notes: string[] = [];
+  const path = immovablePath(spec);
+  if (path !== undefined)
+    notes.push(
+      `uses ${path} of its former machine, which no backup has; put it in place${isOfProject(spec) ? ', then run "swarmd up"' : ''}`,
+    );
+  if (ties.anonymous.get(id)?.isSaved === false)
+    notes.push(
+      `had anonymous volumes without a backup; ${ties.followers.has(id) || isGlobal({ spec }) ? 'they start empty' : 'run "swarmd up" to start without them'}`,
+    );
+  if (isGlobal({ spec }) && localVolumeSources(spec.task).length > 0)
+    notes.push('is global, so it starts with empty volumes, as on any new node');
+  for (const { name } of writtenSources(spec.task).filter(({ isLocal }) => !isLocal))
+    notes.push(`writes volume ${name}, which is not local: the former cluster must not use it any more`);
+  // The manager has yet to describe its platform and its engine.
+  const texts = spec.task.placement.constraints.filter(
+    (one) => !/^\s*(engine|node\.platform)\./i.test(one) && !(isOfProject(spec) && one.startsWith(PIN)),
+  );
+  const constraints = parseConstraints(texts);
+  if (constraints.ok && !constraintsHold(constraints.value, own))
+    notes.push(`waits for a node with ${texts.join(' and ')}; join or label one, or change the constraint`);
+  return notes.map((note) => `service ${spec.name} ${note}`);
+}
+
+function recoveredTarget(view: StateView, target: BackupTarget, origin: Origin, nowMs: number): BackupTarget {
+  const { clusterFailure: _failure, recovery: _earlier, ...rest } = target;
+  // Whatever this machine's clock says, every recorded backup is the former cluster's.
+  const recoveredAt = [...view.all('volumeBackup')].reduce((latest, { at }) => Math.max(latest, at), nowMs);
+  const inherited = { ...rest, recoveredAt };
+  if (target.id !== origin.target)
+    return {
+      ...inherited,
+      ...(target.clusterBackup && { clusterBackup: { ...target.clusterBackup, index: view.index } }),
+    };
+  const {
+    source: { url, credentials },
+    backup,
+    notes,
+  } = origin;
+  const volumes = [...view.all('managedVolume')].flatMap(({ id, name, awaitsRecovery }) => {
+    const newest = lastGoodBackup(view, id) ?? backupsOf(view, id)[0];
+    return newest !== undefined && awaitsRecovery === true ? { name, at: newest.at } : [];
+  });
+  const tables = ['stack', 'service', 'secret', 'config', 'certificate'] as const;
+  const more =
+    notes.length > REPORT_LINES_MAX
+      ? [`and ${notes.length - REPORT_LINES_MAX} more; see "swarmd doctor"`]
+      : [];
+  const recovery = {
+    savedAt: backup.at,
+    objects: [
+      ...tables.map((table) => counted(view.count(table), table)),
+      counted(origin.images.length, 'image'),
+    ],
+    volumeCount: volumes.length,
+    volumes: volumes.sort((a, b) => a.at - b.at).slice(0, REPORT_LINES_MAX),
+    notes: [...notes.slice(0, REPORT_LINES_MAX), ...more],
+  };
+  return { ...inherited, url, credentials, clusterBackup: { ...backup, index: view.index }, recovery };
+}

@@ -1,0 +1,55 @@
+/** Tells apart the clusters that save to one target, such as a living one and a drill of its recovery (ADR 101). */
+import { ok, refuse, type Result } from '../../base/result.ts';
+import type { BackupTarget } from './objects.ts';
+
+export interface BackupSource extends Pick<BackupTarget, 'url' | 'key' | 'credentials'> {
+  /** Later backups are ignored. */
+  readonly untilMs?: number;
+}
+
+/** A restic snapshot of the cluster's repository. */
+export interface ClusterBackup {
+  readonly id: string;
+  readonly at: number;
+  readonly tags: readonly string[];
+}
+
+/** Identifies the writer by when it began to use the target. A recovered cluster keeps its id, so that would not do. */
+export function writerTag({ meta, recoveredAt }: BackupTarget): string {
+  return `since=${recoveredAt ?? meta.createdAt}`;
+}
+
+export function backupTags(target: BackupTarget, clusterId: string): string[] {
+  return [writerTag(target), `cluster=${clusterId}`, `target=${target.id}`];
+}
+
+export function tagOf({ tags }: ClusterBackup, name: 'since' | 'cluster' | 'target'): string {
+  return tags.find((tag) => tag.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
+}
+
+/** The newest backup, with a note for each other writer. Without `untilMs`, it must not be a drill's or a stranger's. */
+export function chooseBackup(
+  all: readonly ClusterBackup[],
+  untilMs?: number,
+): Result<{ backup: ClusterBackup; notes: string[] }> {
+  const sorted = all.filter((one) => tagOf(one, 'since') !== '').sort((a, b) => a.at - b.at);
+  const iso = (ms: number): string => new Date(ms).toISOString();
+  const backup = sorted.findLast(({ at }) => at <= (untilMs ?? Infinity));
+  if (sorted[0] === undefined) return refuse('the target has no backup of a cluster');
+  if (backup === undefined) return refuse(`the oldest backup of the cluster is from ${iso(sorted[0].at)}`);
+  const since = (one: ClusterBackup): number => Number(tagOf(one, 'since'));
+  const newest = [...new Map(sorted.map((one) => [since(one), one])).values()];
+  const others = newest.filter((one) => since(one) !== since(backup));
+  const choice = (one: ClusterBackup): string =>
+    `--at ${iso(one.at)} for cluster ${tagOf(one, 'cluster')} as set up or recovered at ${iso(since(one))}`;
+  const isRival = (one: ClusterBackup): boolean =>
+    tagOf(one, 'cluster') !== tagOf(backup, 'cluster') ||
+    (since(one) < since(backup) && one.at > since(backup));
+  if (untilMs === undefined && others.some(isRival))
+    return refuse(`several clusters have saved to this target; choose ${newest.map(choice).join(', or ')}`);
+  const notes = others.map(
+    (one) =>
+      `another cluster has saved to this target; if you meant that one, start over with ${choice(one)}`,
+  );
+  return ok({ backup, notes });
+}

@@ -1,0 +1,83 @@
+/**
+ * A directory as the backup target of a real manager, and a drill beside it.
+ * @needs restic
+ */
+import assert from 'node:assert/strict';
+import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import type { Daemon } from '../e2e/lib/daemon.ts';
+import { LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
+
+const cluster = new LocalCluster();
+const url = join(cluster.place.directory, 'target');
+const keyFile = join(cluster.place.directory, 'key');
+const [name, key] = ['offsite', 'the key of this test target'];
+const recover = ['init', '--from-backup', url, '--key-file', keyFile];
+let manager: Daemon;
+
+before(async () => {
+  writeFileSync(keyFile, `${key}\n`);
+  manager = await cluster.init();
+});
+after(() => cluster.remove());
+
+test('a target is stored only if it can be used', async () => {
+  const create = (params: object) => manager.call('backup-target.create', { name, url, ...params });
+  await assert.rejects(create({}), /does not exist/);
+  mkdirSync(url);
+  await assert.rejects(create({ key: 'short' }), /16 to 1024/);
+  await assert.rejects(create({ name: '../up' }), { code: 'INVALID_ARGUMENT' });
+  await assert.rejects(create({ clusterSchedule: 'often' }), /invalid schedule/);
+  assert.deepEqual([readdirSync(url), await manager.call('backup-target.list', {})], [[], []]);
+
+  const { stderr } = await manager.cli([
+    'backup-target',
+    'create',
+    name,
+    url,
+    '--key-file',
+    keyFile,
+    '--no-cluster',
+  ]);
+  assert.match(stderr, /must be shared storage.*Keep it outside the cluster/s);
+  await assert.rejects(manager.call('backup-target.save', { name }), /takes volumes only/);
+  assert.match(String((await manager.call('backup-target.flush', {})).warnings), /only restic can restore/);
+  await manager.call('backup-target.remove', { name });
+  await assert.rejects(create({}), /needs its --key-file/);
+  assert.match(String((await create({ key })).warnings), /was used before/);
+});
+
+test('a failed save is shown until one succeeds', async () => {
+  await manager.call('backup-target.update', { name, clusterSchedule: '@yearly' });
+  renameSync(url, `${url}.gone`);
+  await assert.rejects(manager.call('backup-target.save', { name }), /does not exist/);
+  assert.match(await manager.run('backup-target', 'ls'), /failing: .*does not exist/);
+  renameSync(`${url}.gone`, url);
+  assert.equal((await manager.call('backup-target.save', { name })).clusterFailure, undefined);
+});
+
+test('every change and each look at the key is audited, without the key', async () => {
+  assert.deepEqual(await manager.call('backup-target.key', { name }), { key });
+  const shown =
+    (await manager.run('audit', '--format', 'json')) + (await manager.run('backup-target', 'inspect', name));
+  for (const method of ['create', 'update', 'remove', 'save', 'key'])
+    assert.ok(shown.includes(`backup-target.${method}`), method);
+  assert.ok(!shown.includes(key));
+});
+
+test('an idle daemon runs a drill, whose saves are not taken for those of the living cluster', async () => {
+  const drill = cluster.daemon('drill');
+  await drill.start('daemon', ...NODE_FLAGS);
+  const { stdout, stderr } = await drill.attempt(...recover);
+  assert.match(stdout, /^Cluster recovered/, stderr);
+  assert.match(stderr, /this one shares its root certificate/);
+  await manager.run('config', 'create', 'later', keyFile);
+  for (const daemon of [manager, drill]) await daemon.run('backup-target', 'save', name);
+
+  const next = cluster.daemon('next');
+  const refused = await next.attempt(...recover, ...NODE_FLAGS);
+  const [, at = ''] = /several clusters .*? --at (\S+)/.exec(refused.stderr) ?? assert.fail(refused.stderr);
+  await next.start(...recover, ...NODE_FLAGS, '--at', at);
+  assert.match(await next.run('config', 'ls'), /later/);
+});
