@@ -17,6 +17,7 @@ export async function rejectNewerData(dataDir: string): Promise<void> {
     ...(await workerFiles(dataDir)),
     ...(await processFiles(join(dataDir, 'tasks'))),
     join(dataDir, 'leftovers.json'),
+    join(dataDir, 'volume-data', 'ledger.json'),
   ];
   for (const path of ofWorker) await rejectNewerFile(path, WORKER_FORMAT);
 }

@@ -1,0 +1,216 @@
+/**
+ * A node's volume steps with restic and an engine, whose volumes are on XFS. A volume that binds a directory of another
+ * file system is captured without reflinks.
+ * @needs hosts docker restic xfs
+ */
+import assert from 'node:assert/strict';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { STACK_LABEL } from '../../src/model/objects.ts';
+import type { CapturePolicy } from '../../src/model/volumes/policy.ts';
+import type { StepName, Steps, VolumeRef } from '../../src/model/volumes/steps.ts';
+import { Engine } from '../e2e/lib/engine.ts';
+import { type Host, makeTestBed, type TestBed } from '../e2e/lib/hosts.ts';
+import { BUSYBOX_IMAGE, makeBusyboxImage } from '../e2e/lib/images.ts';
+import { putVolumesOnXfs } from '../e2e/lib/xfs.ts';
+import { waitFor } from '../support/wait.ts';
+
+let bed: TestBed;
+let host: Host;
+let engineHost: string;
+let node: ChildProcess;
+
+/** In the host's directory. `$V` has the volumes. */
+async function sh(script: string): Promise<string> {
+  const setup = `cd ${host.directory}; V=engine/data/volumes; export DOCKER_HOST=${engineHost} RESTIC_PASSWORD=key`;
+  return (await host.run(['sh', '-ec', `${setup}\n${script}`])).trim();
+}
+
+function startNode(): void {
+  const script = join(import.meta.dirname, '../support/volume-node.ts');
+  const [program = '', ...args] = host.command([
+    process.execPath,
+    script,
+    join(host.directory, 'node'),
+    engineHost,
+  ]);
+  node = spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+}
+
+async function step<N extends StepName>(name: N, params: Steps[N]['params']): Promise<Steps[N]['result']> {
+  node.send({ step: name, params });
+  const [{ result, error }] = (await once(node, 'message')) as [
+    { result: Steps[N]['result']; error?: string },
+  ];
+  if (error !== undefined) throw new Error(error);
+  return result;
+}
+
+const ref = (name: string, epoch = 1): VolumeRef => ({
+  id: name,
+  name,
+  epoch,
+  runtime: 'docker',
+  labels: { [STACK_LABEL]: 's' },
+});
+const repository = (name: string): string => `node/volume-data/volumes/${name}/repositories/repository`;
+const paused = (): Promise<string> => sh('docker ps -f status=paused --format {{.Names}} | sort | xargs');
+const run = (name: string, volume: string): Promise<string> =>
+  sh(
+    `docker run -d --network none --name ${name} -v ${volume}:/data ${BUSYBOX_IMAGE} sh -c 'while :; do echo >>/data/log; usleep 20000; done'`,
+  );
+
+async function capture(
+  name: string,
+  policy: Partial<CapturePolicy> = {},
+  runsHooks = false,
+): Promise<string> {
+  const items = [{ volume: ref(name), key: 'key', keep: [] }];
+  const { captured } = await step('capture', {
+    items,
+    capture: { mode: 'pause', maxPauseMs: 60_000, ...policy },
+    runsHooks,
+  });
+  return captured[0]?.snapshot ?? '';
+}
+
+/** Runs `script` as soon as a capture has paused the container `slow`, while the node stands still. */
+async function duringPause(script: string): Promise<void> {
+  await waitFor('the pause', async () => (await paused()).includes('slow'));
+  node.kill('SIGSTOP');
+  await sh(script).finally(() => node.kill('SIGCONT'));
+}
+
+before(async () => {
+  bed = await makeTestBed({ hosts: 1 });
+  host = bed.hosts[0] as Host;
+  await putVolumesOnXfs(host);
+  const engine = new Engine(host);
+  engineHost = `unix://${engine.socketPath}`;
+  await engine.start();
+  await makeBusyboxImage(engine);
+  startNode();
+  await sh('mkdir plain; docker volume create -o type=none -o o=bind -o device=$PWD/plain plain');
+  await Promise.all([run('slow', 'plain'), run('writer', 'db'), run('idle', 'db')]);
+});
+after(async () => {
+  await sh('docker ps -aq | xargs -r docker rm -f');
+  bed.remove();
+});
+
+test('a clone misses no change that keeps size and mtime, and what a user paused stays paused', async () => {
+  await sh(`docker pause idle; cd $V/db/_data; echo old >file; touch -d 2020-01-01 file; ln file hard; ln -s /etc soft
+    truncate -s 64M holes; chown 70:71 . file; chmod 750 .`);
+  await capture('db');
+  await sh('cd $V/db/_data; echo new >file; touch -d 2020-01-01 file');
+  const snapshot = await capture('db');
+  assert.equal(await sh(`restic --no-cache -r ${repository('db')} dump ${snapshot} /data/file`), 'new');
+  assert.equal(await sh(`ls ${repository('db')}/snapshots`), snapshot, 'the earlier snapshot is pruned');
+  assert.match(
+    await sh('cat node/volume-data/volumes/db/parents/local/parent.json'),
+    /"taken":null/,
+    'it was a clone',
+  );
+  assert.equal(await paused(), 'idle');
+  assert.equal(await sh('docker volume ls -q | xargs'), 'db plain');
+});
+
+test('activation waits for containers, keeps what it replaces, and happens once', async () => {
+  const [volume, snapshot] = [ref('db', 2), await sh(`ls ${repository('db')}/snapshots`)];
+  const staging = { volume, snapshot, source: { key: 'key' } };
+  await assert.rejects(
+    step('stage', { ...staging, sizeBytes: 2 ** 40 }),
+    /not enough room for the data of volume db/,
+  );
+  await step('stage', { ...staging, sizeBytes: 1 });
+  const activate = (): Promise<unknown> => step('activate', { items: [{ volume, snapshot }] });
+  await sh('docker kill writer; echo later >$V/db/_data/file');
+  assert.deepEqual(await activate(), { refusal: 'container idle runs on volume db; stop it first' });
+  await sh('docker rm -f idle');
+  const result = await activate();
+  const kept = await sh(`docker volume ls -qf label=${STACK_LABEL}=s`);
+  assert.deepEqual([result, await activate()], [{ keptAs: [kept] }, { keptAs: [kept] }]);
+  assert.equal(await sh(`cat $V/db/_data/file $V/${kept}/_data/file`), 'new\nlater');
+  assert.equal(
+    await sh(
+      'cd $V/db/_data; echo $(stat -c %u:%g:%a .; stat -c %u:%h file; readlink soft; stat -c %s:%b holes)',
+    ),
+    '70:71:750 70:2 /etc 67108864:0',
+  );
+  await assert.rejects(step('setAside', { volume: ref('db') }), /newer data of volume db/);
+});
+
+test('setting data aside frees its name from stopped tasks, but removes no other container', async () => {
+  const volume = ref('db', 3);
+  await assert.rejects(step('setAside', { volume }), /stopped container writer still has volume db/);
+  await sh(`docker rm writer; docker create -l swarmd.task=t -v db:/data ${BUSYBOX_IMAGE}`);
+  const { keptAs } = await step('setAside', { volume });
+  assert.equal(await sh(`cat $V/${keptAs[0]}/_data/file`), 'new');
+  assert.match(await sh('docker volume ls -q | xargs'), /^(db\.kept-\S+ ){2}plain$/);
+  assert.deepEqual(await step('setAside', { volume }), { keptAs: [] });
+});
+
+test('volumes with driver options are not moved, and those of other file systems not read', async () => {
+  await sh('docker volume create -o type=tmpfs -o device=tmpfs memory');
+  const { volumes } = await step('measure', { names: ['plain', 'memory', 'db'], withinMs: 60_000 });
+  assert.deepEqual(
+    volumes.map(({ sizeBytes, unmovable }) => [sizeBytes !== null, unmovable]),
+    [
+      [true, `its driver options bind ${host.directory}/plain`],
+      [false, 'its driver options mount another file system'],
+    ],
+  );
+  await assert.rejects(capture('memory'), /volume memory cannot be read/);
+});
+
+test('a capture that cannot be consistent fails, resumes the writers, and runs the last hook', async () => {
+  await assert.rejects(capture('plain', { mode: 'stop' }), /container slow still runs on volume plain/);
+  await assert.rejects(capture('plain', { maxPauseMs: 10 }, true), /within max_pause \(10ms\).*reflinks/);
+  await sh('touch node/preBackup');
+  await assert.rejects(capture('plain', {}, true), /preBackup failed/);
+  assert.equal(await sh('xargs <node/hooks'), 'preBackup postBackup preBackup postBackup');
+  await Promise.all([
+    assert.rejects(capture('plain'), /slow started or was resumed/),
+    duringPause('docker restart -t 0 slow'),
+  ]);
+  assert.equal(await paused(), '');
+});
+
+test('staging stops before it fills the disk, and gives the space back', async () => {
+  await sh('head -c 40M /dev/urandom >plain/large');
+  const snapshot = await capture('plain', { mode: 'live' });
+  await sh('rm plain/large; fallocate -l $(($(df -m --output=avail $V | tail -1) - 60))M $V/filler');
+  const volume = { ...ref('plain'), name: 'other' };
+  await assert.rejects(
+    step('stage', { volume, snapshot, source: { key: 'key' }, sizeBytes: 1 }),
+    /not enough room.*nearly full/,
+  );
+  assert.doesNotMatch(await sh('rm $V/filler; ls $V'), /scratch/);
+});
+
+test('a damaged repository is rebuilt', async () => {
+  await sh(
+    `echo kept >plain/file; for index in ${repository('plain')}/index/*; do echo damage >$index; done`,
+  );
+  const snapshot = await capture('plain', { mode: 'live' });
+  assert.equal(await sh(`restic --no-cache -r ${repository('plain')} dump ${snapshot} /data/file`), 'kept');
+});
+
+test('writers resume when the daemon is killed, and the next one removes staged data', async () => {
+  const snapshot = await sh(`ls ${repository('plain')}/snapshots`);
+  await step('stage', {
+    volume: { ...ref('plain'), name: 'other' },
+    snapshot,
+    source: { key: 'key' },
+    sizeBytes: 1,
+  });
+  void capture('plain', { maxPauseMs: 3_600_000 });
+  await duringPause(`kill -9 ${node.pid}`);
+  await waitFor('the writer', async () => (await paused()) === '');
+  await waitFor('the watchdog', async () => (await sh('ls node/volume-data/paused/docker')) === '');
+  assert.match(await sh('docker volume ls -q'), /scratch/);
+  startNode();
+  await waitFor('the cleanup', async () => !(await sh('docker volume ls -q')).includes('scratch'));
+});
