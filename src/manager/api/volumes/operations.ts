@@ -110,16 +110,22 @@ export const operationHandlers = {
     ...(backup !== undefined && { backupId: backup }),
     ...destination(view, to),
   })),
-  'volume.move': handlerOf<ApiParams<'volume.move'>>((params, view) => ({
-    ...params,
-    kind: 'move',
-    to: findNode(view, params.to).id,
-  })),
-  'volume.failover': handlerOf<ApiParams<'volume.failover'>>(({ to, ...params }, view) => ({
-    ...params,
-    kind: 'failover',
-    ...destination(view, to),
-  })),
+  'volume.move': {
+    ...handlerOf<ApiParams<'volume.move'>>((params, view) => ({
+      ...params,
+      kind: 'move',
+      to: findNode(view, params.to).id,
+    })),
+    visibility: 'closed',
+  },
+  'volume.failover': {
+    ...handlerOf<ApiParams<'volume.failover'>>(({ to, ...params }, view) => ({
+      ...params,
+      kind: 'failover',
+      ...destination(view, to),
+    })),
+    visibility: 'closed',
+  },
   'volume.operation': {
     run: (context, { ref }) => readOperation(context, ref),
     visibility: { result: redactedOperation },
