@@ -156,6 +156,8 @@ import {
 import { defaultLimits, RESERVED_FILES, socketsMax } from '../../src/rpc/limits.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../src/worker/core/probes.ts';
 import { FETCH_SILENCE_MS, RESERVED_BYTES } from '../../src/worker/verified-files.ts';
+import { CACHE_BYTES_MAX as RESTIC_CACHE_BYTES_MAX } from '../../src/worker/volumes/restic/cache.ts';
+import { RETRY_MS_MAX as TARGET_RETRY_MS_MAX } from '../../src/worker/volumes/restic/failures.ts';
 import { PULL_SILENCE_MS } from '../../src/worker/runtime/docker/image.ts';
 import {
   LOG_PAGE_CHARACTERS_MAX,
@@ -712,6 +714,12 @@ const blocks: readonly string[] = [
     ['an unused image that has a name', time(UNUSED_NAMED_MS), 'it is removed'],
     ['an unused image without a name', time(UNUSED_UNNAMED_MS), 'it is removed'],
     ['a holder that sends nothing', time(FETCH_SILENCE_MS), 'the next one is tried'],
+  ]),
+
+  '## Backup targets',
+  table(LIMIT_COLUMNS, [
+    ['a request that keeps failing', time(TARGET_RETRY_MS_MAX), 'its next failure ends the operation'],
+    ["restic's idle caches on a node", size(RESTIC_CACHE_BYTES_MAX), 'the least recently used are deleted'],
   ]),
 
   '## Following',

@@ -47,12 +47,16 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   const failures = new Failures(run.secrets);
+  const { pid } = child;
+  if (pid === undefined) {
+    failures.add(errorMessage((await once(child, 'error'))[0]), clock.monotonicMs());
+    throw failures.toError(run.name, 1, false);
+  }
   let wasConfined = false;
   let isStopping = false;
   let exit: number | string | undefined;
   const kill = (): void => {
-    if (child.pid !== undefined && child.exitCode === null && child.signalCode === null)
-      process.kill(-child.pid, 'SIGKILL');
+    if (child.exitCode === null && child.signalCode === null) process.kill(-pid, 'SIGKILL');
     child.stdout.destroy();
     child.stderr.destroy();
   };
@@ -79,9 +83,7 @@ export async function runRestic(run: Run, clock: Clock, signal: AbortSignal): Pr
     if (failures.isHopeless) stop();
   });
   using _listener = onAbort(signal, stop);
-  await once(child, 'close').catch((error: unknown) =>
-    failures.add(errorMessage(error), clock.monotonicMs()),
-  );
+  await once(child, 'close');
   timer.cancel();
   signal.throwIfAborted();
   exit ??= child.signalCode ?? child.exitCode ?? 1;
