@@ -82,7 +82,12 @@ export class VolumeController {
   /** The change feed: call after each applied batch. */
   changed(changes: readonly Change[]): void {
     for (const job of this.#jobs()) job.changed();
-    if (changes.some((one) => one.table === 'volumeOperation' && one.before === null)) this.#planIn(0);
+    if (
+      changes.some(
+        (one) => one.table === 'volumeOperation' && one.before === null && one.after?.cause !== 'policy',
+      )
+    )
+      this.#planIn(0);
     else if (changes.some(({ table }) => WATCHED.has(table))) this.#planIn(BATCH_MS);
   }
 
@@ -139,6 +144,7 @@ export class VolumeController {
       this.#beginChores(id);
       await this.#request(() => this.#dueRequest(id));
     }
+    this.#beginRuns();
   }
 
   #write(build: () => readonly Action[], context = this.#dependencies): Promise<void> {
@@ -188,7 +194,7 @@ export class VolumeController {
     );
   }
 
-  #track(work: Promise<void>, onEnd: () => void): void {
+  #track(work: Promise<void>, onEnd: () => void, planInMs = 0): void {
     const { clock } = this.#dependencies;
     const pending = work
       .catch(async (error: unknown) => {
@@ -198,12 +204,14 @@ export class VolumeController {
       .finally(() => {
         this.#pending.delete(pending);
         onEnd();
-        this.#planIn(0);
+        this.#beginRuns();
+        this.#planIn(planInMs);
       });
     this.#pending.add(pending);
   }
 
   #beginRuns(): void {
+    if (this.#abort.signal.aborted) return;
     const { view } = this.#dependencies;
     const rank = ({ phase, cause }: VolumeOperation): number =>
       phase === 'queued' ? 1 + Number(cause === 'policy') : 0;
@@ -211,18 +219,19 @@ export class VolumeController {
     for (const operation of openOperations(view).sort(
       (a, b) => rank(a) - rank(b) || a.meta.version - b.meta.version,
     )) {
-      const isTidying = this.#chores
-        .values()
-        .some(({ name }) => operation.volumes.some((one) => one.name === name));
+      const { kind, cause, fromNode, toNode, volumes } = operation;
+      const isTidying = (kind === 'copy' ? [...this.#chores.keys()] : [fromNode, toNode]).some((nodeId) =>
+        volumes.some(({ name }) => name === this.#chores.get(nodeId)?.name),
+      );
       if (isTidying || !mayBegin(view, operation, running)) continue;
       const run = new Run(this.#dependencies, operation);
       running.push(operation);
       this.#runs.set(operation.id, run);
-      this.#track(this.#drive(run), () => this.#runs.delete(operation.id));
+      this.#track(this.#drive(run), () => this.#runs.delete(operation.id), cause === 'policy' ? BATCH_MS : 0);
     }
   }
 
-  /** If the operation is still open afterwards, the next plan continues it. */
+  /** If the operation is still open afterwards, another run continues it. */
   async #drive(run: Run): Promise<void> {
     const { view, clock, log } = this.#dependencies;
     const { id, kind, fromNode, volumes } = run.operation;
@@ -265,6 +274,7 @@ export class VolumeController {
       else if (this.#dependencies.connectionOf(nodeId) === null) this.#planIn(BATCH_MS);
       else if (!this.#chores.has(nodeId)) {
         const job = new Job(this.#dependencies);
+        job.isAwaited = true;
         this.#chores.set(nodeId, { job, name: volume.name });
         this.#track(this.#tidy(job, volume, chore), () => this.#chores.delete(nodeId));
       }

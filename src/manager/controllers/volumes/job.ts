@@ -26,7 +26,7 @@ export interface VolumeDependencies extends ApiContext {
 
 /** A step fails if its node says nothing for this long. */
 export const SILENCE_MAX_MS = 120_000;
-/** While tasks are held, it also fails if it reports the same progress for this long. */
+/** While others wait, it also fails if it reports the same progress for this long. */
 export const STALL_MAX_MS = 15 * 60_000;
 /** How long a step waits for its node to connect, as after an election. */
 const CONNECT_MAX_MS = 30_000;
@@ -38,8 +38,8 @@ type Check = () => string | null;
 
 export class Job {
   progress: StepProgress | null = null;
-  /** Whether tasks wait for it, so that a step that makes no progress must end too. */
-  protected isHolding = false;
+  /** Whether tasks or operations wait for it, so that a step that makes no progress must end too. */
+  isAwaited = false;
   readonly dependencies: VolumeDependencies;
   readonly #abort = new AbortController();
   readonly #listeners = new Set<() => void>();
@@ -57,7 +57,12 @@ export class Job {
   }
 
   changed(): void {
-    for (const listener of this.#listeners) if (!this.signal.aborted) listener();
+    try {
+      for (const listener of this.#listeners) if (!this.signal.aborted) listener();
+    } catch (error) {
+      // This runs while the log is applied, which must go on.
+      this.#abort.abort(error);
+    }
   }
 
   /** Aborts the job as soon as `check` objects. */
@@ -126,7 +131,7 @@ export class Job {
           timer.cancel();
           timer = clock.setTimer(SILENCE_MAX_MS, onSilence);
           if (!deepEqual(progress, this.progress)) advancedMs = clock.monotonicMs();
-          else if (this.isHolding && clock.monotonicMs() - advancedMs >= STALL_MAX_MS)
+          else if (this.isAwaited && clock.monotonicMs() - advancedMs >= STALL_MAX_MS)
             abort.abort(
               new SwarmdError('TIMEOUT', `${node} has made no progress for ${formatDuration(STALL_MAX_MS)}`),
             );

@@ -70,7 +70,7 @@ export class Run extends Job {
   }
 
   async enter(phase: OperationPhase): Promise<void> {
-    this.isHolding = false;
+    this.isAwaited = false;
     await this.write(() => [
       put('volumeOperation', { ...this.operation, phase, phaseSince: this.dependencies.nowMs() }),
     ]);
@@ -110,7 +110,7 @@ export class Run extends Job {
     const fenceMs = Math.max(0, (status().wakeAt ?? 0) - this.dependencies.nowMs());
     await this.until(waitsFor, fenceMs + graceMs + STOP_MARGIN_MS);
     this.note(...status().notes);
-    this.isHolding = true;
+    this.isAwaited = true;
     return this.guard(waitsFor);
   }
 

@@ -9,6 +9,7 @@ import type { ClusterNode, Task, VolumeLocation } from '../../../../model/object
 import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { protectsData } from '../../../../model/volumes/policy.ts';
+import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { holderOf, locatesData, ownerOf } from '../../../planning/scheduler/volume-data.ts';
 import type { Action } from '../../../state/actions.ts';
 import {
@@ -38,6 +39,7 @@ export function recordsAt(view: StateView, { name, nodeId }: Place): VolumeLocat
 }
 
 export function runningUser(view: StateView, { name, nodeId }: Place): Task | undefined {
+  if (isLost(view.get('node', nodeId))) return undefined;
   return [...view.tasksOfNode(nodeId)].find(
     (task) => task.status.state === 'running' && localVolumes(task).some((one) => one.name === name),
   );

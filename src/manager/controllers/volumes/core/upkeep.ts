@@ -38,7 +38,7 @@ export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
     });
 
   const isMember = (id: NodeId): boolean => view.get('node', id) !== undefined;
-  const dropped = wantsNoCopies(view, volume) ? volume.copies.map(({ nodeId }) => nodeId) : [];
+  const dropped = wantsNoCopies(view, volume) ? [volume, ...volume.copies].map(({ nodeId }) => nodeId) : [];
   const copies = volume.copies.filter(({ nodeId }) => isMember(nodeId) && !dropped.includes(nodeId));
   const former = withNodes(volume.formerNodes.map((id) => successorOf(view, volume, id)?.id ?? id)).filter(
     (nodeId) => presentVolume(view, { ...volume, nodeId }) === undefined,
@@ -69,7 +69,6 @@ function wantsNoCopies(view: StateView, volume: ManagedVolume): boolean {
   if (volume.copies.length === 0 || volume.removed === true || copiesWanted(view, [volume.name]) > 0)
     return false;
   return (
-    !isLost(view.get('node', volume.nodeId)) &&
     runningUser(view, volume) !== undefined &&
     recordsAt(view, volume).every((one) => ownerOf(view, one) !== undefined) &&
     copiesWanted(view, volumeGroup(view, [volume.name], volume.nodeId).names) === 0

@@ -1,0 +1,298 @@
+/** Operations that people ask for, and what may happen to their services meanwhile. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { mayRead } from '../../../../src/manager/controllers/volumes/core/copies.ts';
+import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
+import { recovering } from '../../../../src/manager/planning/replacement/recovery.ts';
+import { openOperations } from '../../../../src/manager/state/managed-volumes.ts';
+import type { TaskId } from '../../../../src/model/ids.ts';
+import type { StepName } from '../../../../src/model/volumes/steps.ts';
+import { mountOf, N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
+import { current, place, removeNode } from '../../../support/fixtures/volumes.ts';
+
+const name = 'data';
+const MOVE = { kind: 'move', name, to: N2 } as const;
+const BACKUP = { kind: 'backup', name, target: 'offsite' } as const;
+const COPIES = { copies: { count: 1, everyMs: 60_000 } };
+
+/** Steps of this kind wait, after their effect, until the result is called. */
+function pauseAfter(rig: VolumeRig, step: StepName): () => void {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  rig.nodes.after = (_node, request) => (request.step === step ? promise : undefined);
+  return resolve;
+}
+
+test('a cluster without policies or operations sets no timer', async () => {
+  assert.equal((await VolumeRig.start()).timersSet, 0);
+});
+
+test('a move takes the last write along, keeps the old data, and leaves no repository', async () => {
+  const rig = await VolumeRig.start();
+  const resume = pauseAfter(rig, 'stage');
+  const id = rig.request(MOVE);
+  await rig.pass(1_000);
+  assert.deepEqual(
+    [
+      [N1, N2],
+      [N1, N3],
+      [N3, N2],
+    ].map(([owner = '', reader = '']) => mayRead(rig.view, rig.volume().id, owner, reader)),
+    [true, false, false],
+  );
+  rig.write('last');
+  resume();
+  assert.match((await rig.run(id)).notes.join(), /host-n1 is kept as volume data\.kept/);
+  assert.equal(rig.seen(), 'n2 last last');
+  assert.equal(rig.disk(N1), 'data.kept=last wal.kept=last');
+  for (const disk of rig.nodes.disks.values()) assert.equal(disk.repositories.size, 0);
+  assert.equal(mayRead(rig.view, rig.volume().id, N1, N2), false);
+  rig.write('later');
+  await rig.run({ ...MOVE, to: N1 });
+  assert.equal(rig.seen(), 'n1 later later');
+});
+
+test('requests that cannot work are refused with the reason', async () => {
+  const rig = await VolumeRig.start();
+  rig.changeNode(N3, ({ description }) => ({ description: { ...description, featureLevel: 7 } }));
+  assert.match(rig.refusal({ ...MOVE, name: 'other' }), /no local volume other/);
+  assert.match(rig.refusal({ ...MOVE, to: N1 }), /already on/);
+  assert.match(rig.refusal({ ...MOVE, to: N3 }), /host-n3 runs swarmd .*upgrade/);
+  assert.match(rig.refusal({ kind: 'backup', name }), /--to offsite/);
+  assert.match(rig.refusal({ ...BACKUP, target: 'other' }), /target not found/);
+  assert.match(rig.refusal({ kind: 'restore', name }), /has no backup/);
+  assert.match(rig.refusal({ kind: 'failover', name }), /is up and has/);
+  assert.match(rig.refusal({ kind: 'cancel', name }), /no operation/);
+  await rig.run(BACKUP);
+  assert.match(rig.refusal({ kind: 'restore', name, at: 1 }), /no such backup/);
+  assert.match(rig.refusal({ kind: 'restore', name, as: 'wal' }), /already exists/);
+  rig.nodes.disk(N2).freeBytes = 1_500;
+  assert.match((await rig.run(MOVE)).error, /free space/);
+  rig.cluster.scale(2);
+  await rig.pass(1_000);
+  assert.match(rig.refusal(BACKUP), /on 2 nodes; choose one with --node/);
+  rig.setState(N1, 'down');
+  assert.match(rig.refusal({ ...BACKUP, node: 'host-n1' }), /host-n1 is down/);
+});
+
+test('of two requests at once only one applies, whether or not the volume is managed yet', async () => {
+  const rig = await VolumeRig.start();
+  for (let round = 0; round < 2; round++) {
+    const [second, id] = [rig.plan({ ...MOVE, name: 'wal' }), rig.request(BACKUP)];
+    assert.ok(second.ok);
+    assert.throws(() => rig.cluster.apply(second.value.actions));
+    assert.match(rig.refusal(MOVE), /a backup of volume data is in progress/);
+    await rig.run(id);
+  }
+});
+
+test("a request pre-empts a policy's copy, which is no failure of it", async () => {
+  const rig = await VolumeRig.start(COPIES);
+  pauseAfter(rig, 'pull');
+  await rig.pass(60_000);
+  assert.equal(openOperations(rig.view)[0]?.kind, 'copy');
+  assert.equal((await rig.run(BACKUP)).phase, 'done');
+  assert.deepEqual(rig.volume().failures, {});
+});
+
+test('a node runs two backups at once, and a move beside them', async () => {
+  const rig = await VolumeRig.start();
+  for (const one of ['a', 'b', 'c']) rig.nodes.disk(N1).volumes.set(one, one);
+  await rig.pass(0);
+  const resume = pauseAfter(rig, 'capture');
+  const ids = [...['a', 'b', 'c'].map((one) => rig.request({ ...BACKUP, name: one })), rig.request(MOVE)];
+  await rig.pass(2_000);
+  assert.deepEqual(
+    ids.map((id) => rig.operation(id).phase),
+    ['working', 'working', 'queued', 'working'],
+  );
+  resume();
+  for (const id of ids) assert.equal((await rig.run(id)).phase, 'done');
+});
+
+const changes: Record<string, [change: (rig: VolumeRig) => void, error: RegExp, seen: string]> = {
+  'the service is updated': [(rig) => rig.cluster.updateImage('next'), /^$/, 'n2 one one'],
+  'the service is scaled to zero': [(rig) => rig.cluster.scale(0), /^$/, ''],
+  'the service is removed': [(rig) => rig.cluster.remove(), /^$/, ''],
+  'a constraint excludes the destination': [
+    (rig) => place(rig.cluster, { constraints: ['node.id!=n2'] }),
+    /cannot run on/,
+    'n1 one one',
+  ],
+  'the destination is lost': [(rig) => rig.setState(N2, 'down'), /host-n2 is down/, 'n1 one one'],
+};
+for (const [title, [change, error, seen]] of Object.entries(changes))
+  for (const step of ['stage', 'activate'] as const)
+    test(`${title} during the ${step} step of a move`, async () => {
+      const rig = await VolumeRig.start();
+      const [resume, id] = [pauseAfter(rig, step), rig.request(MOVE)];
+      await rig.pass(1_000);
+      change(rig);
+      await rig.pass(1_000);
+      resume();
+      assert.match((await rig.run(id)).error, error);
+      assert.equal(rig.seen(), seen);
+      assert.equal(rig.disk(rig.volume().nodeId), 'data=one wal=one');
+    });
+
+test('a volume that the service gains during a move is not left behind', async () => {
+  const rig = await VolumeRig.start();
+  const [resume, id] = [pauseAfter(rig, 'stage'), rig.request(MOVE)];
+  const mounts = ['data', 'wal', 'more'].map(mountOf);
+  rig.cluster.update((spec) => ({
+    ...spec,
+    task: { ...spec.task, container: { ...spec.task.container, mounts } },
+  }));
+  await rig.pass(1_000);
+  resume();
+  assert.match((await rig.run(id)).error, /also use volume more/);
+  assert.equal(rig.seen(), 'n1 one one empty');
+});
+
+test('a task that ran on the source after the last capture prevents the switch, however briefly', async () => {
+  const rig = await VolumeRig.start();
+  const stray = { ...current(rig.cluster), id: 'stray' as TaskId };
+  const [resume, id] = [pauseAfter(rig, 'activate'), rig.request(MOVE)];
+  await rig.pass(1_000);
+  rig.cluster.apply([{ kind: 'create', table: 'task', object: stray }]);
+  rig.write('late');
+  rig.cluster.apply([{ kind: 'delete', table: 'task', id: stray.id, expect: null }]);
+  resume();
+  assert.equal((await rig.run(id)).phase, 'failed');
+  assert.equal(rig.seen(), 'n1 late late');
+});
+
+test('a hold ends if tasks do not stop, or a step makes no progress', async () => {
+  const rig = await VolumeRig.start();
+  rig.cluster.stopsAtOnce = false;
+  assert.match((await rig.run(MOVE)).error, /has not stopped/);
+  rig.cluster.stopsAtOnce = true;
+  const progress = { activity: 'renaming', doneBytes: 0, totalBytes: null };
+  let beat = (): void => {};
+  rig.nodes.before = (_node, { step }, _signal, onProgress) => {
+    if (step !== 'activate') return undefined;
+    beat = () => onProgress(progress);
+    return new Promise(() => {});
+  };
+  const id = rig.request(MOVE);
+  for (let minute = 0; minute < 18; minute++) {
+    await rig.pass(60_000, 60_000);
+    beat();
+    if (minute === 10) assert.deepEqual(rig.controller.progressOf(id), progress);
+  }
+  assert.match(rig.operation(id).error, /no progress/);
+  assert.equal(rig.seen(), 'n1 one one');
+});
+
+test("only the owner's answer ends the replacement of its data", async () => {
+  const rig = await VolumeRig.start();
+  await rig.run(BACKUP);
+  rig.write('two');
+  const [resume, id] = [pauseAfter(rig, 'activate'), rig.request({ kind: 'restore', name })];
+  await rig.pass(1_000);
+  rig.setState(N1, 'down');
+  await rig.pass(3_600_000);
+  assert.match(rig.refusal({ kind: 'cancel', name }), /cannot be cancelled/);
+  resume();
+  rig.setState(N1, 'ready');
+  assert.equal((await rig.run(id)).phase, 'done');
+  assert.equal(rig.disk(N1), 'data.kept=two data=one wal.kept=two wal=one');
+});
+
+test('a backup has the time at which it began, and a restore to a time takes one capture', async () => {
+  const rig = await VolumeRig.start();
+  const [resume, id, at] = [pauseAfter(rig, 'capture'), rig.request(BACKUP), rig.cluster.nowMs];
+  await rig.pass(30_000);
+  resume();
+  await rig.run(id);
+  assert.equal(rig.backups()[0]?.at, at);
+  rig.write('two');
+  await rig.run(BACKUP);
+  await rig.run({ kind: 'restore', name: 'wal', at });
+  assert.equal(rig.seen(), 'n1 one one');
+});
+
+test('a backup under a new name draws the service that mounts it, and stops nothing', async () => {
+  const rig = await VolumeRig.start();
+  const task = current(rig.cluster);
+  await rig.run(BACKUP);
+  await rig.run({ kind: 'restore', name, as: 'new', to: N3 });
+  rig.deploy('trial', ['new']);
+  await rig.pass(3_000);
+  assert.equal(rig.cluster.up('trial')[0]?.nodeId, N3);
+  assert.equal(rig.disk(N3), 'new=one');
+  assert.equal(current(rig.cluster).id, task.id);
+});
+
+test('the volumes of a removed node are verified and restored elsewhere, into a new repository', async () => {
+  const rig = await VolumeRig.start();
+  await rig.run(BACKUP);
+  rig.setState(N1, 'down');
+  removeNode(rig.cluster, N1);
+  assert.equal((await rig.run({ kind: 'verify', name })).error, '');
+  await rig.run({ kind: 'restore', name });
+  assert.equal(rig.seen(), 'n2 one one');
+  await rig.run(BACKUP);
+  rig.nodes.remotes.get(`/backups/${rig.backups()[1]?.path}`)?.clear();
+  assert.match((await rig.run({ kind: 'verify', name })).error, /damaged/);
+  assert.deepEqual(
+    rig.backups().map(({ verified }) => verified?.error),
+    ['', 'a snapshot is missing'],
+  );
+});
+
+test('a restore does not silently discard a newer copy of a lost volume', async () => {
+  const rig = await VolumeRig.start(COPIES);
+  await rig.run(BACKUP);
+  await rig.pass(60_000);
+  rig.setState(N1, 'down');
+  assert.match(rig.refusal({ kind: 'restore', name }), /copy on node host-n2 is newer/);
+  assert.equal(rig.refusal({ kind: 'restore', name, backupId: rig.backups()[0]?.id }), '');
+});
+
+test('a failover needs copies of one capture and of the present epoch', async () => {
+  const rig = await VolumeRig.start(COPIES);
+  rig.setState(N1, 'down');
+  const wal = rig.volume('wal');
+  rig.cluster.apply([
+    put('managedVolume', { ...wal, copies: wal.copies.map((one) => ({ ...one, operationId: 'other' })) }),
+  ]);
+  assert.match(rig.refusal({ kind: 'failover', name }), /from the same moment/);
+  rig.cluster.apply([put('managedVolume', { ...rig.volume(), epoch: rig.volume().epoch + 1 })]);
+  assert.match(rig.refusal({ kind: 'failover', name }), /no standby copy/);
+});
+
+test('a failover gives way to an owner that returns in time', async () => {
+  const rig = await VolumeRig.start(COPIES);
+  rig.write('two');
+  rig.setState(N1, 'down');
+  const [resume, id] = [pauseAfter(rig, 'activate'), rig.request({ kind: 'failover', name })];
+  await rig.pass(1_000);
+  rig.setState(N1, 'ready');
+  resume();
+  assert.match((await rig.run(id)).error, /is back/);
+  assert.equal(rig.seen(), 'n1 two two');
+});
+
+test('a recovered cluster leaves alone the destination of a move whose end it has forgotten', async () => {
+  const rig = await VolumeRig.start();
+  pauseAfter(rig, 'activate');
+  const id = rig.request(MOVE);
+  await rig.pass(1_000);
+  await rig.controller.stop();
+  rig.nodes.disk(N2).volumes.set(name, 'live');
+  for (const one of rig.view.all('cluster'))
+    rig.cluster.apply([
+      { kind: 'update', table: 'cluster', object: recovering(one), expect: one.meta.version },
+    ]);
+  rig.changeLeader();
+  assert.match((await rig.run(id)).error, /was recovered/);
+  assert.match((await rig.run(MOVE)).error, /newer data/);
+  assert.equal(rig.disk(N2), 'data=live wal=one');
+});
+
+test('backups go on after a restore that a recovered cluster has forgotten', async () => {
+  const rig = await VolumeRig.start({ backup: { to: 'offsite', schedule: '* * * * *' } });
+  rig.nodes.disk(N1).epochs.set(rig.volume().id, rig.volume().epoch + 500);
+  await rig.pass(90_000);
+  assert.notEqual(rig.backups().length, 0);
+});
