@@ -73,6 +73,11 @@ const refused: [error: RegExp, volume: string, services?: string][] = [
   [/needs both/, 'x-copies: { failover: { after: 1m } }'],
   [/must exceed the interval/, 'x-copies: { failover: { after: 1m, max_loss: 5m } }'],
   [/longest pause/, 'x-capture: { max_pause: 1h }'],
+  [
+    /no post-backup hook can follow/,
+    'x-capture: { mode: stop }',
+    'db: { image: db, volumes: [data:/data], x-hooks: { post_backup: { sleep: 1s } } }',
+  ],
   [/has a driver or device/, `driver: rclone, ${BACKUP}`],
   [/only plain local volumes/, `driver_opts: { type: none, o: bind, device: /srv }, ${BACKUP}`],
   [/another name on each node/, `name: "d-{{.Node.ID}}", ${BACKUP}`],

@@ -17,6 +17,7 @@ import {
 } from '../../volumes/policy.ts';
 import { integer, nonEmptyText, object, type Problems } from '../schema.ts';
 import { isLocalStorage } from '../../placement/local-volumes.ts';
+import { containersOf } from '../../pod.ts';
 import { formatDuration } from '../../quantities.ts';
 import type { ServiceSpec } from '../../spec.ts';
 import {
@@ -116,6 +117,8 @@ function mountProblem(spec: ServiceSpec, policy: VolumePolicy): string | null {
   }
   if (policy.copies !== undefined && spec.mode.kind.startsWith('global'))
     return 'exists on every node of a global service, so no node could take a copy over; use a backup';
+  if (policy.capture?.mode === 'stop' && containersOf(spec.task).some(({ hooks }) => hooks?.postBackup))
+    return 'is captured with its tasks stopped, so no post-backup hook can follow; remove the hook, or use the mode pause';
   const second = policy.singleWriter === true ? secondWriterProblem(spec, source) : null;
   return second && `has a single writer, but ${second}`;
 }

@@ -39,11 +39,11 @@ const flows: Record<string, Flow> = {
 };
 
 /** `nodeId` is undefined before a write. */
-const faults: Record<string, (rig: VolumeRig, nodeId?: string) => Promise<void> | undefined> = {
+const faults: Record<string, (rig: VolumeRig, nodeId?: string) => Promise<void> | void> = {
   'an error': (_rig, nodeId) =>
     nodeId === undefined ? undefined : Promise.reject(new Error('disk failure')),
   silence: (_rig, nodeId) => (nodeId === undefined ? undefined : new Promise(() => {})),
-  'a new leader': (rig) => void rig.changeLeader(),
+  'a new leader': (rig) => rig.changeLeader(),
   'a cancellation': (rig) =>
     void (rig.plan({ kind: 'cancel', name }).ok && rig.request({ kind: 'cancel', name })),
 };
@@ -72,7 +72,7 @@ async function tryFault(flow: Flow, fault: string, point: number): Promise<boole
   if (flow.losesOwner) rig.setState(N1, 'down');
   const id = rig.request(flow.request);
   let points = 0;
-  const inject = (nodeId?: string): Promise<void> | undefined =>
+  const inject = (nodeId?: string): Promise<void> | void =>
     !hasEnded(rig.operation(id)) && points++ === point ? faults[fault]?.(rig, nodeId) : undefined;
   [rig.nodes.before, rig.nodes.after, rig.beforeWrite] = [inject, inject, () => void inject()];
   const { phase, error } = await rig.run(id);

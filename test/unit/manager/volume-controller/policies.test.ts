@@ -63,6 +63,7 @@ test('scheduled backups expire, also those that the target did not delete at fir
   assert.deepEqual([rig.backups().length, stored(rig).length, rig.volume().failures], [2, 5, {}]);
   failing(rig, '');
   await rig.pass(15 * MINUTE_MS);
+  await rig.pass(1_000);
   assert.deepEqual([stored(rig).length, rig.view.count('volumeOperation')], [2, 10]);
 });
 
@@ -106,6 +107,13 @@ test('failures are retried ever later, also by a new leader, until a success cle
   failing(rig, '');
   await rig.pass(5 * MINUTE_MS);
   assert.deepEqual(rig.volume().failures, {});
+});
+
+test('a target that is gone does not make a backup stop its tasks again and again', async () => {
+  const rig = await VolumeRig.start({ backup, capture: { mode: 'stop', maxPauseMs: 1 } });
+  failing(rig, 'upload n1');
+  await rig.pass(45 * MINUTE_MS);
+  assert.deepEqual([rig.volume().failures.backup?.count, rig.seen()], [2, 'n1 one one']);
 });
 
 test('backups and copies go on after the clock is set back, and the last backup is the newest', async () => {

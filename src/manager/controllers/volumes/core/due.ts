@@ -26,7 +26,8 @@ export interface Due {
 }
 
 /** From when the controller may try this kind of operation again. */
-export function retryAt(
+function retryAt(
+  view: StateView,
   volume: ManagedVolume,
   kind: OperationKind,
   nowMs: number,
@@ -34,7 +35,9 @@ export function retryAt(
 ): number {
   const failure = volume.failures[kind];
   if (failure === undefined) return -Infinity;
-  const delayMs = Math.min(RETRY_MIN_MS * 2 ** ((failure.count ?? 1) - 1), Math.max(maxMs, RETRY_MIN_MS));
+  const isOutage = (kind === 'backup' || kind === 'copy') && policyOf(view, volume)?.capture?.mode === 'stop';
+  const firstMs = isOutage ? RETRY_MAX_MS : RETRY_MIN_MS;
+  const delayMs = Math.min(firstMs * 2 ** ((failure.count ?? 1) - 1), Math.max(maxMs, RETRY_MIN_MS));
   return isDue(failure.at, delayMs, nowMs) ? -Infinity : failure.at + delayMs;
 }
 
@@ -63,7 +66,7 @@ function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due
   if (removed === true || isAbandoned) return null;
   const hasNewNode = [...view.all('node')].some(({ meta }) => meta.updatedAt > (failures.restore?.at ?? 0));
   return {
-    at: retryAt(volume, 'restore', nowMs, hasNewNode ? RETRY_MIN_MS : 60_000),
+    at: retryAt(view, volume, 'restore', nowMs, hasNewNode ? RETRY_MIN_MS : 60_000),
     request: {
       kind: 'restore',
       name,
@@ -81,7 +84,7 @@ function backupDueAt(view: StateView, volume: ManagedVolume, policy: BackupPolic
   const lastAt =
     backupsOf(view, volume.id).find(({ target }) => target === policy.to)?.at ?? volume.meta.createdAt;
   const dueAt = lastAt > nowMs + SKEW_MS ? -Infinity : nextTime(cron.value, policy.timeZone ?? 'UTC', lastAt);
-  return Math.max(dueAt, retryAt(volume, 'backup', nowMs));
+  return Math.max(dueAt, retryAt(view, volume, 'backup', nowMs));
 }
 
 function copyDueAt(
@@ -94,7 +97,7 @@ function copyDueAt(
   // With too few nodes every round fails in part, and only the interval counts.
   const lastAt = copies[volume.failures.copy === undefined ? count - 1 : 0]?.at ?? -Infinity;
   const dueAt = lastAt > nowMs + everyMs ? -Infinity : lastAt + everyMs;
-  return Math.max(dueAt, retryAt(volume, 'copy', nowMs, Math.min(everyMs, RETRY_MAX_MS)));
+  return Math.max(dueAt, retryAt(view, volume, 'copy', nowMs, Math.min(everyMs, RETRY_MAX_MS)));
 }
 
 function failoverDue(
@@ -113,7 +116,10 @@ function failoverDue(
   if (lostAt === undefined) return null;
   const within = { fromMs: lostAt - rule.maxLossMs, toMs: lostAt + SKEW_MS };
   return {
-    at: Math.max(surelyDueAt(lostAt, rule.afterMs, time), retryAt(volume, 'failover', time.nowMs, 60_000)),
+    at: Math.max(
+      surelyDueAt(lostAt, rule.afterMs, time),
+      retryAt(view, volume, 'failover', time.nowMs, 60_000),
+    ),
     request: { kind: 'failover', name: volume.name, node: volume.nodeId, cause: 'policy', within },
   };
 }
