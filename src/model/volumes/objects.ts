@@ -87,7 +87,7 @@ export interface ManagedVolume {
   readonly labels: Labels;
   /** Raised by each move, restore and failover, to at least the time in seconds, so a recovered cluster reuses none. */
   readonly epoch: number;
-  /** The epoch that names its repository at a target. It changes only when the former owner may still write there. */
+  /** The epoch that names its repository at a target. It changes if a former owner may still write there, or on damage. */
   readonly backupEpoch: number;
   /** The password of the repositories on nodes. No method returns it. */
   readonly key: string;

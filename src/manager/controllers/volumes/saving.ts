@@ -6,9 +6,10 @@ import { holdsTasks, type ManagedVolume, type VolumeBackup } from '../../../mode
 import type { CaptureItem } from '../../../model/volumes/steps.ts';
 import { volumePath } from '../../../model/volumes/target.ts';
 import { backupsOf, policyOf } from '../../state/managed-volumes.ts';
+import { nextEpoch } from './core/adoption.ts';
 import { copiesWanted, nextHolder } from './core/copies.ts';
 import { readerOf } from './core/drafts.ts';
-import { MESSAGE_LENGTH_MAX, put, refOf, withNodes } from './core/records.ts';
+import { changeVolume, MESSAGE_LENGTH_MAX, put, refOf, withNodes } from './core/records.ts';
 import { isInherited, planRetention } from './core/retention.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
 
@@ -38,7 +39,18 @@ export async function backUp(run: Run): Promise<void> {
   const isRecorded = run.volumes.some(({ id }) =>
     backupsOf(view, id).some(({ operationId }) => operationId === operation.id),
   );
-  if (!isRecorded) await takeBackups(run);
+  try {
+    if (!isRecorded) await takeBackups(run);
+  } catch (error) {
+    if (
+      !hasCode(error, 'NOT_FOUND', 'CORRUPT') ||
+      run.volumes.every(({ id }) => backupsOf(view, id).length === 0)
+    )
+      throw error;
+    throw failedPrecondition(
+      `${errorMessage(error)}; if earlier backups are lost, "swarmd volume verify" records that, and the next one starts a new repository`,
+    );
+  }
   await run.write(() => planRetention(view, run.volumes));
   for (const volume of run.volumes) await forgetExpired(run, volume);
   await run.succeed();
@@ -183,19 +195,30 @@ export async function verify(run: Run): Promise<void> {
     for (const backups of byRepository(backupsOf(view, volume.id))) {
       const [newest] = backups;
       try {
-        const { damage } = await run.step(reader, 'verify', {
-          volume: refOf(volume),
-          remote: run.repository(newest),
-          snapshots: backups.map(({ snapshot }) => snapshot),
-          isWriter:
-            reader === volume.nodeId && newest.path === volumePath(volume) && !isInherited(view, newest),
-        });
+        const { damage } = await run
+          .step(reader, 'verify', {
+            volume: refOf(volume),
+            remote: run.repository(newest),
+            snapshots: backups.map(({ snapshot }) => snapshot),
+            isWriter:
+              reader === volume.nodeId && newest.path === volumePath(volume) && !isInherited(view, newest),
+          })
+          .catch((error: unknown) => {
+            // Another node may just lack the owner's directory.
+            if (reader === volume.nodeId && hasCode(error, 'NOT_FOUND'))
+              return { damage: errorMessage(error) };
+            throw error;
+          });
         const verified = { at: run.dependencies.nowMs(), error: damage.slice(0, MESSAGE_LENGTH_MAX) };
-        await run.write(() =>
-          backups
+        await run.write(() => [
+          ...backups
             .flatMap(({ id }) => view.get('volumeBackup', id) ?? [])
             .map((one) => put('volumeBackup', { ...one, verified })),
-        );
+          // Later backups would share the damaged data, so they start a new repository.
+          ...run.volumes
+            .filter((one) => damage !== '' && volumePath(one) === newest.path)
+            .flatMap((one) => changeVolume(one, { backupEpoch: nextEpoch([one], verified.at) })),
+        ]);
         if (damage !== '')
           errors.push(`the backups of ${volume.name} at ${newest.target} are damaged: ${damage}`);
       } catch (error) {

@@ -240,6 +240,20 @@ test('the volumes of a removed node are verified and restored elsewhere, into a 
   );
 });
 
+for (const fate of ['is damaged', 'has vanished'])
+  test(`backups start a new repository once verify finds that theirs ${fate}`, async () => {
+    const rig = await VolumeRig.start(undefined, [name]);
+    await rig.run(BACKUP);
+    for (const repository of rig.nodes.remotes.values()) repository.clear();
+    if (fate === 'has vanished') {
+      rig.nodes.remotes.clear();
+      assert.match((await rig.run(BACKUP)).error, /swarmd volume verify/);
+    }
+    assert.match((await rig.run({ kind: 'verify', name })).error, /damaged/);
+    assert.equal((await rig.run(BACKUP)).error, '');
+    assert.equal(new Set(rig.backups().map(({ path }) => path)).size, 2);
+  });
+
 test('a restore does not silently discard a newer copy of a lost volume', async () => {
   const rig = await VolumeRig.start(COPIES);
   await rig.run(BACKUP);

@@ -79,7 +79,10 @@ export function isProtected(view: StateView, volume: Pick<ManagedVolume, 'name'>
 }
 
 export function nextEpoch(volumes: readonly ManagedVolume[], nowMs: number): number {
-  return Math.max(Math.floor(nowMs / 1_000), ...volumes.map(({ epoch }) => epoch + 1));
+  return Math.max(
+    Math.floor(nowMs / 1_000),
+    ...volumes.map(({ epoch, backupEpoch }) => Math.max(epoch, backupEpoch) + 1),
+  );
 }
 
 /** Write it together with its node, so that of two adoptions at once only one applies. */

@@ -7,7 +7,7 @@ import type { BackupPolicy, CopiesPolicy } from '../../../../model/volumes/polic
 import { isDue, surelyDueAt } from '../../../planning/orchestrator/deadline.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { recordsOn } from '../../../planning/volumes/group.ts';
-import { backupsOf, lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
+import { lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
 import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
 import { recordsAt } from './adoption.ts';
@@ -81,8 +81,7 @@ function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due
 function backupDueAt(view: StateView, volume: ManagedVolume, policy: BackupPolicy, nowMs: number): number {
   const cron = policy.schedule === undefined ? undefined : parseCron(policy.schedule);
   if (cron?.ok !== true) return Infinity;
-  const lastAt =
-    backupsOf(view, volume.id).find(({ target }) => target === policy.to)?.at ?? volume.meta.createdAt;
+  const lastAt = lastGoodBackup(view, volume.id, policy.to)?.at ?? volume.meta.createdAt;
   const dueAt = lastAt > nowMs + SKEW_MS ? -Infinity : nextTime(cron.value, policy.timeZone ?? 'UTC', lastAt);
   return Math.max(dueAt, retryAt(view, volume, 'backup', nowMs));
 }
