@@ -14,12 +14,8 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { it, type TestContext } from 'node:test';
-import {
-  adoptRepository,
-  dropCopies,
-  MIRROR_METHOD,
-  ownRepository,
-} from '../../../src/worker/volumes/mirror.ts';
+import { MIRROR_METHOD } from '../../../src/model/volumes/steps.ts';
+import { adoptRepository, dropCopies, ownRepository } from '../../../src/worker/volumes/mirror.ts';
 import { startMirrors } from '../../support/fixtures/mirrors.ts';
 
 const id = (word: string): string => hash('sha256', word);
