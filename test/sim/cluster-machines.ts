@@ -13,6 +13,7 @@ import type { Machines } from './faults/membership.ts';
 import { ManagerHost, type World } from './world/manager-host.ts';
 import { EPOCH_MS } from './world/virtual-time.ts';
 import { WorkerHost } from './world/worker-host.ts';
+import type { BackupTarget } from '../../src/model/volumes/objects.ts';
 
 /** Callbacks for machine lifecycle events. */
 export interface MachineEvents {
@@ -171,6 +172,11 @@ export class ClusterMachines implements Machines {
     host.engine.pruned = old.engine.pruned;
     await this.#propose([createNode(host.nodeId, host.name, null)]);
     host.start();
+  }
+
+  /** Without the API, which would run restic. */
+  async addTarget(object: BackupTarget): Promise<void> {
+    await this.#propose([{ kind: 'create', table: 'backupTarget', object }]);
   }
 
   async replaceWorker(old: WorkerHost): Promise<void> {

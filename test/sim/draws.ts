@@ -109,6 +109,8 @@ export interface Draws {
   readonly faultEveryMs: number;
   /** How long the survivor of a forced new cluster has been cut off, which makes its state as old as a backup. */
   readonly survivorLagMs?: number;
+  /** The mix backs up, copies and moves volumes. */
+  readonly movesData?: boolean;
   /** Kinds of fault this run injects. */
   readonly faults: ReadonlySet<FaultKind>;
 }
@@ -227,6 +229,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     },
     network: { ...network, loss: Math.min(network.loss, 100), reset: Math.min(network.reset, 3) },
     ballastBytes: 0,
+    movesData: seed % 4 === 2,
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
     ...(dice.chance(120) && {

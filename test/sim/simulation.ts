@@ -23,6 +23,9 @@ import type { Served } from './world/rpc.ts';
 import { type Process, VirtualTime } from './world/virtual-time.ts';
 import { Releases } from './releases.ts';
 import { Workload } from './workload.ts';
+import { TARGET } from './mix/service-settings.ts';
+import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
+import type { Store } from '../../src/manager/state/store.ts';
 
 export interface SimulationOptions {
   readonly seed: number;
@@ -183,6 +186,15 @@ class Simulation {
   async #setUp({ operator }: Mix): Promise<void> {
     await this.#until(() => this.machines.workers.every(({ agent }) => agent?.connected), SETUP_MS);
     let isDone = false;
+    if (this.draws.movesData === true) {
+      const state = (): Store | undefined => this.machines.leader()?.state?.store;
+      await this.#until(
+        () => [...(state()?.all('cluster') ?? [])][0]?.featureLevel === SUPPORTED_FEATURE_LEVEL,
+        SETUP_MS,
+      );
+      void this.machines.addTarget(TARGET);
+      await this.#until(() => state()?.count('backupTarget') === 1, SETUP_MS);
+    }
     void operator.setUp(this.#workload.client()).then(() => (isDone = true));
     if (!(await this.#until(() => isDone, SETUP_MS))) this.#fail('the first objects were not created');
   }

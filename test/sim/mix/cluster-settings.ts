@@ -10,6 +10,11 @@ export const nodeSettings = {
     ],
   }),
   drain: (dice) => ({ availability: 'drain', ...(dice.chance(150) && { forceDrain: true }) }),
+  evacuate: (dice) => ({
+    availability: 'drain',
+    moveVolumes: true,
+    ...(dice.chance(150) && { forceDrain: true }),
+  }),
   pause: () => ({ availability: 'pause' }),
 } satisfies Record<string, (dice: Dice) => Partial<NodeSpec>>;
 

@@ -1,6 +1,13 @@
 /** The subset of settings and actions that one seed uses. */
 import type { Dice } from '../draws.ts';
-import { type ServiceKind, serviceKinds, type ServiceSetting, serviceSettings } from './service-settings.ts';
+import {
+  type ServiceKind,
+  serviceKinds,
+  type ServiceSetting,
+  serviceSettings,
+  dataSettings,
+} from './service-settings.ts';
+import { dataActionNames } from './data-actions.ts';
 
 export const actionNames = [
   'update',
@@ -33,6 +40,9 @@ export const actionNames = [
   'removeVolume',
   'rejoin',
   'shareImage',
+  'evacuate',
+  'pin',
+  ...dataActionNames,
 ] as const;
 export type ActionName = (typeof actionNames)[number];
 
@@ -83,11 +93,24 @@ const recoveryThemes: typeof themes = [
   ['identity', 'slotVolume', 'scale', 'bounce', 'drain'],
 ];
 
+const dataThemes: typeof themes = [
+  ['volume', 'slotVolume', 'volumeAffinity', 'move', 'cancel', 'evacuate', 'bounce'],
+  ['slotVolume', 'shares', 'budget', 'job', 'move', 'evacuate', 'pause'],
+  ['anonymousVolume', 'bundle', 'pin', 'move', 'evacuate', 'up', 'rollback'],
+  ['backup', 'backUp', 'verify', 'restore', 'move', 'loseOwner'],
+  ['backup', 'backUp', 'restore', 'removeNode', 'abandon', 'pruneVolume', 'removeVolume'],
+  ['copies', 'loseOwner', 'move', 'rejoin'],
+  ['copies', 'identity', 'loseOwner', 'backUp', 'restore', 'removeNode'],
+];
+const dataFeatures: readonly string[] = [...Object.keys(dataSettings), ...dataActionNames, 'evacuate', 'pin'];
+
 /** One theme, and a random subset of everything. */
-export function drawFeatures(dice: Dice, isRecovery = false): Features {
-  const theme = dice.pick(isRecovery ? recoveryThemes : themes) ?? [];
+export function drawFeatures(dice: Dice, isRecovery = false, movesData = false): Features {
+  const theme = dice.pick(movesData ? dataThemes : isRecovery ? recoveryThemes : themes) ?? [];
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
-    all.filter((feature) => theme.includes(feature) || dice.chance(permille));
+    all
+      .filter((feature) => movesData || !dataFeatures.includes(feature))
+      .filter((feature) => theme.includes(feature) || dice.chance(permille));
   return {
     theme,
     kinds: some(Object.keys(serviceKinds) as ServiceKind[], 300),

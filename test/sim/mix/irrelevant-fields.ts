@@ -60,7 +60,11 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
   ],
   'it needs a registry; the result is an update of the image': ['service.autoUpdate'],
   'validation refuses it': ['cluster.logDriver'],
-  'every zone has the same minutes': ['service.schedule.timeZone'],
+  'every zone has the same minutes': ['service.schedule.timeZone', 'service.volumePolicies.backup.timeZone'],
+  'a node runs it within a capture, which is simulated as one step': below(
+    'container.hooks',
+    'preBackup postBackup',
+  ),
   'the membership faults change it': ['node.role'],
   'it is fixed when the cluster is created': below('cluster', 'defaultAddressPool subnetSize'),
   'no planner reads it': [

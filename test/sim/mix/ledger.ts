@@ -23,6 +23,8 @@ export interface TaskRecord {
   wasLost: boolean;
   /** Its node was removed, or it was orphaned. */
   isGivenUp?: true;
+  /** Its node was lost, and a person had its volume go on elsewhere. */
+  isVouchedFor?: true;
   /** Its main container, once that has started. */
   main?: Container;
 }
@@ -42,6 +44,7 @@ export interface PromiseCheck {
   started?(run: Run): void;
   stopping?(run: Run): void;
   removed?(machine: Machine, volume: string): void;
+  settingAside?(machine: Machine, volume: string): void;
 }
 
 /** Whether the managers want the task, and know of no end. */
@@ -80,6 +83,12 @@ export class Ledger {
 
   count(what: string): void {
     this.seen[what] = (this.seen[what] ?? 0) + 1;
+  }
+
+  /** The node's machine, which may have rejoined as another. */
+  machineOf(nodeId: string): Machine | undefined {
+    const engineId = this.machines.findLast((one) => one.nodeId === nodeId)?.engineId;
+    return this.machines.findLast((one) => one.engineId === engineId);
   }
 
   /** Every container that runs on any machine. */
@@ -122,6 +131,12 @@ export class Ledger {
       const host = store.get('node', after.nodeId)?.description.hostname ?? '-';
       this.world.note(
         `task ${slotOf(record)} ${id.slice(0, 5)} v${after.specVersion}${after.spec.whenCutOff === 'stop' ? ' fenced' : ''} on ${host}: ${state}, wanted ${after.desiredState} (${error || message})`,
+      );
+    } else if (table === 'volumeOperation' && after !== null) {
+      const { kind, cause, volumes, fromNode, toNode, phase, error } = after;
+      const way = [fromNode, toNode].map((one) => this.machineOf(one)?.name).join(' to ');
+      this.world.note(
+        `operation ${kind} (${cause}) of ${volumes.map(({ name }) => name).join()}, ${way}: ${phase} ${error}`,
       );
     } else if (table === 'service' && after !== null && after.specVersion !== before?.specVersion) {
       for (const { specs } of this.records.values())

@@ -14,6 +14,8 @@ import { quotas } from './promises/quotas.ts';
 import { stalePins } from './promises/rejoined.ts';
 import { unsettled } from './promises/settled.ts';
 import { stops } from './promises/stops.ts';
+import { VolumeSteps } from '../world/volume-steps.ts';
+import { keptData, unfinishedData } from './promises/data.ts';
 
 /** The events under faults, unless a run says otherwise. */
 export const MIX_EVENTS = 4_000;
@@ -21,11 +23,14 @@ export const MIX_EVENTS = 4_000;
 export class Mix {
   readonly ledger: Ledger;
   readonly operator: Operator;
+  readonly #steps: VolumeSteps;
   readonly #machines: () => Machines;
 
   constructor(world: MixWorld, machines: () => Machines) {
     this.ledger = new Ledger(world);
+    this.#steps = new VolumeSteps(world);
     this.ledger.checks.push(
+      keptData(this.ledger, this.#steps),
       ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts, sharedImages].map(
         (check) => check(this.ledger),
       ),
@@ -34,8 +39,12 @@ export class Mix {
     this.#machines = machines;
   }
 
-  get hooks(): Pick<World, 'observe' | 'repositories'> {
-    return { observe: (machine) => this.#observe(machine), repositories: this.operator.repository };
+  get hooks(): Pick<World, 'observe' | 'repositories' | 'volumeSteps'> {
+    return {
+      observe: (machine) => this.#observe(machine),
+      repositories: this.operator.repository,
+      volumeSteps: (machine, process) => this.#steps.serve(machine, process),
+    };
   }
 
   /** How long an update may spend on stopping five slots in turn, by the longest grace period so far. */
@@ -55,6 +64,7 @@ export class Mix {
     if (!state || !clock) return ['nobody leads'];
     const problems = [
       ...leftOneOffs(state.store),
+      ...unfinishedData(state.store, clock.nowMs()),
       ...stalePins(this.ledger, state.store, machines.workers),
       ...missingCopies(this.ledger, state.store, machines.workers),
       ...unsettled(this.ledger, state.store, clock.nowMs()),
@@ -78,6 +88,9 @@ export class Mix {
     const removed = (volume: string): void => {
       for (const check of ledger.checks) check.removed?.(machine, volume);
     };
-    return { started: report('started'), stopping: report('stopping'), removed };
+    const settingAside = (volume: string): void => {
+      for (const check of ledger.checks) check.settingAside?.(machine, volume);
+    };
+    return { started: report('started'), stopping: report('stopping'), removed, settingAside };
   }
 }

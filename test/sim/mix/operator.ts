@@ -28,6 +28,7 @@ import {
   type Subject,
   version,
 } from './service-settings.ts';
+import { type DataActions, dataActions } from './data-actions.ts';
 
 const IN_STACK = [`${STACK}_a`, `${STACK}_b`] as const;
 /** Each refers to earlier ones only, so there is no cycle. */
@@ -43,13 +44,24 @@ export class Operator {
   readonly #features: Features;
   /** What each service was last set to. Like a file on disk, it does not follow a rollback. */
   readonly #recipes = new Map<string, Recipe<ServiceSpec>>();
+  readonly #dataActions: DataActions;
   #client!: Client;
 
   constructor(ledger: Ledger, machines: () => Machines) {
     this.#dice = ledger.world.dice;
     this.#ledger = ledger;
     this.#machines = machines;
-    this.#features = drawFeatures(this.#dice, ledger.world.draws.survivorLagMs !== undefined);
+    this.#features = drawFeatures(
+      this.#dice,
+      ledger.world.draws.survivorLagMs !== undefined,
+      ledger.world.draws.movesData,
+    );
+    this.#dataActions = dataActions({
+      ledger,
+      machines,
+      call: (method, params, caller) => this.#call(method, params, caller),
+      anyCaller: () => this.#anyCaller(),
+    });
     ledger.world.note(`features: ${JSON.stringify(this.#features)}`);
   }
 
@@ -60,11 +72,13 @@ export class Operator {
     const { actions, theme } = this.#features;
     const choices = this.#dice.chance(500) ? actions : actions.filter((one) => theme.includes(one));
     const action = this.#dice.oneOf('update', ...choices);
-    await this.#actions[action](name);
+    await { ...this.#actions, ...this.#dataActions }[action](name);
     this.#ledger.count(`action.${action}`);
   }
 
-  readonly #actions: Readonly<Record<ActionName, (name: string) => Promise<unknown>>> = {
+  readonly #actions: Readonly<
+    Record<Exclude<ActionName, keyof DataActions>, (name: string) => Promise<unknown>>
+  > = {
     update: (name) => this.#update(name, this.#released(name)),
     reconfigure: (name) => this.#update(name, this.#reconfigured(name)),
     scale: (name) => this.#scale(name, this.#dice.below(6)),
@@ -105,6 +119,11 @@ export class Operator {
     label: async () => await this.#setNode(await this.#anyNode(), nodeSettings.label(this.#dice)),
     taint: () => this.#setNodeForAWhile(nodeSettings.taint(this.#dice), { taints: [] }),
     drain: () => this.#setNodeForAWhile(nodeSettings.drain(this.#dice), { availability: 'active' }),
+    evacuate: () => this.#setNodeForAWhile(nodeSettings.evacuate(this.#dice), { availability: 'active' }),
+    pin: async (name) => {
+      const run = this.#ledger.runs().find(({ record }) => record.task.serviceAnnotations.name === name);
+      if (run !== undefined) await this.#pin(name, run.machine.nodeId);
+    },
     pause: () => this.#setNodeForAWhile(nodeSettings.pause(), { availability: 'active' }),
     removeNode: () => this.#removeNode(),
     rejoin: (name) => this.#rejoin(name),
@@ -330,6 +349,14 @@ export class Operator {
     return workers.filter(({ name }) => !managers.some((one) => one.name === name));
   }
 
+  async #pin(name: string, nodeId: string): Promise<void> {
+    const pin = {
+      labels: { [PROJECT_LABEL]: 'true' },
+      task: { placement: { constraints: [PIN + nodeId] } },
+    };
+    await this.#update(name, this.#recipe(name).set('pin', pin));
+  }
+
   /** A worker joins again, often with the service pinned to it as by `up`. Its old node is removed before, after or never. */
   async #rejoin(name: string): Promise<void> {
     const dice = this.#dice;
@@ -339,11 +366,7 @@ export class Operator {
     const host = dice.pick(used) ?? dice.pick(this.#plainWorkers());
     if (host === undefined) return;
     if (dice.chance(500)) {
-      const pin = {
-        labels: { [PROJECT_LABEL]: 'true' },
-        task: { placement: { constraints: [PIN + host.nodeId] } },
-      };
-      await this.#update(name, this.#recipe(name).set('pin', pin));
+      await this.#pin(name, host.nodeId);
       await this.#client.sleep(dice.below(8_000));
     }
     const removal = dice.oneOf('before', 'after', 'never');

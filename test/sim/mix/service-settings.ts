@@ -2,7 +2,7 @@
 import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
 import { stopTimeoutLabels } from '../../../src/model/stack/stop-timeout.ts';
 import type { ConfigId, NetworkId, SecretId } from '../../../src/model/ids.ts';
-import { STACK_LABEL } from '../../../src/model/meta.ts';
+import { STACK_LABEL, NEW_META } from '../../../src/model/meta.ts';
 import type {
   ContainerSpec,
   Mount,
@@ -18,11 +18,20 @@ import { maybe, type Patch, type Recipe } from './recipe.ts';
 import { DEFAULT_RESTART_LABEL } from '../../../src/model/workload/one-shot.ts';
 import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
 import { partTarget } from '../../../src/model/stack/bundle.ts';
+import type { BackupTarget } from '../../../src/model/volumes/objects.ts';
+import type { VolumePolicy } from '../../../src/model/volumes/policy.ts';
 
 export const STACK = 'shop';
 export const NETWORK = 'net' as NetworkId;
 export const PROJECT_NETWORK = 'project-net' as NetworkId;
 export const FILES = ['one', 'two'] as const;
+export const TARGET: BackupTarget = {
+  id: 'offsite',
+  meta: NEW_META,
+  url: '/backups',
+  key: 'key',
+  credentials: {},
+};
 /** Where a slot's own volume is mounted. */
 export const SLOT_PATH = '/slot';
 /** No machine has it. */
@@ -103,7 +112,37 @@ export const serviceKinds = {
   }),
 } satisfies Record<string, Setting>;
 
+/** A volume with a policy, and the settings that this implies. */
+function protectedVolume(dice: Dice, name: string, policy: Patch<VolumePolicy>): Part {
+  const [source, target] = dice.chance(600) ? [`${name}-{{.Task.Slot}}`, SLOT_PATH] : [name, `/${name}`];
+  const capture = maybe(dice, { mode: dice.oneOf('pause', 'stop', 'live'), maxPauseMs: 5_000 });
+  return {
+    volumePolicies: [{ source, capture, ...policy }],
+    task: {
+      container: { mounts: [{ type: 'volume', source, target }] },
+      placement: { volumeAffinity: 'required' },
+      whenCutOff: (policy.copies?.failover ?? policy.singleWriter) && 'stop',
+    },
+  };
+}
+
+/** Only the seeds that move data draw these. */
+export const dataSettings = {
+  backup: (dice, { name }) => {
+    const keep = dice.chance(700) ? { last: 1 } : { hourly: 1, daily: 1, weekly: 1, monthly: 1, yearly: 1 };
+    const backup = { to: TARGET.id, schedule: maybe(dice, '* * * * *'), keep };
+    return protectedVolume(dice, `${name}-saved`, { backup, singleWriter: dice.chance(200) || undefined });
+  },
+  copies: (dice, { name }) => {
+    const failover = maybe(dice, { afterMs: dice.oneOf(0, 5_000), maxLossMs: 300_000 });
+    return protectedVolume(dice, `${name}-copied`, {
+      copies: { count: dice.oneOf(1, 1, 2), everyMs: dice.oneOf(45_000, 120_000), failover },
+    });
+  },
+} satisfies Record<string, Setting>;
+
 export const serviceSettings = {
+  ...dataSettings,
   process: () => task({ runtime: 'process', container: { image: '' } }),
   engineRuntime: () => task({ engineRuntime: 'nvidia' }),
   logDriver: () => task({ logDriver: { name: 'json-file' } }),

@@ -24,6 +24,7 @@ import type { Network } from './network.ts';
 import { connect, dropConnections, isListening, type Served } from './rpc.ts';
 import type { Engine, EngineObserver } from './runtime.ts';
 import { driftingClock, type Drift, Process, type VirtualTime } from './virtual-time.ts';
+import type { StepRunner } from '../../../src/worker/volumes/step-server.ts';
 
 /** What can be seen of a machine that runs tasks. */
 export interface Machine {
@@ -47,6 +48,7 @@ export interface World {
   readonly skipsProbes?: boolean;
   /** If present, machines run containers and pods too, and report to it. */
   readonly observe?: (machine: Machine) => EngineObserver;
+  readonly volumeSteps?: (machine: Machine, process: Process) => StepRunner;
   readonly repositories?: Repositories;
   /** A check failed. */
   violation(what: string): void;

@@ -38,12 +38,15 @@ export interface EngineObserver {
   stopping(container: Container): void;
   /** The managers had the volume deleted. */
   removed(volume: string): void;
+  settingAside(volume: string): void;
 }
 
 export interface Volume {
   readonly isLocal: boolean;
-  /** Its contents: the tasks that have written to it on this machine. */
-  readonly writers: Set<TaskId>;
+  /** Its contents: the tasks that have written to it, and their later writes. */
+  readonly writers: Set<string>;
+  /** The cluster has switched away from this data, or not yet to it. */
+  isOutdated?: boolean;
 }
 
 export const ANONYMOUS_PATH = '/anonymous';

@@ -23,6 +23,8 @@ import { connect, dropConnections } from './rpc.ts';
 import { Engine } from './runtime.ts';
 import { driftingClock, type Drift, Process } from './virtual-time.ts';
 import { openKeepalive } from './keepalives.ts';
+import { stepStream } from '../../../src/worker/volumes/step-server.ts';
+import { STEP_METHOD } from '../../../src/model/volumes/steps.ts';
 
 /** A worker's disk, as JSON text so that nothing is shared with the process that wrote it. */
 class Records {
@@ -213,6 +215,9 @@ export class WorkerHost {
             : (['docker', 'process'] as const).map(
                 (kind) => new PodRuntime(this.engine.runtime(process, kind), clock),
               ),
+        ...(world.volumeSteps && {
+          sessionStreams: { [STEP_METHOD]: stepStream(world.volumeSteps(this, process), clock) },
+        }),
         watchdog: this.#watchdog,
         networks: noTaskNetworks,
         connect: (address, handlers, signal) =>

@@ -2,6 +2,7 @@
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
+import { endedOperations } from './data.ts';
 
 /** In slot 0 (a global task, a job's first) the template is the node's id, which gives no affinity. A change of the affinity applies to existing tasks too. */
 function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
@@ -27,6 +28,19 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   /** The last writer of each slot's data. */
   const written = new Map<string, Run>();
   return {
+    // A restore or failover goes back in time. From then on, its data stands for the last writer's.
+    committed(_store, changes) {
+      for (const { kind, phase, volumes, fromNode, toNode } of endedOperations(changes)) {
+        const [from, machine] = [ledger.machineOf(fromNode), ledger.machineOf(toNode)];
+        if (phase !== 'done' || !machine || !['move', 'restore', 'failover'].includes(kind)) continue;
+        for (const [key, run] of written) {
+          const volume = volumes.find(({ name }) => name === key.split(' ')[0]);
+          if (volume === undefined || run.machine.engineId !== from?.engineId) continue;
+          written.set(key, { ...run, machine });
+          if (kind !== 'move') machine.engine.volumes.get(volume.name)?.writers.add(run.container.taskId);
+        }
+      }
+    },
     removed(machine, volume) {
       for (const [key, run] of written)
         if (run.machine.engineId === machine.engineId && key.split(' ')[0] === volume) written.delete(key);
@@ -34,7 +48,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     started(run) {
       for (const { source, target, readOnly } of namedVolumes(run.container)) {
         const volume = run.machine.engine.volumes.get(source);
-        if (volume?.isLocal !== true) continue;
+        if (volume?.isLocal !== true || volume.isOutdated === true) continue;
         const key = target === SLOT_PATH ? source : `${source} of ${slotOf(run.record)}`;
         const last = written.get(key);
         if (!isRequired(run.record, target === SLOT_PATH)) {

@@ -64,13 +64,14 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
   const isReleased = ({ record }: Run): boolean =>
     record.wasLost &&
     !isFenced(record) &&
-    ledger
-      .runs()
-      .some(
-        (one) =>
-          one.record === record &&
-          namedVolumes(one.container).some(({ source }) => ledger.abandoned.has(source)),
-      );
+    (record.isVouchedFor ??
+      ledger
+        .runs()
+        .some(
+          (one) =>
+            one.record === record &&
+            namedVolumes(one.container).some(({ source }) => ledger.abandoned.has(source)),
+        ));
   /**
    * A recovery lost `old`, and with it the reason to wait: the setting that made the slot exclusive or, where no fence
    * ends the task, its node. `node rm` then vouches that the machine is off.

@@ -3,9 +3,10 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ClusterNode, Service, Task } from '../../../../src/model/objects.ts';
 import { isWanted } from '../ledger.ts';
+import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
 
 /** `forced` is whatever no promise limits: failures, scaling, removal, a forced drain, a node that no longer suits. */
-export type StopCause = 'forced' | 'update' | 'drain' | 'rebalance' | 'preemption' | 'engine';
+export type StopCause = 'forced' | 'update' | 'drain' | 'rebalance' | 'preemption' | 'engine' | 'volume';
 
 /** Understands the constraints and taints that the mix draws. */
 function suits({ id, spec }: ClusterNode, task: Task): boolean {
@@ -32,6 +33,14 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
   if (node === undefined || node.status.state === 'down' || !suits(node, task)) return 'forced';
   if (task.status.healthy === false || !['running', 'rejected'].includes(task.status.state)) return 'forced';
   if (task.preemptedBy !== undefined) return 'preemption';
+  const isHeld = [...store.all('volumeOperation')].some(
+    ({ phase, fromNode, volumes, meta }) =>
+      phase === 'holding' &&
+      fromNode === node.id &&
+      meta.version === task.meta.version &&
+      volumes.some(({ name }) => mountKeys(task).includes(mountKey(name))),
+  );
+  if (isHeld) return node.spec.forceDrain === true ? 'forced' : 'volume';
   const isDrained = node.spec.availability === 'drain';
   for (const { taskId } of task.providers ?? []) {
     const provider = store.get('task', taskId);

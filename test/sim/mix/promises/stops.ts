@@ -1,6 +1,6 @@
 /**
  * The stops that a healthy task is spared:
- * - by a drain, a rebalancing or a preemption that leaves less than its disruption budget;
+ * - by a drain, a rebalancing, a preemption or an operation on a volume that leaves less than its disruption budget;
  * - by an update to a spec that cannot start, or cannot be pulled;
  * - because its engine does not respond, although its volume binds it to that node.
  *
@@ -17,7 +17,7 @@ import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger
 import { FOREIGN_ARCHITECTURE } from '../service-settings.ts';
 import { type StopCause, stopCause } from './stop-cause.ts';
 
-const voluntary: readonly StopCause[] = ['drain', 'rebalance', 'preemption'];
+const voluntary: readonly StopCause[] = ['drain', 'rebalance', 'preemption', 'volume'];
 
 /** The services whose tasks count for this one's budget. */
 function budgetMembers(store: Store, service: Service): Service[] {

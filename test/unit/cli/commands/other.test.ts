@@ -302,6 +302,17 @@ describe('node commands', () => {
     assert.match((await cli.run('node', 'ls')).stderr, /omega: d\nand 2 more; see .*\n$/);
   });
 
+  it('name the volumes that a drain cannot move, and fail its wait', async () => {
+    const cli = new TestCli();
+    cli.api.addNode('beta', { volumesLeft: [{ names: ['db', 'wal'], state: 'stuck', reason: 'no room' }] });
+    const drain = ['node', 'update', 'beta', '--move-volumes', '--availability'];
+    const { exitCode, stderr } = await cli.run(...drain, 'drain', '--wait');
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /volume db, wal cannot move: no room\n.*beta still has db, wal/);
+    assert.equal(cli.api.nodes[1]?.spec.moveVolumes, true);
+    assert.match((await cli.run(...drain, 'pause')).stderr, /requires --availability drain/);
+  });
+
   it('change labels and availability', async () => {
     const cli = new TestCli();
     assert.equal(

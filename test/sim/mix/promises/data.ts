@@ -1,0 +1,149 @@
+/**
+ * Operations on volumes, judged by the contents on the machines:
+ * - A move loses no write, and a restore or failover yields exactly its snapshot.
+ * - No fork: nothing starts on a former owner's data or on data that is not switched to yet, and only a person's word
+ *   lets a volume go on beside a writer.
+ * - Data that tasks are sent to is replaced only by a restore, and every recorded backup and copy exists.
+ * - In the healed cluster, every hold ends, and every drain moves what it can.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { drainMoves } from '../../../../src/manager/planning/volumes/drain.ts';
+import { holdObstacle } from '../../../../src/manager/planning/volumes/hold.ts';
+import type { Change } from '../../../../src/manager/state/actions.ts';
+import type { Store } from '../../../../src/manager/state/store.ts';
+import { hasEnded, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
+import type { Machine } from '../../world/manager-host.ts';
+import { namedVolumes } from '../../world/runtime.ts';
+import { isWritten, type VolumeSteps } from '../../world/volume-steps.ts';
+import { describeRun, type Ledger, type PromiseCheck, isWanted } from '../ledger.ts';
+import { TARGET } from '../service-settings.ts';
+import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
+
+/** A scheduled backup or copy that is younger is not late. */
+const ROUTINE_MS = 15_000;
+
+/** The operations that these changes end. */
+export function endedOperations(changes: readonly Change[]): VolumeOperation[] {
+  return changes.flatMap(({ table, before, after }) =>
+    table === 'volumeOperation' && before && after && !hasEnded(before) && hasEnded(after) ? after : [],
+  );
+}
+
+export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
+  const violation = (what: string): void => {
+    if (!ledger.hasLostEntries) ledger.world.violation(`data: ${what}`);
+  };
+  /** By the id of a backup, or `VOLUME NODE` of a copy. */
+  const saved = new Map<string, readonly string[]>();
+
+  function checkRecords(store: Store): void {
+    for (const { id, path, snapshot } of store.all('volumeBackup')) {
+      const content = steps.remotes.get(`${TARGET.url}/${path}`)?.get(snapshot);
+      if (content === undefined) violation(`backup ${id} is recorded, and not at its target`);
+      else saved.set(id, content);
+    }
+    for (const { id, name, copies } of store.all('managedVolume')) {
+      for (const { nodeId, snapshot } of copies) {
+        // What a rejoined machine keeps is recorded under its new id.
+        if (ledger.machineOf(nodeId)?.nodeId !== nodeId) continue;
+        const content = steps.disk(nodeId).repositories.get(id)?.get(snapshot);
+        if (content === undefined) violation(`a copy of ${name} is recorded, and not on its node`);
+        else saved.set(`${id} ${nodeId}`, content);
+      }
+    }
+  }
+
+  function checkSwitch(
+    { kind, cause, volumes }: VolumeOperation,
+    from: Machine,
+    to: Machine,
+    toNode: string,
+  ): void {
+    for (const { id, name, backupId } of volumes) {
+      const [old, next] = [from, to].map(({ engine }) => engine.volumes.get(name));
+      if (old !== undefined) old.isOutdated = true;
+      if (next !== undefined) next.isOutdated = false;
+      if (isWritten(from, name) && (kind === 'move' || cause === 'policy' || from === to))
+        violation(`the ${kind} of ${name} is done while ${from.name} writes it`);
+      const expected = kind === 'move' ? old && [...old.writers] : saved.get(backupId ?? `${id} ${toNode}`);
+      const isDeleted =
+        (!old && kind === 'move' && from.engine.pruned.has(name)) || (!next && to.engine.pruned.has(name));
+      if (!isDeleted && (!next || !isDeepStrictEqual([...next.writers], expected)))
+        violation(
+          `after the ${kind} to ${to.name}, ${name} has [${[...(next?.writers ?? [])].join()}], not [${expected?.join()}]`,
+        );
+    }
+  }
+
+  return {
+    committed(store, changes) {
+      for (const operation of endedOperations(changes)) {
+        const { kind, cause, phase, fromNode, toNode, epoch, heldSince, volumes } = operation;
+        const [from, to] = [ledger.machineOf(fromNode), ledger.machineOf(toNode)];
+        if (phase === 'done') ledger.count(`check.${kind}.${cause}`);
+        else if (heldSince !== undefined) ledger.count('check.holdFailed');
+        if (phase !== 'done' || epoch === undefined || !from || !to) continue;
+        checkSwitch(operation, from, to, toNode);
+        if (kind === 'move' || cause !== 'user') continue;
+        for (const record of ledger.records.values())
+          if (
+            record.wasLost &&
+            record.task.nodeId === fromNode &&
+            localVolumes(record.task).some((one) => volumes.some(({ name }) => name === one.name))
+          )
+            record.isVouchedFor = true;
+      }
+      checkRecords(store);
+    },
+    started(run) {
+      // A lost node may still start the task that it had been given.
+      if (run.record.wasLost && !isWanted(run.record.task)) return;
+      for (const { source } of namedVolumes(run.container))
+        if (run.machine.engine.volumes.get(source)?.isOutdated === true)
+          violation(`${describeRun(run)} starts on a ${source} that is not the volume's data`);
+    },
+    settingAside({ nodeId, name: host, engine }, name) {
+      ledger.count('check.setAside');
+      const { store } = ledger;
+      if (store === null || engine.volumes.get(name)?.isOutdated === true) return;
+      const isRestored = [...store.all('volumeOperation')].some(
+        (one) =>
+          one.phase === 'switching' &&
+          one.toNode === nodeId &&
+          one.volumes.some((volume) => volume.name === name),
+      );
+      const isUsed = [...store.all('volume')].some(
+        (one) => one.name === name && one.nodeId === nodeId && !one.abandoned && !one.unused,
+      );
+      if (isUsed && !isRestored) violation(`${name} is set aside on ${host}, where tasks expect it`);
+    },
+  };
+}
+
+/** What the healed cluster has yet to finish. */
+export function unfinishedData(store: Store, nowMs: number): string[] {
+  const open = [...store.all('volumeOperation')].filter((one) => !hasEnded(one));
+  // Its tasks run, and its time limit is longer than a run. Others may queue behind it.
+  const patient = open.filter(
+    (one) => one.phase === 'holding' && /budget|has not finished/.test(holdObstacle(store, one) ?? ''),
+  );
+  const isBusy = (name: string): boolean =>
+    patient.some(({ volumes }) => volumes.some((one) => one.name === name));
+  return [
+    ...open
+      .filter((one) => !patient.includes(one) && (one.phase !== 'queued' || patient.length === 0))
+      // Copies follow each other without end.
+      .filter(
+        ({ cause, phase, meta }) =>
+          cause !== 'policy' || phase === 'holding' || Math.abs(nowMs - meta.createdAt) > ROUTINE_MS,
+      )
+      .map(({ kind, phase, volumes }) => `data: the ${kind} of ${volumes[0]?.name} is still ${phase}`),
+    ...[...store.all('managedVolume')]
+      .filter(
+        ({ name, formerNodes }) =>
+          !isBusy(name) && formerNodes.some((id) => store.get('node', id)?.status.state === 'ready'),
+      )
+      .map(({ name }) => `data: an outdated ${name} is not set aside`),
+    ...drainMoves(store).map(({ name }) => `data: the drain does not move ${name}`),
+  ];
+}
