@@ -126,7 +126,9 @@ test('activation waits for containers, keeps what it replaces, and happens once'
   );
   await step('stage', { ...staging, sizeBytes: 1 });
   const activate = (): Promise<unknown> => step('activate', { items: [{ volume, snapshot }] });
-  await sh('docker kill writer; echo later >$V/db/_data/file');
+  await sh(
+    'DOCKER_API_VERSION=1.41 docker volume prune -f; docker kill writer; echo later >$V/db/_data/file',
+  );
   assert.deepEqual(await activate(), { refusal: 'container idle runs on volume db; stop it first' });
   await sh('docker rm -f idle');
   const result = await activate();

@@ -54,8 +54,11 @@ export class VolumeSwitch {
 
   /** Needs no engine, which may start after the daemon. */
   async undoRenames(): Promise<void> {
-    for (const { from, to, inode } of this.#ledger.journal?.renames.toReversed() ?? [])
-      if ((await inodeOf(to)) === inode) await move(to, from);
+    for (const { from, to, inode } of this.#ledger.journal?.renames.toReversed() ?? []) {
+      if ((await inodeOf(to)) !== inode) continue;
+      await mkdir(dirname(from), { recursive: true, mode: 0o700 });
+      await move(to, from);
+    }
   }
 
   recover(): Promise<void> {
@@ -112,6 +115,12 @@ export class VolumeSwitch {
     await this.#ledger.write({ journal: { created, renames } });
     signal.throwIfAborted();
     for (const { from, to } of renames) await move(from, to);
+    // A removal that began before the rename goes on in the renamed directory.
+    for (const { volume } of plans)
+      if (!(await this.#storeOf(volume.runtime).hasScratch(volume.id)))
+        throw failedPrecondition(
+          `another program removed the prepared data of volume ${volume.name}; try again`,
+        );
     const entries = plans.map(
       ({ volume: { id, epoch }, found, name }) =>
         [id, { epoch, keptAs: found === null ? [] : [name] }] as const,

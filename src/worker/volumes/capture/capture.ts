@@ -48,6 +48,8 @@ interface Part extends Source {
 
 type Result = Steps['capture']['result'];
 
+const cloneKey = ({ id }: VolumeRef): string => `${id}-clone`;
+
 /** One run of the step. */
 export class Capture {
   readonly #params: Steps['capture']['params'];
@@ -184,7 +186,7 @@ export class Capture {
       item: { volume },
     } of this.#sources) {
       if (!MAY_HAVE_REFLINKS.includes((await statfs(directory)).type >>> 0)) return false;
-      const [store, key] = [this.#context.storeOf(volume.runtime), `${volume.id}-clone`];
+      const [store, key] = [this.#context.storeOf(volume.runtime), cloneKey(volume)];
       await store.removeScratch(key);
       cleanup.defer(() =>
         store.removeScratch(key).catch((error: unknown) => {
@@ -218,7 +220,11 @@ export class Capture {
           advice: 'raise max_pause in x-capture',
         });
       });
-      if (isCloned) for (const part of this.#parts) await part.series.addClone(cloneOf(part), signal);
+      for (const part of isCloned ? this.#parts : []) {
+        const { volume } = part.item;
+        const store = this.#context.storeOf(volume.runtime);
+        await part.series.addClone(cloneOf(part), () => store.hasScratch(cloneKey(volume)), signal);
+      }
       return isCloned;
     });
   }

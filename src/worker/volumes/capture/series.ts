@@ -7,6 +7,7 @@ import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.ts';
 import { writeFileAtomically } from '../../../base/durable-files.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
 import type { Captured, CaptureItem } from '../../../model/volumes/steps.ts';
 import { runTool } from '../disk.ts';
 import { dropCopies, ownRepository } from '../mirror.ts';
@@ -95,10 +96,15 @@ export class Series {
     await this.#record({ fromMs: flushedAt, toMs: this.#context.clock.nowMs() });
   }
 
-  async addClone(directory: string, signal: AbortSignal): Promise<void> {
+  async addClone(directory: string, isIntact: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const before = this.#parent?.taken === null ? join(this.#directory, this.#parent.snapshot) : null;
     if (before === null || !(await timesShowAllChanges(before, this.listing, signal))) this.#parent = null;
     await this.#backup(directory, { ignoresInodes: true, signal });
+    if (!(await isIntact())) {
+      const { volume, remote = this.local } = this.#item;
+      await this.#context.restic.forget(remote, [this.result.snapshot], { isWriter: true, signal });
+      throw failedPrecondition(`another program removed the clone of volume ${volume.name}; try again`);
+    }
     await runTool(['sync', this.listing], signal);
     await rename(this.listing, join(this.#directory, this.result.snapshot));
     await this.#record(null);

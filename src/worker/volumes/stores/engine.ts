@@ -95,6 +95,8 @@ export function engineStore(
       if (state?.Status === (isPaused ? 'running' : 'paused')) throw error;
     }
   };
+  const scratchOf = (one: EngineVolume): Promise<StoredVolume> =>
+    stored({ ...one, Options: null }, socketPath !== '');
   const store: VolumeStore = {
     async find(name, signal) {
       const found = await volumes.find(encodeURIComponent(name), signal);
@@ -121,10 +123,15 @@ export function engineStore(
       if (directory !== null && (await isEmpty(directory))) await remove(`/volumes/${name}`);
     },
     async scratch(key) {
-      const directory = await store.create(prefix + key, {});
+      // `docker volume prune` spares volumes with options. These have no effect, because nothing mounts it.
+      const body = { Name: prefix + key, DriverOpts: { type: 'tmpfs', device: 'tmpfs' } };
+      const created = await engine.json<EngineVolume>('POST', '/volumes/create', NEVER, body);
+      const { directory, unmovable } = await scratchOf(created);
+      if (directory === null) throw failedPrecondition(unmovable ?? '');
       await chmod(directory, 0o700);
       return directory;
     },
+    hasScratch: async (key) => (await volumes.find(prefix + key, NEVER)) !== null,
     async removeScratch(key) {
       const all =
         key === undefined
@@ -133,8 +140,8 @@ export function engineStore(
       for (const one of all ?? []) {
         if (one === null || !one.Name.startsWith(prefix)) continue;
         // The engine blocks calls about other volumes while it deletes files.
-        const { directory, unmovable } = await stored(one, socketPath !== '');
-        if (directory !== null && unmovable === undefined) await removeTree(join(directory, 'data'));
+        const { directory } = await scratchOf(one);
+        if (directory !== null) await removeTree(join(directory, 'data'));
         await remove(`/volumes/${one.Name}`);
       }
     },

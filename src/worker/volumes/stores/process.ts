@@ -74,6 +74,7 @@ export function processStore(dataDir: string): VolumeStore {
       if (await isEmpty(join(root, name))) await rmdir(join(root, name)).catch(ignoreMissing);
     },
     scratch: (key) => create(SCRATCH_DIRECTORY, key),
+    hasScratch: async (key) => (await inodeOf(join(root, SCRATCH_DIRECTORY, key))) !== null,
     removeScratch: (key = '') => removeTree(join(root, SCRATCH_DIRECTORY, key)),
     root: async () => ((await inodeOf(root)) === null ? dataDir : root),
     async users(volumes) {

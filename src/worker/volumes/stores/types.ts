@@ -36,6 +36,8 @@ export interface VolumeStore {
   removeIfEmpty(name: string): Promise<void>;
   /** Creates a directory on the volumes' file system, for a clone or for staging. */
   scratch(key: string): Promise<string>;
+  /** False if another program has removed it. It waits for a removal that is under way. */
+  hasScratch(key: string): Promise<boolean>;
   /** Without a key, removes all. */
   removeScratch(key?: string): Promise<void>;
   /** A directory on the volumes' file system. */

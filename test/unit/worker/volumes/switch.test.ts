@@ -43,12 +43,13 @@ function scene(t: TestContext) {
         ]),
       ),
     /** `onCommit` takes the place of the write that commits an activation. */
-    async start(onCommit?: (journal: Journal) => Promise<void>): Promise<VolumeSwitch> {
+    async start(onCommit?: (journal: Journal) => Promise<void>, hasScratch = true): Promise<VolumeSwitch> {
       const ledger = await Ledger.open(join(root, 'ledger.json'));
       const write = ledger.write.bind(ledger);
       ledger.write = (change) =>
         onCommit && change.volumes ? onCommit(ledger.journal as Journal) : write(change);
-      return new VolumeSwitch(ledger, () => processStore(root), { ...systemClock(), nowMs: () => 0 });
+      const store = { ...processStore(root), hasScratch: async () => hasScratch };
+      return new VolumeSwitch(ledger, () => store, { ...systemClock(), nowMs: () => 0 });
     },
   };
 }
@@ -77,6 +78,13 @@ for (const done of [0, 1, 2, 3]) {
     });
   });
 }
+
+test('staged data that another program was removing is not activated', async (t) => {
+  const node = scene(t);
+  const result = await (await node.start(undefined, false)).activate(node.items, NEVER);
+  assert.match(JSON.stringify(result), /"refusal":"another program removed/);
+  assert.deepEqual([node.contents(), node.names()], [BEFORE, ['a']]);
+});
 
 test('an activation that cannot be recorded is refused, and changes nothing', async (t) => {
   const node = scene(t);
