@@ -1,13 +1,15 @@
 /**
  * No hidden value reaches a viewer: each one is marked, in every kind of input, every task fails, and every read is
  * searched. Processes fail with a message that quotes their values; containers find no node.
- * @needs git
+ * @needs git restic
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { API_PREFIX } from '../../../src/http/wire.ts';
+import { decodeCheckpoint } from '../../../src/manager/state/codec.ts';
+import { repositoryOf, volumePath } from '../../../src/model/volumes/target.ts';
 import { MASK } from '../../../src/model/access/masks.ts';
 import { isPermitted, contracts } from '../../../src/model/access/permissions.ts';
 import { sendSample } from '../../support/access/requests.ts';
@@ -174,10 +176,56 @@ const inputs: Readonly<Record<string, (stack: string) => Promise<unknown>>> = {
 
 const reads = new Map<string, Sample>();
 
+function addRead(operation: Sample['operation'], body: object): void {
+  const sample: Sample = { operation, method: 'POST', path: `${API_PREFIX}/${operation}`, body };
+  reads.set(JSON.stringify(sample), sample);
+}
+
+/** The passwords of the target and of the volume's repositories. */
+const keys: string[] = [];
+
+/** One backup succeeds, and the hook of a second one fails with a value. */
+async function backUp(): Promise<void> {
+  const url = join(cluster.place.directory, 'target');
+  mkdirSync(url);
+  await manager.call(
+    'backup-target.create',
+    { name: 'offsite', url, key: marked('target-key'), clusterSchedule: '' },
+    120_000,
+  );
+  const hook = `echo ${marked('dump')} $$A; mkdir ${join(cluster.place.directory, 'dumped')}`;
+  const db = {
+    runtime: 'process',
+    command: 'sleep 600',
+    environment: { A: marked('database') },
+    volumes: ['data:data'],
+    'x-hooks': { pre_backup: { exec: ['sh', '-c', hook] } },
+  };
+  await deploy('shop-db', { services: { db }, volumes: { data: { 'x-backup': { to: 'offsite' } } } });
+  await waitFor('the task', async () => (await manager.tasks('shop-db_db'))[0]?.status.state === 'running');
+  const name = 'shop-db_data';
+  await manager.run('volume', 'backup', name);
+  assert.match((await manager.attempt('volume', 'backup', name)).stderr, /exit code 1/);
+  const state = decodeCheckpoint(Buffer.from((await manager.call('cluster.snapshot', {})).state, 'base64'));
+  assert.ok(state.ok);
+  const {
+    backupTarget: [target],
+    managedVolume: [volume],
+    volumeOperation,
+  } = state.value.tables;
+  assert.ok(target && volume);
+  keys.push(target.key, volume.key, repositoryOf(target, volumePath(volume)).password);
+  for (const { id } of volumeOperation) addRead('volume.operation', { ref: id });
+  addRead('volume.list', { name });
+  addRead('backup-target.inspect', { name: 'offsite' });
+  addRead('event.list', { kinds: ['volume', 'backup-target'] });
+}
+
 before(async () => {
   await waitFor('the history', async () => (await manager.call('event.list', {})).beginsAtMs !== null);
   await manager.run('webhook', 'create', 'ops', `${receiver.origin}/${marked('webhook')}`);
   const { nodeId } = await manager.call('info', {});
+  await backUp();
   for (const [stack, make] of Object.entries(inputs)) await make(stack);
   for (const stack of Object.keys(inputs)) {
     const {
@@ -210,7 +258,11 @@ for (const name of ['viewer', 'scoped-viewer'] as const) {
     // The denied ones are sent too, such as that of the audit log.
     for (const sample of reads.values()) {
       const { status, text } = await sendSample({ socketPath }, sample, token);
-      assertUnmarked(text, [MARK, base64(marked('config'))], `${sample.path} ${JSON.stringify(sample.body)}`);
+      assertUnmarked(
+        text,
+        [MARK, base64(marked('config')), ...keys],
+        `${sample.path} ${JSON.stringify(sample.body)}`,
+      );
       if (status === 200) answered.add(sample.operation);
     }
     const missed = Object.entries(contracts).filter(
@@ -226,6 +278,14 @@ test('alerts quote the failures without the values', async () => {
       receiver.deliveries.some(({ raw }) => raw.includes(alert) && raw.includes(MASK)),
     );
   for (const { raw } of receiver.deliveries) assertUnmarked(raw, [MARK], 'an alert');
+});
+
+test('not even an admin finds the keys of backups in a read, the history or the audit log', async () => {
+  for (const sample of reads.values())
+    assertUnmarked((await sendSample({ socketPath }, sample)).text, keys, sample.path);
+  const audit = await manager.run('audit', '--format', 'json');
+  assert.match(audit, /backup-target\.create/);
+  assertUnmarked(audit, keys, 'the audit log');
 });
 
 test('an admin reads the values, and why a task failed', async () => {

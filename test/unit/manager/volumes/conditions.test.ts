@@ -15,6 +15,8 @@ import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { clusterWithTarget, withVolume } from '../../../support/fixtures/backed-up-stack.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
 import { recordingLogger } from '../../../support/fixtures/manager.ts';
+import { isRecorded } from '../../../../src/manager/records/history/recorded-tables.ts';
+import { withAudit } from '../../../../src/manager/records/audit/changes.ts';
 
 const [N1, N2] = ['n1' as NodeId, 'n2' as NodeId];
 const HOURLY = 'x-backup: { to: offsite, schedule: "@hourly" }';
@@ -212,4 +214,27 @@ test('a webhook of 0.2.0 for all alerts gets the new kind, but not one that list
     (await cluster.call('webhook.list', {})).map((one) => one.alerts.includes('data')),
     [false, true],
   );
+});
+
+test("a target's credentials reach no read, event, audit record or history", async (t) => {
+  const { cluster, events } = await setUp(t, HOURLY);
+  const { store, context } = cluster;
+  const before = store.get('backupTarget', 'offsite') ?? assert.fail();
+  const after = {
+    ...before,
+    credentials: { AWS_SECRET_ACCESS_KEY: 'sesame' },
+    clusterFailure: { at: 1, message: 'denied' },
+  };
+  await withAudit(context, 'backup-target.update').proposer.propose(
+    [{ kind: 'update', table: 'backupTarget', object: after, expect: before.meta.version }],
+    t.signal,
+  );
+  const audit = JSON.stringify([...store.all('audit')]);
+  assert.match(audit, /backup-target\.update.*credentials/);
+  const reads = [
+    await cluster.call('backup-target.list', {}),
+    await cluster.call('backup-target.inspect', { name: 'offsite' }),
+  ];
+  assert.doesNotMatch(JSON.stringify([audit, events, reads]), /sesame/);
+  assert.equal(isRecorded({ table: 'backupTarget', id: 'offsite', before, after }), false);
 });
