@@ -24,6 +24,7 @@ services:
     deploy: { placement: { constraints: [node.labels.disk==ssd] } }
   web: { <<: *base, secrets: [password], depends_on: [db] }
   cache: { <<: *base, volumes: ["cache:/data"] }
+  files: { <<: *base, volumes: ["./files:/files", /anonymous] }
 secrets:
   password: { external: true }
 volumes:
@@ -122,7 +123,7 @@ test('one command brings back the project with its secret, image and volume', as
   const { daemon } = manager;
   await daemon.start(...recovery(s3.url, file('key')), ...manager.flags);
   await waitFor('the report', () => daemon.log().includes(unlockKey));
-  assert.match(daemon.log(), /1 stack, 3 services, .* 1 image\./);
+  assert.match(daemon.log(), /1 stack, 4 services, .* 1 image\./);
   assert.match(daemon.log(), /shop_data, from .* ago/);
   assert.match(daemon.log(), /volume shop_cache of node \S+ has no backup/);
   assert.match(daemon.log(), /service shop_db waits for a node with node.labels.disk==ssd/);
@@ -130,9 +131,7 @@ test('one command brings back the project with its secret, image and volume', as
 
   const tokens = await daemon.call('cluster.tokens', { rotate: null });
   await worker.daemon.start('join', '--token', tokens.worker, ...worker.flags, manager.engine.host.address);
-  assert.ok(
-    (await daemon.call('task.list', { filters: {} })).every(({ status }) => status.container === undefined),
-  );
+  assert.ok((await daemon.tasks('shop_web')).every(({ status }) => status.container === undefined));
   await daemon.run(
     'node',
     'update',
@@ -154,6 +153,16 @@ test('a volume without a backup starts empty only once it is abandoned', async (
   );
   await manager.daemon.run('volume', 'abandon', 'shop_cache');
   assert.equal(await inTask(manager, 'shop_cache', 'ls /data'), '');
+});
+
+test('a service with files of its host waits for `up`, which keeps the restored data', async () => {
+  assert.deepEqual(
+    (await manager.daemon.tasks('shop_files')).map(({ nodeId }) => nodeId),
+    [''],
+  );
+  await manager.daemon.run('up', '-d', '-f', file('compose.yml'));
+  await manager.daemon.waitForRunning('shop_files', 1);
+  assert.equal(await inTask(manager, 'shop_db', 'cat /data/rows'), 'orders\n');
 });
 
 test("retention spares the former cluster's backup, which restic alone reads", async () => {

@@ -6,6 +6,11 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { systemClock } from '../../src/base/clock.ts';
+import { clusterArchive } from '../../src/daemon/recovery/archive.ts';
+import { writerTag } from '../../src/model/volumes/cluster-backups.ts';
+import { CLUSTER_PATH, repositoryOf } from '../../src/model/volumes/target.ts';
+import { Restic } from '../../src/worker/volumes/restic/restic.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';
 import { LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
 
@@ -24,7 +29,7 @@ after(() => cluster.remove());
 
 test('a target is stored only if it can be used', async () => {
   const create = (params: object) => manager.call('backup-target.create', { name, url, ...params });
-  await assert.rejects(create({}), /does not exist/);
+  await assert.rejects(create({}), { code: 'FAILED_PRECONDITION', message: /has no directory/ });
   mkdirSync(url);
   await assert.rejects(create({ key: 'short' }), /16 to 1024/);
   await assert.rejects(create({ name: '../up' }), { code: 'INVALID_ARGUMENT' });
@@ -51,8 +56,8 @@ test('a target is stored only if it can be used', async () => {
 test('a failed save is shown until one succeeds', async () => {
   await manager.call('backup-target.update', { name, clusterSchedule: '@yearly' });
   renameSync(url, `${url}.gone`);
-  await assert.rejects(manager.call('backup-target.save', { name }), /does not exist/);
-  assert.match(await manager.run('backup-target', 'ls'), /failing: .*does not exist/);
+  await assert.rejects(manager.call('backup-target.save', { name }), /has no directory/);
+  assert.match(await manager.run('backup-target', 'ls'), /failing: .*has no directory/);
   renameSync(`${url}.gone`, url);
   assert.equal((await manager.call('backup-target.save', { name })).clusterFailure, undefined);
 });
@@ -80,4 +85,18 @@ test('an idle daemon runs a drill, whose saves are not taken for those of the li
   const [, at = ''] = /several clusters .*? --at (\S+)/.exec(refused.stderr) ?? assert.fail(refused.stderr);
   await next.start(...recover, ...NODE_FLAGS, '--at', at);
   assert.match(await next.run('config', 'ls'), /later/);
+});
+
+test("retention removes only the cluster's own states", async ({ signal }) => {
+  const { directory } = cluster.place;
+  const restic = new Restic({ directory, dockerHost: null, clock: systemClock() });
+  const stored = await manager.call('backup-target.inspect', { name });
+  const target = { ...stored, key, credentials: {}, cluster: { schedule: '@daily', keep: { last: 1 } } };
+  await clusterArchive(directory, restic, { linkInto: async () => {} }).prune(target, signal);
+  const left = await restic.snapshots(repositoryOf(target, CLUSTER_PATH), { signal });
+  assert.deepEqual(
+    left.map(({ tags }) => tags.includes(writerTag(target))),
+    [true, false],
+  );
+  assert.equal(left[0]?.id, stored.clusterBackup?.snapshot);
 });

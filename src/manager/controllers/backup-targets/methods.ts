@@ -1,7 +1,13 @@
 /** The API methods of backup targets. Invariant: only `backup-target.key` returns a secret. */
 import { abortable } from '../../../base/abort.ts';
 import { counted } from '../../../base/counted.ts';
-import { errorMessage, failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import {
+  errorMessage,
+  failedPrecondition,
+  hasCode,
+  invalidArgument,
+  SwarmdError,
+} from '../../../base/errors.ts';
 import { randomBase36 } from '../../../base/random.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { BackupTargetView, RepositoryAccess } from '../../../model/api/backup-targets.ts';
@@ -38,6 +44,11 @@ const KEY_LENGTH = 50;
 function saverOf({ saver }: TargetContext): ClusterSaver {
   if (saver !== undefined) return saver;
   throw new SwarmdError('NO_LEADER', 'this manager is not the leader any more; try again');
+}
+
+/** The code UNAVAILABLE would be taken for the loss of the leader, and the call repeated. */
+function targetFailed(error: unknown): never {
+  throw hasCode(error, 'UNAVAILABLE') ? failedPrecondition(errorMessage(error)) : error;
 }
 
 function findTarget(view: StateView, name: string): BackupTarget {
@@ -92,7 +103,7 @@ async function createTarget(
   const url = params.url.replace(/\/$/, '');
   const object = withSchedule({ id: name, meta: NEW_META, url, key, credentials }, clusterSchedule);
   requireNew(view, object);
-  const wasUsed = await saverOf(context).archive.open(object, signal);
+  const wasUsed = await saverOf(context).archive.open(object, signal).catch(targetFailed);
   // Not cancellable: nothing else has the key of the new repository.
   await commit(context, [{ kind: 'create', table: 'backupTarget', object }], new AbortController().signal);
   const warnings: string[] = [];
@@ -120,7 +131,7 @@ async function updateTarget(
   });
   if (credentials !== undefined) {
     required(checkTarget(updated().url, credentials));
-    await saverOf(context).archive.open(updated(), signal);
+    await saverOf(context).archive.open(updated(), signal).catch(targetFailed);
   }
   const build = (): Action[] => {
     const object = updated();
@@ -199,7 +210,7 @@ async function saveCluster(
   signal: AbortSignal,
 ): Promise<ApiResult<'backup-target.save'>> {
   const { id } = findTarget(context.view, params.name);
-  await abortable(signal, () => saverOf(context).save(id));
+  await abortable(signal, () => saverOf(context).save(id)).catch(targetFailed);
   const target = inspectTarget(context, params);
   const missing = target.clusterBackup?.missingImages ?? [];
   return { ...target, warnings: missing.map((name) => `image ${name} was left out: no node provided it`) };
@@ -230,7 +241,12 @@ async function flush(
           ],
         ),
     );
-  return { warnings: (await abortable(signal, () => Promise.all(saves))).flat() };
+  const [last] = [...view.all('volumeBackup')].sort((a, b) => b.meta.createdAt - a.meta.createdAt);
+  const warnings = (await abortable(signal, () => Promise.all(saves))).flat();
+  const names = targets.map(({ id }) => id);
+  if (last !== undefined && !names.includes(last.target))
+    warnings.push(`${last.target} takes volumes only, so a recovery also needs ${names.join(' or ')}`);
+  return { warnings };
 }
 
 function listTargets(context: ApiContext): ApiResult<'backup-target.list'> {

@@ -211,7 +211,7 @@ function serviceNotes({ id, spec, pendingDelete }: Service, own: ClusterNode, ti
       `had anonymous volumes without a backup; ${ties.followers.has(id) || isGlobal({ spec }) ? 'they start empty' : 'run "swarmd up" to start without them'}`,
     );
   if (isGlobal({ spec }) && localVolumeSources(spec.task).length > 0)
-    notes.push('is global, so it starts with empty volumes, as on any new node');
+    notes.push('is global, so its volumes without a backup start empty, as on any new node');
   for (const { name } of writtenSources(spec.task).filter(({ isLocal }) => !isLocal))
     notes.push(`writes volume ${name}, which is not local: the former cluster must not use it any more`);
   // The manager has yet to describe its platform and its engine.

@@ -4,11 +4,21 @@ import { test } from 'node:test';
 import { withoutFormerMachines } from '../../../../src/manager/controllers/backup-targets/recovery.ts';
 import { newVolume } from '../../../../src/manager/controllers/volumes/core/adoption.ts';
 import { nextDue } from '../../../../src/manager/controllers/volumes/core/due.ts';
+import { planUpkeep } from '../../../../src/manager/controllers/volumes/core/upkeep.ts';
+import { retireRecord } from '../../../../src/manager/planning/scheduler/volume-records.ts';
 import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
 import { PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
-import { DAY_MS, database, listing, places, report, specWith } from '../../../support/fixtures/volumes.ts';
+import {
+  DAY_MS,
+  database,
+  listing,
+  place,
+  places,
+  report,
+  specWith,
+} from '../../../support/fixtures/volumes.ts';
 import { backupCreation, source, targetCreation } from './fixtures.ts';
 
 const random = { uint32: () => 7 };
@@ -63,7 +73,7 @@ test("a project's binds and anonymous volumes hold their services back", () => {
   assert.deepEqual([...places(cluster), ...places(cluster, 'redis')], []);
 });
 
-test("a restore is due, and nothing is left to do in the former cluster's repository", () => {
+test("a restore is due until the volume is abandoned, and the former cluster's repository is left alone", () => {
   const cluster = new FakeCluster();
   cluster.create(specWith({ labels, placement }));
   cluster.advance(60_000);
@@ -78,4 +88,12 @@ test("a restore is due, and nothing is left to do in the former cluster's reposi
   );
   const request = { kind: 'restore', name: 'data', node: 'n3', cause: 'recovery', backupId: 'b' };
   assert.deepEqual(nextDue(cluster.store, volume, { nowMs: 0 })?.request, request);
+
+  const [record = assert.fail()] = cluster.store.all('volume');
+  cluster.apply(retireRecord(cluster.store, record, { abandoned: true }));
+  assert.equal(nextDue(cluster.store, volume, { nowMs: 0 }), null);
+  cluster.apply(planUpkeep(cluster.store, volume));
+  place(cluster, { constraints: [] });
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['new']);
 });

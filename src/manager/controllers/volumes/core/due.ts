@@ -42,8 +42,7 @@ function retryAt(
 }
 
 export function nextDue(view: StateView, volume: ManagedVolume, time: PlanTime): Due | null {
-  if (volume.awaitsRecovery && view.get('node', volume.nodeId) === undefined)
-    return recoveryDue(view, volume, time.nowMs);
+  if (needsRecovery(view, volume)) return recoveryDue(view, volume, time.nowMs);
   const { backup, copies } = policyOf(view, volume) ?? {};
   if (volume.removed === true || recordsAt(view, volume).length === 0) return null;
   if (isLost(view.get('node', volume.nodeId)))
@@ -57,13 +56,18 @@ export function nextDue(view: StateView, volume: ManagedVolume, time: PlanTime):
     : { at, request: { kind, name: volume.name, node: volume.nodeId, cause: 'policy' } };
 }
 
-/** After `init --from-backup`, until the volume is restored or given up. A node that suits it may join at any time. */
-function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due | null {
-  const { id, name, nodeId, removed, failures } = volume;
-  const isAbandoned = recordsOn(view, nodeId).some(
-    (one) => one.abandoned === true && volumeName(one) === name,
-  );
-  if (removed === true || isAbandoned) return null;
+/** After `init --from-backup`: until it is restored or given up, or its machine joins with the data. */
+export function needsRecovery(
+  view: StateView,
+  { awaitsRecovery, removed, name, nodeId }: ManagedVolume,
+): boolean {
+  if (!awaitsRecovery || removed || view.get('node', nodeId) !== undefined) return false;
+  return !recordsOn(view, nodeId).some((one) => one.abandoned === true && volumeName(one) === name);
+}
+
+/** A node that suits it may join at any time. */
+function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due {
+  const { id, name, nodeId, failures } = volume;
   const hasNewNode = [...view.all('node')].some(({ meta }) => meta.updatedAt > (failures.restore?.at ?? 0));
   return {
     at: retryAt(view, volume, 'restore', nowMs, hasNewNode ? RETRY_MIN_MS : 60_000),

@@ -19,6 +19,7 @@ import {
   runningUser,
 } from './adoption.ts';
 import { copiesWanted } from './copies.ts';
+import { needsRecovery } from './due.ts';
 import { withNotes } from './outcomes.ts';
 import { changeVolume, hostnameOf, put, nodeRefusal, remove, withNodes } from './records.ts';
 
@@ -27,6 +28,8 @@ const REMOVED_NODES_MAX = 8;
 
 export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
   if (openOperationOf(view, volume.id) !== undefined) return [];
+  const { awaitsRecovery, ...settled } = volume;
+  if (awaitsRecovery && !needsRecovery(view, volume)) return [put('managedVolume', settled)];
   const owner = rejoinedOwner(view, volume);
   if (owner !== undefined)
     return changeVolume(volume, { nodeId: owner.id, hostname: owner.description.hostname });
