@@ -121,7 +121,7 @@ export class Job {
       );
     let timer = clock.setTimer(SILENCE_MAX_MS, onSilence);
     let advancedMs = clock.monotonicMs();
-    this.progress = null;
+    this.show(`working on ${node}`);
     try {
       const connection = connected();
       if (connection === null) throw new SwarmdError('UNAVAILABLE', 'the connection was lost');
