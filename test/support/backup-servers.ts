@@ -19,8 +19,11 @@ export async function startS3(host: Host): Promise<BackupServer> {
   writeFileSync(join(directory, 's3.json'), JSON.stringify({ identities }));
   const storage = ['-dir=.', '-master.volumeSizeLimitMB=1024', '-volume.max=32', '-master.telemetry=false'];
   const s3 = ['-s3', '-s3.config=s3.json', '-s3.localSocket=s3.sock', '-filer.localSocket=filer.sock'];
+  // Its parts talk through sockets with fixed names in /tmp, which a second server would take over.
+  const script =
+    'exec 3<"$(command -v weed)" && mount --bind "$0" /tmp && cd /tmp && exec /proc/self/fd/3 server "$@"';
   const process = host.spawn(
-    ['env', '-C', directory, 'weed', 'server', `-ip=${host.address}`, ...storage, ...s3],
+    ['unshare', '--mount', 'sh', '-c', script, directory, `-ip=${host.address}`, ...storage, ...s3],
     's3',
   );
   const bucket = `http://${host.address}:8333/backups`;
@@ -34,7 +37,7 @@ export async function startS3(host: Host): Promise<BackupServer> {
 }
 
 /** OpenSSH, which stores in `sftp/backups` of the host's directory. Needs `ssh`. */
-export async function startSftp(host: Host): Promise<BackupServer> {
+export async function startSftp(host: Host, { runsCommands = false } = {}): Promise<BackupServer> {
   const at = (name: string): string => join(host.directory, 'sftp', name);
   for (const path of [at('backups'), '/run/sshd']) mkdirSync(path, { recursive: true });
   for (const key of ['host', 'user'])
@@ -46,7 +49,7 @@ export async function startSftp(host: Host): Promise<BackupServer> {
     'StrictModes no',
     'PidFile none',
     'Subsystem sftp internal-sftp',
-    'ForceCommand internal-sftp',
+    ...(runsCommands ? [] : ['ForceCommand internal-sftp']),
   ];
   writeFileSync(at('config'), config.join('\n'));
   const process = host.spawn(['/usr/sbin/sshd', '-D', '-e', '-f', at('config')], 'sftp');
