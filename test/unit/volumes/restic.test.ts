@@ -17,8 +17,10 @@ it('gives up only on a request that keeps failing, and masks secrets', () => {
   for (const pack of ['a', 'b']) failures.add(retry(pack), RETRY_MS_MAX);
   assert.equal(failures.isHopeless, false);
   failures.add(retry('b'), 2 * RETRY_MS_MAX);
-  const { code, message } = failures.toError('there', 130, true);
-  assert.deepEqual([code, message], ['UNAVAILABLE', 'there: busy for ***']);
+  for (const exit of [130, 10, 12]) {
+    const { code, message } = failures.toError('there', exit, true);
+    assert.deepEqual([code, message], ['UNAVAILABLE', 'there: busy for ***']);
+  }
 });
 
 it('deletes the least recently used caches, but none in use', async () => {

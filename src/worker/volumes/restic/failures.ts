@@ -88,8 +88,10 @@ export class Failures {
       this.#lines[Math.min(this.#lines.length, LINES_MAX - 1)] = shown;
   }
 
-  /** `exit` is a code or a signal's name. */
-  toError(name: string, exit: number | string, wasConfined: boolean): SwarmdError {
+  /** `status` is a code or a signal's name. */
+  toError(name: string, status: number | string, wasConfined: boolean): SwarmdError {
+    // If it is interrupted while it loads a key, restic reports a wrong password.
+    const exit = this.isHopeless ? EXIT_UNAVAILABLE : status;
     const said = this.#lines.join('; ') || `it ended with ${exit}`;
     const error = (code: ErrorCode, text: string): SwarmdError => new SwarmdError(code, `${name}: ${text}`);
     if (exit === EXIT_REFUSED) return new SwarmdError('FAILED_PRECONDITION', said);
@@ -105,7 +107,7 @@ export class Failures {
       );
     const cause = CAUSES.find(([, , pattern]) => this.#causes.has(pattern));
     if (cause !== undefined) return error(cause[0], `${cause[1]} (${said})`);
-    if (this.isHopeless || exit === EXIT_UNAVAILABLE) return error('UNAVAILABLE', said);
+    if (exit === EXIT_UNAVAILABLE) return error('UNAVAILABLE', said);
     return error('RUNTIME', `restic failed (${said})`);
   }
 }
