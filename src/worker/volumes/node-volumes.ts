@@ -70,7 +70,7 @@ export class NodeVolumes {
   }
 
   private constructor(dependencies: NodeVolumesDependencies, ledger: Ledger) {
-    const { dataDir, root, engineHost, clock } = dependencies;
+    const { dataDir, root, engineHost, clock, log } = dependencies;
     this.#dependencies = dependencies;
     const add = (runtime: RuntimeName, store: VolumeStore): void => {
       const onStuck = (): void => void this.#track(this.#keepRecovering(runtime, RECOVERY_RETRY_MS));
@@ -82,14 +82,14 @@ export class NodeVolumes {
     };
     add('process', processStore(dataDir));
     if (engineHost !== null) add('docker', engineStore(engineHost, dataDir, dependencies));
-    this.#restic = new Restic({ directory: join(dataDir, 'restic'), dockerHost: engineHost, clock });
+    this.#restic = new Restic({ directory: join(dataDir, 'restic'), dockerHost: engineHost, clock, log });
     this.mirror = new Mirror({ ...dependencies, directoryOf: this.#repositoriesOf });
     this.#switch = new VolumeSwitch(ledger, this.#storeOf, clock);
     this.#runner = serialized(this.#handlers(), ledger);
   }
 
   readonly run: StepRunner = async (request, signal, onProgress) => {
-    const { root, dataDir } = this.#dependencies;
+    const { root, dataDir, log } = this.#dependencies;
     // Later daemons load this code only if the directory exists.
     if (request.step !== 'measure' && (await mkdir(root, { recursive: true, mode: 0o700 })) !== undefined)
       await syncDirectory(dataDir);
@@ -97,9 +97,11 @@ export class NodeVolumes {
     if (request.step !== 'pull')
       for (const { runtime } of volumesOf(request))
         if (this.#runtimes.has(runtime)) await this.#recover(runtime);
+    const fields = { step: request.step, volumes: volumesOf(request).map(({ name }) => name) };
+    log.debug('a volume step begins', fields);
     return await this.#track(
       this.#runner(request, AbortSignal.any([signal, this.#abort.signal]), onProgress),
-    );
+    ).finally(() => log.debug('a volume step ended', fields));
   };
 
   /** Aborts the steps, and waits until their writers run again. Repositories stay: one may be the last copy. */

@@ -1,5 +1,6 @@
 /** A cluster with an engine on every host, for the tests and the benchmark of cluster images. */
-import { writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitFor } from '../../support/wait.ts';
 import { Daemon } from './daemon.ts';
@@ -21,6 +22,8 @@ export interface NodeSettings {
   readonly engineConfig?: object;
   /** The swarmd to run, if not the one under test. */
   readonly command?: readonly string[];
+  /** More flags of the daemon. */
+  readonly flags?: readonly string[];
 }
 
 /** Starts a node on each host. The first creates the cluster. */
@@ -45,7 +48,13 @@ export async function startEngineCluster(
     daemon.command = settings[index]?.command ?? daemon.command;
     // Three engines and their nodes share the machine.
     daemon.readyTimeoutMs = 90_000;
-    const flags = ['--advertise-addr', host.address, '--engine-host', address];
+    const flags = [
+      '--advertise-addr',
+      host.address,
+      '--engine-host',
+      address,
+      ...(settings[index]?.flags ?? []),
+    ];
     const [first] = nodes;
     if (first === undefined) await daemon.start('init', ...flags);
     else {
@@ -66,4 +75,15 @@ export async function startEngineCluster(
     return ready.length === hosts.length;
   });
   return nodes;
+}
+
+/** Returns a new directory with the nodes' logs and the tasks of a stack. */
+export async function saveLogs(nodes: readonly EngineNode[], stack: string): Promise<string> {
+  const directory = mkdtempSync(join(tmpdir(), `${stack}-logs-`));
+  for (const { host, daemon, engine } of nodes) {
+    const tasks = await daemon.run('stack', 'ps', '--no-trunc', stack).catch(String);
+    for (const [name, text] of Object.entries({ tasks, daemon: daemon.log(), engine: engine.log() }))
+      writeFileSync(join(directory, `${host.name}-${name}.log`), text);
+  }
+  return directory;
 }

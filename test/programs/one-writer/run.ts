@@ -7,15 +7,14 @@
  */
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
-import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { buildExecutable } from '../../../bench/lib/bed.ts';
 import { randomBelow } from '../../../src/base/random.ts';
 import { seededRandom } from '../../support/fakes/seeded-random.ts';
-import { type EngineNode, startEngineCluster } from '../../e2e/lib/engine-cluster.ts';
+import { type EngineNode, saveLogs, startEngineCluster } from '../../e2e/lib/engine-cluster.ts';
 import { makeTestBed, type TestBed } from '../../e2e/lib/hosts.ts';
 import { missingFor, thisMachine } from '../../support/needs.ts';
 import { Database, makeWitnessedImage } from './database.ts';
@@ -103,16 +102,6 @@ async function trial(bed: TestBed, nodes: readonly EngineNode[]): Promise<void> 
   report(`passed ${round} rounds: no acknowledged row lost, no second writer`);
 }
 
-async function saveLogs(nodes: readonly EngineNode[]): Promise<string> {
-  const directory = mkdtempSync(join(tmpdir(), 'one-writer-'));
-  for (const { host, daemon, engine } of nodes) {
-    const tasks = await daemon.run('stack', 'ps', '--no-trunc', 'trial').catch(String);
-    for (const [name, text] of Object.entries({ tasks, daemon: daemon.log(), engine: engine.log() }))
-      writeFileSync(join(directory, `${host.name}-${name}.log`), text);
-  }
-  return directory;
-}
-
 async function main(): Promise<void> {
   const missing = [...missingFor('hosts', thisMachine), ...missingFor('postgres', thisMachine)];
   assert.deepEqual(missing, [], 'this machine lacks what the test needs');
@@ -127,7 +116,7 @@ async function main(): Promise<void> {
     );
     await Promise.all(nodes.map(({ engine }) => makeWitnessedImage(engine)));
     await trial(bed, nodes).catch(async (error: unknown) => {
-      report(`seed ${seed} failed; the logs are in ${await saveLogs(nodes)}`);
+      report(`seed ${seed} failed; the logs are in ${await saveLogs(nodes, 'trial')}`);
       throw error;
     });
   } finally {

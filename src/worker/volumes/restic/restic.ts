@@ -10,6 +10,7 @@ import { join, resolve } from 'node:path';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, hasCode, ignoreMissing, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { tryParseJson } from '../../../base/json.ts';
+import type { Logger } from '../../../base/log.ts';
 import type { Captured, StepProgress } from '../../../model/volumes/steps.ts';
 import { SingleFlight } from '../../runtime/single-flight.ts';
 import { Caches } from './cache.ts';
@@ -27,6 +28,8 @@ import { requireConfinement, runRestic } from './run.ts';
 import { CHANGES_MAX, deleteSparse, markChanged, unlinkShared } from './staging.ts';
 
 export type { Repository };
+
+type ResticOptions = ProgramOptions & { readonly clock: Clock; readonly log?: Logger };
 
 export interface CallOptions {
   readonly signal: AbortSignal;
@@ -109,12 +112,12 @@ export async function localSnapshots(directory: string): Promise<string[]> {
 }
 
 export class Restic {
-  readonly #options: ProgramOptions & { readonly clock: Clock };
+  readonly #options: ResticOptions;
   readonly #caches: Caches;
   readonly #searches = new SingleFlight<string>();
   #program = '';
 
-  constructor(options: ProgramOptions & { readonly clock: Clock }) {
+  constructor(options: ResticOptions) {
     this.#options = { ...options, directory: resolve(options.directory) };
     this.#caches = new Caches(join(this.#options.directory, 'cache'), options.clock);
   }
@@ -330,13 +333,19 @@ export class Restic {
       if (activity !== undefined && progress !== null) onProgress?.({ activity, ...progress });
     };
     await this.ready(signal);
-    const { clock, directory } = this.#options;
+    const { clock, directory, log } = this.#options;
+    const startMs = clock.monotonicMs();
     // Of two repositories, that at a target is the one that fails.
     const name = `repository ${nameOf('directory' in repository ? (source ?? repository) : repository)}`;
     const secrets = [repository, source ?? repository].flatMap(secretsOf);
     const run = { program: this.#program, root: join(directory, 'root'), name, secrets, isLive, onLine };
     const runWith = (cache: Needs): Promise<void> =>
-      runRestic({ ...run, needs: [...needs, cache] }, clock, signal);
+      runRestic({ ...run, needs: [...needs, cache] }, clock, signal).finally(() =>
+        log?.debug('restic ended', {
+          command: args[0],
+          durationMs: Math.round(clock.monotonicMs() - startMs),
+        }),
+      );
     if (!isOverNetwork(repository)) return await runWith({ args: ['--no-cache'] });
     await this.#caches.use(name, (cache) =>
       runWith({
