@@ -94,7 +94,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   roleWeight: { shown: ['weight'], reader: 'operator' },
   backupTarget: {
     compared: ['url', 'key', 'credentials', 'cluster'],
-    shown: ['url', 'cluster'],
+    shown: ['cluster'],
     reader: 'admin',
   },
   managedVolume: null,

@@ -158,6 +158,7 @@ it('masks every field that a table does not list, with the keys inside it', () =
       spec: { name: 'x', labels: {} },
       name: 'x',
       pushedAs: 'x',
+      volumes: [{ name: 'x' }],
       description: { hostname: 'x' },
     };
     const fields = {
