@@ -1,5 +1,4 @@
 /** The texts of volumes, their backups and their operations. */
-import { formatBytes } from '../model/quantities.ts';
 import type { VolumeView } from '../model/resource-api.ts';
 import { hasEnded } from '../model/volumes/objects.ts';
 import type {
@@ -78,6 +77,7 @@ export function statusText(one: NodeVolume): string {
   const open = openOperation(one);
   return [
     ...(isDeleted(one) ? ['only backups'] : []),
+    ...(volume.managed?.some(({ formerNodes }) => formerNodes.includes(one.nodeId)) ? ['not current'] : []),
     ...(volume.keptFrom === undefined ? [] : ['kept data']),
     ...(open === undefined ? [] : [`${open.kind} ${open.phase === 'queued' ? 'queued' : 'running'}`]),
     ...(managed?.conditions.map(({ type }) => type) ?? []),
@@ -93,24 +93,20 @@ export function operationTitle({ kind, volumes, from, to }: VolumeOperationView)
 const PHASES = {
   queued: 'waiting for its turn',
   working: 'working',
-  holding: 'stopping its tasks',
+  holding: 'working, with its tasks held',
   switching: 'replacing the data',
   done: 'done',
   failed: 'failed',
 } as const;
 
 export function activityText({ phase, progress }: VolumeOperationView): string {
-  if (progress === undefined) return PHASES[phase];
-  return phase === 'holding' || phase === 'switching'
-    ? `${progress.activity} (tasks are held)`
-    : progress.activity;
+  return progress?.activity ?? PHASES[phase];
 }
 
-/** The activity, and how far it is. */
+/** The activity, and how far it is. Some steps only estimate their bytes, so this gives a share. */
 export function progressText(operation: VolumeOperationView): string {
-  const { doneBytes = 0, totalBytes = null } = operation.progress ?? {};
-  const total = totalBytes === null ? '' : ` of ${formatBytes(totalBytes)}`;
-  return activityText(operation) + (doneBytes === 0 ? '' : `: ${formatBytes(doneBytes)}${total}`);
+  const { doneBytes = 0, totalBytes } = operation.progress ?? {};
+  return activityText(operation) + (totalBytes ? `: ${Math.floor((100 * doneBytes) / totalBytes)}%` : '');
 }
 
 /** What removing a volume deletes, and what it leaves. The volume must have been read by name. */

@@ -27,6 +27,8 @@ export type VolumeBackupView = Omit<VolumeBackup, 'meta' | 'volumeId' | 'operati
 export interface ManagedVolumeView extends Pick<ManagedVolume, 'id' | 'stack' | 'nodeId' | 'hostname'> {
   /** Its data was deleted from the node. */
   readonly isRemoved: boolean;
+  /** Nodes whose data of this name is not the current one, and has yet to be set aside. */
+  readonly formerNodes: readonly string[];
   readonly policy?: VolumePolicy;
   readonly conditions: readonly VolumeCondition[];
   /** For each kind of operation, the last failure since a success. */

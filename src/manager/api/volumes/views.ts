@@ -61,7 +61,7 @@ export function managedViews(
       : [...view.all('volumeOperation')].filter(({ volumes }) => volumes.some((one) => one.id === id));
   return Array.from(Map.groupBy(visible, ({ name, nodeId }) => `${name} ${nodeId}`).values(), (all) => {
     const volume = all.find(({ removed }) => removed !== true) ?? (all[0] as ManagedVolume);
-    const { id, name, stack, nodeId, hostname } = volume;
+    const { id, name, stack, nodeId, hostname, formerNodes } = volume;
     const policy = policyOf(view, volume);
     const copies = volume.copies
       .map(({ nodeId: on, at, sizeBytes }) => ({
@@ -93,6 +93,7 @@ export function managedViews(
         nodeId,
         hostname,
         isRemoved,
+        formerNodes,
         ...(policy && { policy }),
         conditions,
         failures,
@@ -111,9 +112,10 @@ function reported(scope: CallerScope, text: string): string {
 
 /** Without the names of other stacks' services in its texts. */
 export function redactedOperation(scope: CallerScope, operation: VolumeOperationView): VolumeOperationView {
-  const { kind, error, notes, volumes } = operation;
+  const { kind, error, notes, volumes, progress } = operation;
   const isKnown = (word: string): boolean => volumes.includes(keptFrom(word) ?? word);
   const texts = {
+    ...(progress && { progress }),
     error: reported(scope, error),
     notes: notes.map((note) => (kind === 'backup' ? reported(scope, note) : note)),
   };

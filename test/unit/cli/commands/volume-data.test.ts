@@ -7,8 +7,11 @@ import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
 import { withInventoryCalls } from '../../../../src/daemon/inventory-calls.ts';
+import { CallerScope } from '../../../../src/manager/access/caller-scope.ts';
+import { operationView, redactedOperation } from '../../../../src/manager/api/volumes/views.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { NEW_META, STACK_LABEL } from '../../../../src/model/meta.ts';
+import { progressText } from '../../../../src/presentation/volumes.ts';
 import { reportVolumes } from '../../../../src/worker/runtime/process/volumes.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
@@ -130,6 +133,25 @@ test('lists show users, ages and kept data, and no key', async (t) => {
   assert.deepEqual([keptAs, usedBy, copies[0].hostname], [[KEPT], ['shop_db'], 'far']);
   assert.doesNotMatch(text, /secret-key/);
   assert.match(await run(1, 'volume inspect shop_dta'), /not found.*shop_data/s);
+});
+
+test("a former owner's data is marked until it is set aside", async (t) => {
+  const { run, patch, nodeId } = await site(t);
+  patch('managedVolume', 'shop', { nodeId: 'far', formerNodes: [nodeId] });
+  assert.match(await run(0, 'volume ls'), /shop_data +far .* ago\nshop_data +vm +not current\n/);
+});
+
+test("progress is a share, and names no neighbour's service", async (t) => {
+  const { run, store } = await site(t);
+  await run(0, `service create -d --no-resolve-image --name bank_db -l ${STACK_LABEL}=bank pg`);
+  await run(0, 'volume restore -d shop_data');
+  const [operation] = store.all('volumeOperation');
+  const progress = { activity: 'waiting for bank_db', doneBytes: 1, totalBytes: 3 };
+  const shown = redactedOperation(new CallerScope(SHOP, store), {
+    ...operationView(store, operation),
+    progress,
+  });
+  assert.equal(progressText(shown), 'waiting for [hidden]: 33%');
 });
 
 test('rm refuses what is in use, says what stays, and leaves backups restorable', async (t) => {
