@@ -1,12 +1,14 @@
 /**
  * Every page and tab in Chromium: for each role, with hostile text, and under axe-core.
- * @needs hosts chromium
+ * @needs hosts chromium restic
  */
 import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
 import type { Visitor } from '../lib/browser.ts';
-import { button, review, signIn, typeText } from './steps.ts';
+import { button, card, confirm, follow, onPage, review, rows, signIn, typeText } from './steps.ts';
 import { Tour, type View, viewsOf } from './tour.ts';
 import { hostile, MARKUP, OTHER, PASSWORD, TwoStacks } from './two-stacks.ts';
 
@@ -49,12 +51,12 @@ async function search(page: Page, tour: Tour, text: string): Promise<void> {
 }
 
 const ACTIONS =
-  /^(Deploy a stack|Install a package|Edit|Review|Remove|Scale|Restart|Run now|Roll back|Terminal|Connect|Pause|Drain|Create \w+|Revoke|Show content)$/;
+  /^(Deploy a stack|Install a package|Edit|Review|Remove|Scale|Restart|Run now|Roll back|Terminal|Connect|Pause|Drain|Create \w+|Revoke|Show content|Back up|Move)$/;
 /** The alerts that are right, since some tasks of the stack do not run. */
 const ABOUT_TASKS = /^(It failed|\d services? (is|are) failing)/;
 const DEPLOYING = [
   ...['Connect', 'Create config', 'Create secret', 'Deploy a stack', 'Edit', 'Install a package', 'Remove'],
-  ...['Restart', 'Review', 'Run now', 'Scale', 'Show content', 'Terminal'],
+  ...['Restart', 'Review', 'Run now', 'Scale', 'Show content', 'Terminal', 'Back up'],
 ];
 const DIALOGS = [
   ['service', 'Restart'],
@@ -89,13 +91,13 @@ const ROLES = [
     name: 'operator',
     terms: { role: 'operator' },
     closed: ['tokens'],
-    actions: [...DEPLOYING, 'Drain', 'Pause'],
+    actions: [...DEPLOYING, 'Drain', 'Pause', 'Move'],
   },
   {
     name: 'admin',
     terms: { role: 'admin' },
     closed: [],
-    actions: [...DEPLOYING, 'Drain', 'Pause', 'Create token', 'Revoke'],
+    actions: [...DEPLOYING, 'Drain', 'Pause', 'Move', 'Create token', 'Revoke'],
   },
 ];
 
@@ -276,5 +278,47 @@ test('every view passes axe-core, fits a phone, and shows hostile text as text',
     [],
     'each hostile text was on some page',
   );
+  await visitor.close();
+});
+
+test('an operator backs a volume up, restores it, and removes the data that was kept', async () => {
+  const { manager, host } = cluster;
+  const fileOf = (volume: string): string => join(manager.dataDir, 'volumes', volume, 'orders');
+  const target = join(host.directory, 'backups');
+  mkdirSync(target);
+  await manager.run('backup-target', 'create', 'offsite', target, '--no-cluster');
+  writeFileSync(fileOf('shop_data'), 'good');
+  const { visitor, tour } = await signedIn('olga', { role: 'operator' });
+  await onPage(
+    () => visitor,
+    async () => {
+      await tour.open('#/volumes');
+      await rows(visitor, 'shop_data', 'shop_web', /\d (Ki)?B/).waitFor();
+      await follow(visitor, 'shop_data');
+      await button(visitor, 'Back up').click();
+      await visitor.sees('swarmd volume backup shop_data --to offsite');
+      await confirm(visitor, 'Back up');
+      await rows(visitor, 'Backup of shop_data', 'done').waitFor();
+
+      writeFileSync(fileOf('shop_data'), 'bad');
+      await button(visitor, 'Restore').click();
+      await visitor.sees('Restoring backup');
+      await confirm(visitor, 'Restore');
+      await rows(visitor, 'Restore of shop_data', 'done').waitFor();
+      const kept = await card(visitor, 'Kept data').getByRole('link').innerText();
+      assert.deepEqual(
+        ['shop_data', kept].map((name) => readFileSync(fileOf(name), 'utf8')),
+        ['good', 'bad'],
+      );
+      assert.deepEqual(await problemsOf(visitor, tour, 'volume with backups', 0), []);
+      await tour.open('#/volumes');
+
+      await follow(visitor, kept);
+      await button(visitor, 'Remove').click();
+      await visitor.sees('this cannot be undone');
+      await confirm(visitor, 'Remove');
+      assert.deepEqual(['shop_data', kept].map(fileOf).map(existsSync), [true, false]);
+    },
+  )();
   await visitor.close();
 });
