@@ -52,6 +52,7 @@ export class FakeEngine {
   active = 0;
   activeMax = 0;
   pulls = 0;
+  volumeLists = 0;
   #hanging: { promise: Promise<void>; resolve: () => void } | null = null;
   #server: Server | null = null;
   #port = 0;
@@ -200,6 +201,7 @@ export class FakeEngine {
       case what === 'GET /networks':
         return [200, []];
       case what === 'GET /volumes':
+        this.volumeLists += 1;
         return [200, { Volumes: [...this.#volumes].map((Name) => ({ Name, Driver: 'local' })) }];
       case what.startsWith('GET /volumes/'): {
         const Name = what.slice('GET /volumes/'.length);

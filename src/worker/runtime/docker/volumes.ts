@@ -4,6 +4,7 @@
  *
  * The list is cached until the engine reports a change, because listing queries every volume plugin.
  */
+import { readdir } from 'node:fs/promises';
 import type Dockerode from 'dockerode';
 import { isLocalStorage, REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
 import { type NodeVolumes, STACK_LABEL } from '../../../model/objects.ts';
@@ -78,22 +79,33 @@ export function staleOptionsWarning({ volume = {} }: Mount, existing: EngineVolu
   return `volume ${existing.Name} keeps its old options on this node, which differ in ${changed.join(', ')}; give the volume a new name to use the new ones`;
 }
 
+/** An engine loads a plugin that appears here only once it is named, or when volumes are listed. */
+const PLUGIN_DIRECTORIES = ['/run/docker/plugins', '/etc/docker/plugins', '/usr/lib/docker/plugins'];
+
 /** The volumes of one engine. */
 export class DockerVolumes {
   readonly #engine: DockerEngine;
+  readonly #pluginDirectories: readonly string[];
   readonly #abort = new AbortController();
   #report: NodeVolumes | undefined;
   /** The engine's id while its events are followed. */
   #engineId: string | null = null;
   #isStale = true;
+  #pluginFiles = '';
   #refreshing: Promise<void> | null = null;
 
-  constructor(engine: DockerEngine) {
+  constructor(engine: DockerEngine, pluginDirectories: readonly string[] = PLUGIN_DIRECTORIES) {
     this.#engine = engine;
+    this.#pluginDirectories = pluginDirectories;
   }
 
   /** The current list, or the cached one if the engine does not respond before `signal` aborts. */
   async report(signal: AbortSignal): Promise<NodeVolumes | undefined> {
+    const files = (
+      await Promise.all(this.#pluginDirectories.map((path) => readdir(path).catch(() => [])))
+    ).join();
+    this.#isStale ||= files !== this.#pluginFiles;
+    this.#pluginFiles = files;
     if (this.#isStale) this.#refreshing ??= this.#refresh().finally(() => (this.#refreshing = null));
     const refreshing = this.#refreshing;
     if (refreshing !== null)

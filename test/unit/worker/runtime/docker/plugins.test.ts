@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../../../../src/base/log.ts';
 import { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
+import { DockerVolumes } from '../../../../../src/worker/runtime/docker/volumes.ts';
 import { FakeEngine } from '../../../../support/fakes/engine.ts';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { waitFor } from '../../../../support/wait.ts';
@@ -29,4 +33,14 @@ test('volume plugins of both kinds are found while the engine stays connected', 
   });
   assert.deepEqual(names(), ['local', 'rclone:latest', 'shelf']);
   assert.equal(onConnected.mock.callCount(), 1);
+
+  await t.test('a new socket has the volumes listed once, which makes the engine load it', async () => {
+    using directory = mkdtempDisposableSync(join(tmpdir(), 'plugins-'));
+    const volumes = new DockerVolumes(engine, [directory.path, join(directory.path, 'missing')]);
+    const lists = (): Promise<number> => volumes.report(t.signal).then(() => fake.volumeLists);
+    assert.deepEqual([await lists(), await lists()], [1, 1]);
+    writeFileSync(join(directory.path, 'shelf.sock'), '');
+    assert.deepEqual([await lists(), await lists()], [2, 2]);
+    await volumes.close();
+  });
 });
