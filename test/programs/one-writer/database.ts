@@ -57,6 +57,10 @@ export class Database {
     return this.#starts().map((line) => line.slice(0, line.indexOf(' ')));
   }
 
+  get rows(): number {
+    return this.#acknowledged.length;
+  }
+
   get moves(): number {
     return this.hosts.filter((host, index, all) => index > 0 && host !== all[index - 1]).length;
   }
@@ -93,7 +97,7 @@ export class Database {
   }
 
   summary(): string {
-    return `${this.name}: ${this.#acknowledged.length} rows, ${this.hosts.length} starts, ${this.moves} moves`;
+    return `${this.name}: ${this.rows} rows, ${this.hosts.length} starts, ${this.moves} moves`;
   }
 
   #starts(): string[] {

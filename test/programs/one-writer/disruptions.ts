@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { EngineNode } from '../../e2e/lib/engine-cluster.ts';
 import type { TestBed } from '../../e2e/lib/hosts.ts';
 import { waitFor } from '../../support/wait.ts';
+import { partition } from '../cluster.ts';
 import { type Database, PASSWORD } from './database.ts';
 
 export interface Scene {
@@ -75,13 +76,7 @@ export const disruptions: Readonly<Record<string, (scene: Scene) => Promise<Repa
     await bed.router.run([...link, 'down']);
     return () => bed.router.run([...link, 'up']);
   },
-  async 'cut from the other hosts, but not from the client'({ bed, victim }) {
-    const others = bed.hosts.filter((host) => host !== victim.host);
-    const routes = (verb: string): Promise<unknown> =>
-      Promise.all(others.map(({ address }) => victim.host.run(['ip', 'route', verb, 'blackhole', address])));
-    await routes('add');
-    return () => routes('del');
-  },
+  'cut from the other hosts, but not from the client': ({ bed, victim }) => partition(bed, victim),
   async 'kill the daemon'({ victim }) {
     await victim.daemon.kill();
     return restartDaemon(victim);
