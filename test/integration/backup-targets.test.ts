@@ -3,11 +3,12 @@
  * @needs restic
  */
 import assert from 'node:assert/strict';
-import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { hash, randomBytes } from 'node:crypto';
+import { mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { systemClock } from '../../src/base/clock.ts';
-import { clusterArchive } from '../../src/daemon/recovery/archive.ts';
+import { clusterArchive, fetchBackup } from '../../src/daemon/recovery/archive.ts';
 import { writerTag } from '../../src/model/volumes/cluster-backups.ts';
 import { CLUSTER_PATH, repositoryOf } from '../../src/model/volumes/target.ts';
 import { Restic } from '../../src/worker/volumes/restic/restic.ts';
@@ -19,6 +20,8 @@ const url = join(cluster.place.directory, 'target');
 const keyFile = join(cluster.place.directory, 'key');
 const [name, key] = ['offsite', 'the key of this test target'];
 const recover = ['init', '--from-backup', url, '--key-file', keyFile];
+const { directory } = cluster.place;
+const restic = new Restic({ directory, dockerHost: null, clock: systemClock() });
 let manager: Daemon;
 
 before(async () => {
@@ -88,8 +91,6 @@ test('an idle daemon runs a drill, whose saves are not taken for those of the li
 });
 
 test("retention removes only the cluster's own states", async ({ signal }) => {
-  const { directory } = cluster.place;
-  const restic = new Restic({ directory, dockerHost: null, clock: systemClock() });
   const stored = await manager.call('backup-target.inspect', { name });
   const target = { ...stored, key, credentials: {}, cluster: { schedule: '@daily', keep: { last: 1 } } };
   await clusterArchive(directory, restic, { linkInto: async () => {} }).prune(target, signal);
@@ -99,4 +100,34 @@ test("retention removes only the cluster's own states", async ({ signal }) => {
     [true, false],
   );
   assert.equal(left[0]?.id, stored.clusterBackup?.snapshot);
+});
+
+test('a damaged image costs neither the state nor the other images', async ({ signal }) => {
+  const layers: Record<string, Buffer> = { damaged: randomBytes(1_000_000), intact: randomBytes(1_000) };
+  let lastDigest = '';
+  const linkInto = async (image: string, into: string): Promise<void> => {
+    const put = (part: string, bytes: Buffer | string = ''): string => {
+      mkdirSync(join(into, part), { recursive: true });
+      writeFileSync(join(into, part, hash('sha256', bytes)), bytes);
+      return `sha256:${hash('sha256', bytes)}`;
+    };
+    lastDigest = put('configs', JSON.stringify({ rootfs: { diff_ids: [put('layers', layers[image])] } }));
+  };
+  const target = { ...(await manager.call('backup-target.inspect', { name })), key, credentials: {} };
+  const state = { clusterId: 'c', index: 1, term: 1, members: [], state: [Buffer.from('saved')] };
+  for (const images of [['damaged'], ['damaged', 'intact']])
+    await clusterArchive(directory, restic, { linkInto }).save(target, { state, at: 1, images }, signal);
+  const files = readdirSync(url, { recursive: true, encoding: 'utf8' }).map((one) => join(url, one));
+  const pack = files.find((one) => statSync(one).size > 1_000_000) ?? assert.fail();
+  const noise = randomBytes(statSync(pack).size);
+  rmSync(pack);
+  writeFileSync(pack, noise);
+  const { file, images, notes } = await fetchBackup(
+    directory,
+    restic,
+    { ...target, untilMs: Infinity },
+    signal,
+  );
+  assert.deepEqual([String(file.state), images], ['saved', [lastDigest]]);
+  assert.match(String(notes), /repository is damaged/);
 });

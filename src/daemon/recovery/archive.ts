@@ -7,6 +7,8 @@
 import { createHmac } from 'node:crypto';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
@@ -26,6 +28,7 @@ import { CLUSTER_PATH, repositoryOf } from '../../model/volumes/target.ts';
 import { Sealer } from '../../raft/storage/encryption.ts';
 import { version } from '../../system/program.ts';
 import type { NodeImages } from '../../worker/images/node-images.ts';
+import { ImageStore } from '../../worker/images/store.ts';
 import type { Restic } from '../../worker/volumes/restic/restic.ts';
 import { decodeSnapshotFile, encodeSnapshotFile, type SnapshotFile } from './snapshot-file.ts';
 
@@ -102,6 +105,8 @@ export interface FetchedBackup {
   readonly snapshot: string;
   /** The target's name in the saved state. */
   readonly target: string;
+  /** The digests of those that are intact. */
+  readonly images: readonly string[];
   readonly notes: readonly string[];
 }
 
@@ -117,7 +122,7 @@ export async function fetchBackup(
   if (!chosen.ok) throw failedPrecondition(chosen.reason);
   const { backup, notes } = chosen.value;
   await using staged = await scratch(join(dataDir, STAGING));
-  await restic.restore(repository, backup.id, staged.path, { signal });
+  await restic.restore(repository, backup.id, staged.path, { signal, include: ['state'] });
   const opened = sealerOf(source.key).open(await readFile(join(staged.path, 'state')), 0);
   const file = opened && decodeSnapshotFile(await promisify(gunzip)(opened));
   if (!file?.ok)
@@ -125,7 +130,23 @@ export async function fetchBackup(
       'CORRUPT',
       `the saved state cannot be used: ${file?.reason ?? 'the key does not open it'}; try an earlier one with --at`,
     );
+  // Every save shares the packs of an image, so one that is damaged must not cost the cluster.
+  await restic.restore(repository, backup.id, staged.path, { signal }).catch((error: unknown) => {
+    if (!hasCode(error, 'CORRUPT')) throw error;
+    notes.push(`the cluster's repository is damaged, so save to a new target: ${errorMessage(error)}`);
+  });
+  const images = await intactImages(new ImageStore(join(staged.path, 'images')));
   await rm(join(dataDir, 'images'), { recursive: true, force: true });
   await rename(join(staged.path, 'images'), join(dataDir, 'images'));
-  return { file: file.value, snapshot: backup.id, target: tagOf(backup, 'target'), notes };
+  return { file: file.value, snapshot: backup.id, target: tagOf(backup, 'target'), images, notes };
+}
+
+/** Reading a damaged layer deletes it. */
+async function intactImages(store: ImageStore): Promise<readonly string[]> {
+  await store.tidy();
+  for (const layer of new Set(store.report.whole.flatMap((digest) => store.config(digest)?.layers ?? [])))
+    await finished(Readable.from(store.read(layer)).resume()).catch((error: unknown) => {
+      if (!hasCode(error, 'CORRUPT')) throw error;
+    });
+  return store.report.whole;
 }

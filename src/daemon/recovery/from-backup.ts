@@ -6,7 +6,6 @@ import { required } from '../../manager/calls/required.ts';
 import { withoutFormerMachines } from '../../manager/controllers/backup-targets/recovery.ts';
 import type { BackupSource } from '../../model/volumes/cluster-backups.ts';
 import { checkTarget } from '../../model/volumes/target.ts';
-import { ImageStore } from '../../worker/images/store.ts';
 import { removeIdentity, type StoredIdentity } from '../identity/identity.ts';
 import { resticOf } from '../restic.ts';
 import type { NodeOptions } from '../types.ts';
@@ -24,14 +23,7 @@ export async function restoreFromBackup(
   required(checkTarget(source.url, source.credentials));
   try {
     const { file, snapshot, ...fetched } = await fetchBackup(dataDir, resticOf(options), source, signal);
-    const store = new ImageStore(join(dataDir, 'images'));
-    await store.tidy();
-    const origin = {
-      ...fetched,
-      source,
-      backup: { at: file.header.takenAt, snapshot },
-      images: store.report.whole,
-    };
+    const origin = { ...fetched, source, backup: { at: file.header.takenAt, snapshot } };
     const { stored } = await restoreLog(file, options, random, (contents, own) =>
       withoutFormerMachines(contents, own, origin, random),
     );

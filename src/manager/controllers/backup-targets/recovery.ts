@@ -194,7 +194,9 @@ function dataNotes(view: StateView): string[] {
     );
   const images = [...view.all('image')]
     .filter(({ holders }) => holders.length === 0)
-    .map(({ pushedAs }) => `image ${pushedAs} is not in the backup; build or push it again`);
+    .map(
+      ({ pushedAs }) => `image ${pushedAs} is missing from the backup, or damaged; build or push it again`,
+    );
   return [...new Set(volumes), ...images];
 }
 
