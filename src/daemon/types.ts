@@ -5,7 +5,7 @@
 import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { LogLevel } from '../base/log.ts';
 import type { ClusterSpec, RuntimeKind } from '../model/spec.ts';
-import type { BackupSource } from '../model/volumes/cluster-backups.ts';
+import type { BackupSource } from '../model/volumes/target.ts';
 
 /** Resolved options of one daemon. Addresses are host names or IPs; ports 0 .. 65535. */
 export interface NodeOptions {

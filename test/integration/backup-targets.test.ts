@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { systemClock } from '../../src/base/clock.ts';
 import { clusterArchive, fetchBackup } from '../../src/daemon/recovery/archive.ts';
-import { writerTag } from '../../src/model/volumes/cluster-backups.ts';
+import { writerTag } from '../../src/daemon/recovery/saved-states.ts';
 import { CLUSTER_PATH, repositoryOf } from '../../src/model/volumes/target.ts';
 import { Restic } from '../../src/worker/volumes/restic/restic.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';

@@ -1,8 +1,7 @@
 /** The flags and the report of `init --from-backup`. */
 import { counted } from '../../base/counted.ts';
 import { decodeText } from '../../base/text-file.ts';
-import type { BackupSource } from '../../model/volumes/cluster-backups.ts';
-import { checkTarget, parseCredentials } from '../../model/volumes/target.ts';
+import { type BackupSource, checkTarget, parseCredentials } from '../../model/volumes/target.ts';
 import { humanDuration, localDateTime } from '../../presentation/format.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import { readContent } from '../commands/secret-config.ts';

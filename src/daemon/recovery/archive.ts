@@ -16,15 +16,9 @@ import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../ba
 import type { ClusterArchive } from '../../manager/controllers/backup-targets/archive.ts';
 import { retained } from '../../manager/controllers/volumes/core/retention.ts';
 import type { SnapshotInPieces } from '../../model/api.ts';
-import {
-  type BackupSource,
-  backupTags,
-  chooseBackup,
-  tagOf,
-  writerTag,
-} from '../../model/volumes/cluster-backups.ts';
+import { backupTags, chooseBackup, tagOf, writerTag } from './saved-states.ts';
 import type { BackupTarget } from '../../model/volumes/objects.ts';
-import { CLUSTER_PATH, repositoryOf } from '../../model/volumes/target.ts';
+import { type BackupSource, CLUSTER_PATH, repositoryOf } from '../../model/volumes/target.ts';
 import { Sealer } from '../../raft/storage/encryption.ts';
 import { version } from '../../system/program.ts';
 import type { NodeImages } from '../../worker/images/node-images.ts';

@@ -16,7 +16,7 @@ import type { Forecast } from '../forecast.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { ClusterSpec, NodeSpec } from '../spec.ts';
 import type { ClusterSummary, SummarySelection } from '../summary/api.ts';
-import type { BackupSource } from '../volumes/cluster-backups.ts';
+import type { BackupSource } from '../volumes/target.ts';
 import { about, onDaemon, onLeader, onManager } from './contract.ts';
 
 export const clusterContracts = {

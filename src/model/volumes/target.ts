@@ -17,6 +17,12 @@ export type TargetAddress = { readonly path: string } & (
   | { readonly kind: 'sftp'; readonly user: string; readonly host: string; readonly port: number }
 );
 
+/** Where a cluster is recovered from. */
+export interface BackupSource extends Pick<BackupTarget, 'url' | 'key' | 'credentials'> {
+  /** Later backups are ignored. */
+  readonly untilMs?: number;
+}
+
 const HOST = String.raw`(?<host>\w[\w.-]*|\[[\da-fA-F:.]+\])`;
 const PORT = String.raw`(?::(?<port>\d+))?`;
 const USER = String.raw`(?<user>\w[\w.-]*)`;

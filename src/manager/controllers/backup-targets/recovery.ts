@@ -19,7 +19,7 @@ import {
 import type { TaskSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isOfProject, parseAnonymous, PIN, withPins } from '../../../model/stack/project.ts';
-import type { BackupSource } from '../../../model/volumes/cluster-backups.ts';
+import type { BackupSource } from '../../../model/volumes/target.ts';
 import type { BackupTarget } from '../../../model/volumes/objects.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { holdStart } from '../../planning/orchestrator/hold.ts';

@@ -1,11 +1,6 @@
 /** Tells apart the clusters that save to one target, such as a living one and a drill of its recovery (ADR 101). */
 import { ok, refuse, type Result } from '../../base/result.ts';
-import type { BackupTarget } from './objects.ts';
-
-export interface BackupSource extends Pick<BackupTarget, 'url' | 'key' | 'credentials'> {
-  /** Later backups are ignored. */
-  readonly untilMs?: number;
-}
+import type { BackupTarget } from '../../model/volumes/objects.ts';
 
 /** A restic snapshot of the cluster's repository. */
 export interface ClusterBackup {
