@@ -79,6 +79,7 @@ test("a volume of rclone's plugin has one writer, and keeps every file", async (
   await step(t, 'no writers overlapped, and the bucket and every reader have all files', async () => {
     assert.equal(readOrEmpty(join(witness, 'overlaps')), '');
     await daemon.run('service', 'scale', 'app_writer=0');
+    await bed.client.run(['flock', join(witness, 'lock'), 'true'], { timeoutMs: SLOW.timeoutMs });
     const lostIn = (text: string): string[] =>
       acknowledged().filter((line) => !text.split('\n').includes(line));
     assert.deepEqual(
