@@ -5,6 +5,7 @@ import { abortable } from '../base/abort.ts';
 import { errorMessage } from '../base/errors.ts';
 import { ADMIT_READER_METHOD } from '../model/volumes/steps.ts';
 import type { RpcStreamHandler } from '../rpc/types.ts';
+import { OwedHooks } from '../worker/volumes/capture/owed-hooks.ts';
 import type { NodeVolumes, NodeVolumesDependencies } from '../worker/volumes/node-volumes.ts';
 import { callManagers } from './manager-client.ts';
 import { connectForTransfer, type MemberImagesDependencies } from './member-images.ts';
@@ -16,6 +17,7 @@ const STOP_STEPS_MS = 10_000;
 type Dependencies = MemberImagesDependencies & Pick<NodeVolumesDependencies, 'runHooks' | 'onChange'>;
 
 export class MemberVolumes {
+  readonly hooks: OwedHooks;
   readonly #options: NodeOptions;
   readonly #member: Dependencies;
   readonly #root: string;
@@ -25,6 +27,7 @@ export class MemberVolumes {
     this.#options = options;
     this.#member = member;
     this.#root = join(options.dataDir, 'volume-data');
+    this.hooks = new OwedHooks(join(this.#root, 'hooks'), member.runHooks, member.log);
   }
 
   readonly serveStep: RpcStreamHandler = async (...request) => {
@@ -48,6 +51,8 @@ export class MemberVolumes {
       if (leaves) await volumes.removeScratch();
     } catch (error) {
       this.#member.log.warn('volume operations did not stop cleanly', { error: errorMessage(error) });
+    } finally {
+      this.hooks.stop();
     }
   }
 
@@ -61,6 +66,7 @@ export class MemberVolumes {
           log: member.log.child({ part: 'volumes' }),
           dataDir,
           root: this.#root,
+          runHooks: this.hooks.run,
           engineHost: runtimes.includes('docker') ? engineHost : null,
           connect: (source, signal) => connectForTransfer(member, source, signal),
           async admit(params, signal) {

@@ -259,6 +259,7 @@ export class Member {
     await this.images.start();
     await this.#volumes.start();
     await this.#worker.start();
+    this.#volumes.hooks.start();
     this.#renewal.start();
     this.#log.info('node is up', { node: this.nodeId, role: this.role, address: this.advertised });
   }

@@ -54,7 +54,7 @@ export async function runStartHook(action: HookAction, run: HookRun): Promise<Pr
 /** The time limits of the hooks around a backup. */
 const BACKUP_HOOK_LIMIT_MS = { preBackup: 3_600_000, postBackup: 600_000 };
 
-/** Runs a hook of a task's running containers, and returns the failures. Never rejects. */
+/** Runs a hook of a task's running containers, and returns the failures. */
 export type BackupHooks = (
   taskId: string,
   hook: keyof typeof BACKUP_HOOK_LIMIT_MS,
