@@ -2,7 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { syncDirectory, writeFileAtomically } from '../../base/durable-files.ts';
-import { ignoreMissing } from '../../base/errors.ts';
+import { ignoreMissing, SwarmdError } from '../../base/errors.ts';
+import { isObject } from '../../base/is-object.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import type { VolumeRef } from '../../model/volumes/steps.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../store.ts';
@@ -28,6 +29,25 @@ interface Content {
   readonly journal: Journal | null;
 }
 
+/** Unlike the worker's other files it is not set aside, because tasks could then start on half of a restore. */
+function contentOf(path: string, text: string): Content {
+  try {
+    const content = decodeWorkerFile(path, text);
+    if (
+      isObject(content) &&
+      isObject(content['volumes']) &&
+      (content['journal'] === null || isObject(content['journal']))
+    )
+      return content as unknown as Content;
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+  }
+  throw new SwarmdError(
+    'CORRUPT',
+    `${path} is damaged; delete it and start the daemon again. It holds no data, but if a restore was replacing a volume on this node, restore that volume again: its earlier data may be in a volume NAME.kept-TIME`,
+  );
+}
+
 export class Ledger implements Epochs {
   readonly #path: string;
   readonly #writes = new Semaphore(1);
@@ -35,10 +55,7 @@ export class Ledger implements Epochs {
 
   static async open(path: string): Promise<Ledger> {
     const text = await readFile(path, 'utf8').catch(ignoreMissing);
-    return new Ledger(
-      path,
-      text === undefined ? { volumes: {}, journal: null } : (decodeWorkerFile(path, text) as Content),
-    );
+    return new Ledger(path, text === undefined ? { volumes: {}, journal: null } : contentOf(path, text));
   }
 
   private constructor(path: string, content: Content) {

@@ -34,6 +34,7 @@ function scene(t: TestContext) {
       volume: { id: name, name, epoch: 2, runtime: 'process', labels: {} } as const,
       directory: join(root, 'staged', name),
     })),
+    ledger: join(root, 'ledger.json'),
     names: () => readdirSync(join(root, 'volumes')),
     contents: () =>
       Object.fromEntries(
@@ -91,4 +92,13 @@ test('an activation that cannot be recorded is refused, and changes nothing', as
   const full = await node.start(() => Promise.reject(new Error('no space')));
   assert.deepEqual(await full.activate(node.items, NEVER), { refusal: 'no space' });
   assert.deepEqual([node.contents(), node.names()], [BEFORE, ['a']]);
+});
+
+test('a damaged ledger is left alone, and the error says what to do', async (t) => {
+  const node = scene(t);
+  for (const text of ['', '{"format":1,"volu', 'null', '{"format":1,"volumes":{}}']) {
+    writeFileSync(node.ledger, text);
+    await assert.rejects(node.start(), { code: 'CORRUPT', message: /ledger\.json is damaged; delete it/ });
+    assert.equal(readFileSync(node.ledger, 'utf8'), text);
+  }
 });
