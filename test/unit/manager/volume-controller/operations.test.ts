@@ -310,3 +310,17 @@ test('backups go on after a restore that a recovered cluster has forgotten', asy
   await rig.pass(90_000);
   assert.notEqual(rig.backups().length, 0);
 });
+
+test('the mode live of a dump does not extend to the database beside it', async () => {
+  const rig = await VolumeRig.start(undefined, ['data', 'dump']);
+  const [service = assert.fail()] = rig.view.all('service');
+  const dump = {
+    source: 'dump',
+    backup: { to: 'offsite' },
+    capture: { mode: 'live', maxPauseMs: 1 },
+  } as const;
+  const object = { ...service, spec: { ...service.spec, volumePolicies: [dump] } };
+  rig.cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  assert.equal((await rig.run({ kind: 'backup', name: 'dump' })).capture.mode, 'live');
+  assert.equal((await rig.run({ kind: 'backup', name, target: 'offsite' })).capture.mode, 'pause');
+});

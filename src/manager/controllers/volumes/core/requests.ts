@@ -169,11 +169,11 @@ function draftBackup(drafting: Drafting, named: string | undefined): Draft {
   return named === undefined ? { volumes } : { volumes, target: named };
 }
 
-/** The safest mode and the shortest pause that any of the volumes asks for. */
+/** The safest mode and the shortest pause that any of the volumes asks for. One without a policy is not read live. */
 function captureOf(view: StateView, volumes: readonly ManagedVolume[]): CapturePolicy {
-  const policies = volumes.flatMap((one) => policyOf(view, one) ?? []);
-  const modes = new Set(policies.map(({ capture = DEFAULT_CAPTURE }) => capture.mode));
-  const limits = policies.flatMap(({ capture }) => (capture?.mode === 'pause' ? capture.maxPauseMs : []));
+  const stated = volumes.map((one) => policyOf(view, one)?.capture);
+  const modes = new Set(stated.map((capture = DEFAULT_CAPTURE) => capture.mode));
+  const limits = stated.flatMap((capture) => (capture?.mode === 'pause' ? capture.maxPauseMs : []));
   return {
     mode: (['stop', 'pause', 'live'] as const).find((mode) => modes.has(mode)) ?? DEFAULT_CAPTURE.mode,
     maxPauseMs: limits.length === 0 ? DEFAULT_CAPTURE.maxPauseMs : Math.min(...limits),
