@@ -1,5 +1,5 @@
 /** Lookups of managed volumes, their backups, operations and policies. Each index is built on its first use. */
-import type { Service, Tables, Task } from '../../model/objects.ts';
+import type { Service, Tables } from '../../model/objects.ts';
 import { isTemplate } from '../../model/task-template.ts';
 import {
   hasEnded,
@@ -45,19 +45,20 @@ const services = lookup('service', ({ spec, pendingDelete }) =>
     : (spec.volumePolicies ?? []).flatMap(({ source }) => [ANY, isTemplate(source) ? TEMPLATE : source]),
 );
 
-/** One that was removed counts only while the node has no other of that name. */
-const mountable = lookup('managedVolume', ({ name }) => {
+/** By name, or by a prefix or pattern of anonymous volumes. */
+export const volumesByKey = lookup('managedVolume', ({ name }) => {
   const anonymous = parseAnonymous(name);
   return anonymous === null ? [name] : [name, anonymous.prefix, anonymousPattern(anonymous.serviceId)];
 });
 
-/** The volumes of a name that have data or are getting it back. A prefix or pattern of anonymous volumes finds those. */
+/** Those of them that have data or are getting it back. */
 export function liveVolumes(view: StateView, key: string): ManagedVolume[] {
-  return mountable(view, key).filter(
+  return volumesByKey(view, key).filter(
     ({ id, removed }) => removed !== true || openOperationOf(view, id)?.kind === 'restore',
   );
 }
 
+/** One that was removed counts only while the node has no other of that name. */
 export function managedVolume(view: StateView, name: string, nodeId: string): ManagedVolume | undefined {
   const here = managedVolumesNamed(view, name).filter((volume) => volume.nodeId === nodeId);
   return here.find(({ removed }) => removed !== true) ?? here.sort((a, b) => b.epoch - a.epoch)[0];
@@ -87,27 +88,6 @@ export function servicesWithPolicies(view: StateView): Service[] {
   return services(view, ANY);
 }
 
-/** The policies of a task's service, each with the name that its volume has in the task's slot. */
-export function taskPolicies(view: StateView, task: Task): { name: string; policy: VolumePolicy }[] {
-  const service = view.get('service', task.serviceId);
-  if (service === undefined || service.pendingDelete) return [];
-  return (service.spec.volumePolicies ?? []).map((policy) => ({
-    name: nameInSlot(policy.source, service, task.slot),
-    policy,
-  }));
-}
-
-/** The services that state a policy for the volumes of a name. */
-export function policySources(view: StateView, name: string): { service: Service; policy: VolumePolicy }[] {
-  const candidates = new Set([...services(view, name), ...services(view, TEMPLATE)]);
-  return [...candidates].flatMap((service) => {
-    const policy = service.spec.volumePolicies?.find(({ source }) =>
-      namesVolume(view, service, source, name),
-    );
-    return policy === undefined ? [] : { service, policy };
-  });
-}
-
 function namesVolume(view: StateView, service: Service, source: string, name: string): boolean {
   if (!isTemplate(source)) return source === name;
   if (!name.startsWith(source.slice(0, source.indexOf(TEMPLATE)))) return false;
@@ -121,6 +101,9 @@ function namesVolume(view: StateView, service: Service, source: string, name: st
 
 /** What the services that mount a volume ask for together; undefined once none asks for anything. */
 export function policyOf(view: StateView, { name }: Pick<ManagedVolume, 'name'>): VolumePolicy | undefined {
-  const policies = policySources(view, name).map(({ policy }) => policy);
+  const policies = [...new Set([...services(view, name), ...services(view, TEMPLATE)])].flatMap(
+    (service) =>
+      service.spec.volumePolicies?.find(({ source }) => namesVolume(view, service, source, name)) ?? [],
+  );
   return policies.length === 0 ? undefined : (Object.assign({}, ...policies) as VolumePolicy);
 }

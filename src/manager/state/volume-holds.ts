@@ -7,7 +7,7 @@ import { isTemplate } from '../../model/task-template.ts';
 import type { ManagedVolume, VolumeOperation } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { anonymousHolders } from './anonymous-volumes.ts';
-import { liveVolumes, openOperationOf } from './managed-volumes.ts';
+import { liveVolumes, openOperationOf, volumesByKey } from './managed-volumes.ts';
 import { sharerIndex } from './sharer-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
@@ -46,8 +46,7 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
     const operation = openOperationOf(view, volume.id);
     if (operation !== undefined && closes(operation, volume, nodeId))
       return `the ${operation.kind} of ${volume.name} is in progress`;
-    if (volume.nodeId !== nodeId && isOutdatedOn(view, volume, nodeId))
-      return `the outdated ${volume.name} on its node is being set aside`;
+
     // No record keeps a global service from starting empty on the node that its data is going to.
     const isAwaited = volume.awaitsRecovery === true && view.get('node', volume.nodeId) === undefined;
     if (
@@ -56,6 +55,14 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
       !liveVolumes(view, volume.name).some((one) => one.nodeId === nodeId)
     )
       return `${volume.name} has yet to be restored`;
+  }
+  // Also that of a removed volume, which would be set aside later, with what the task wrote.
+  const named =
+    view.count('managedVolume') === 0 ? [] : mountKeys(task).flatMap((key) => volumesByKey(view, key));
+  const outdated = named.find((one) => one.nodeId !== nodeId && isOutdatedOn(view, one, nodeId));
+  if (outdated !== undefined) {
+    const { name, failures } = outdated;
+    return `the outdated ${name} on its node ${failures.cleanup ? `could not be set aside; see "swarmd volume inspect ${name}"` : 'is being set aside'}`;
   }
   // It may only share with a task that mounts one.
   const cause = task.origin?.kind === 'volume' ? view.get('volumeOperation', task.origin.operationId) : null;

@@ -110,8 +110,8 @@ export interface ManagedVolume {
   readonly awaitsRecovery?: true;
   /** Its earlier owners, and when the last task before the last change of its data was created. */
   readonly left?: { readonly nodeIds: readonly NodeId[]; readonly lastTaskAt: number };
-  /** By kind of operation, the last failure since a success. */
-  readonly failures: Partial<Readonly<Record<OperationKind, Failure>>>;
+  /** For each kind, the last failure since a success. */
+  readonly failures: Partial<Readonly<Record<FailureKind, Failure>>>;
 }
 
 export interface VolumeBackup extends Capture {
@@ -128,6 +128,9 @@ export interface VolumeBackup extends Capture {
 }
 
 export type OperationKind = 'backup' | 'copy' | 'verify' | 'move' | 'restore' | 'failover';
+
+/** `cleanup`: setting outdated data aside, or deleting what an operation has left on a node. */
+export type FailureKind = OperationKind | 'cleanup';
 
 /**
  * - `queued`: it waits for its turn.

@@ -26,7 +26,7 @@ import { planAdoptions, runningUser } from './core/adoption.ts';
 import { type Due, nextDue, RETRY_MAX_MS } from './core/due.ts';
 import { obstacle, planFailure, planPruning } from './core/outcomes.ts';
 import { mayBegin } from './core/queue.ts';
-import { put, refOf, withFailure } from './core/records.ts';
+import { MESSAGE_LENGTH_MAX, put, refOf, withFailure } from './core/records.ts';
 import { planRequest } from './core/requests.ts';
 import { type Chore, choresOf, planChoreEnd, planUpkeep } from './core/upkeep.ts';
 import { Job, laterEpoch, type VolumeDependencies } from './job.ts';
@@ -47,6 +47,8 @@ const flows: Readonly<Record<OperationKind, (run: Run) => Promise<void>>> = {
 const BATCH_MS = 1_000;
 /** The longest sleep. A clock that was set is noticed then. */
 const SLEEP_MAX_MS = 60_000;
+/** Earlier failures of a chore are not shown: a node that returns has yet to stop its tasks. */
+const SHOWN_FROM_FAILURES = 4;
 const WATCHED: ReadonlySet<string> = new Set([
   'cluster',
   'node',
@@ -295,10 +297,14 @@ export class VolumeController {
       // A node that knows a later epoch keeps what it has: the record is from before a recovery.
       if (laterEpoch(error, nodeId) === undefined) {
         const failures = (this.#postponed.get(key)?.failures ?? 0) + 1;
-        this.#postponed.set(key, {
-          failures,
-          untilMs: clock.monotonicMs() + backoffMs(failures, BATCH_MS, RETRY_MAX_MS),
-        });
+        // Tasks may wait for data to be set aside.
+        const delayMs = backoffMs(failures, BATCH_MS, setsAside ? SLEEP_MAX_MS : RETRY_MAX_MS);
+        this.#postponed.set(key, { failures, untilMs: clock.monotonicMs() + delayMs });
+        const message = errorMessage(error).slice(0, MESSAGE_LENGTH_MAX);
+        if (failures >= SHOWN_FROM_FAILURES && volume.failures.cleanup?.message !== message)
+          await this.#writeVolume(volume.id, (latest) => [
+            put('managedVolume', withFailure(latest, 'cleanup', message, clock.nowMs())),
+          ]);
         return;
       }
     }

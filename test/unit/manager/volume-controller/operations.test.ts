@@ -5,6 +5,7 @@ import { mayRead } from '../../../../src/manager/controllers/volumes/core/copies
 import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
 import { recovering } from '../../../../src/manager/planning/replacement/recovery.ts';
 import { openOperations } from '../../../../src/manager/state/managed-volumes.ts';
+import { volumeHold } from '../../../../src/manager/state/volume-holds.ts';
 import type { TaskId } from '../../../../src/model/ids.ts';
 import type { StepName } from '../../../../src/model/volumes/steps.ts';
 import { mountOf, N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
@@ -323,4 +324,23 @@ test('the mode live of a dump does not extend to the database beside it', async 
   rig.cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
   assert.equal((await rig.run({ kind: 'backup', name: 'dump' })).capture.mode, 'live');
   assert.equal((await rig.run({ kind: 'backup', name, target: 'offsite' })).capture.mode, 'pause');
+});
+
+test('outdated data that cannot be set aside is reported, and no task gets it', async () => {
+  const rig = await VolumeRig.start(undefined, [name]);
+  rig.nodes.before = (_node, { step }) => assert.notEqual(step, 'setAside', 'a container has it');
+  await rig.run({ kind: 'move', name, to: N2 });
+  await rig.pass(60_000);
+  assert.match(rig.volume().failures.cleanup?.message ?? '', /^node host-n1: a container has it/);
+  const [{ id }, [task = assert.fail()]] = [rig.volume(), rig.cluster.up()];
+  assert.match(volumeHold(rig.view, task, N1) ?? '', /could not be set aside.*volume inspect data/);
+
+  rig.cluster.apply([put('managedVolume', { ...rig.volume(), removed: true })]);
+  assert.notEqual(volumeHold(rig.view, task, N1), null, 'also once the volume is removed');
+  const { removed: _undone, ...volume } = rig.view.get('managedVolume', id) ?? assert.fail();
+  rig.cluster.apply([put('managedVolume', volume)]);
+
+  rig.nodes.before = () => {};
+  await rig.pass(90_000);
+  assert.deepEqual([rig.volume().failures, volumeHold(rig.view, task, N1)], [{}, null]);
 });

@@ -3,11 +3,11 @@ import { deepEqual } from '../../../../base/deep-equal.ts';
 import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { Tables } from '../../../../model/objects.ts';
-import type {
-  ManagedVolume,
-  OperationKind,
-  StandbyCopy,
-  VolumeOperation,
+import {
+  type FailureKind,
+  type ManagedVolume,
+  type StandbyCopy,
+  type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
 import type { VolumeRef } from '../../../../model/volumes/steps.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
@@ -77,7 +77,7 @@ export const MESSAGE_LENGTH_MAX = 1_000;
 
 export function withFailure(
   volume: ManagedVolume,
-  kind: OperationKind,
+  kind: FailureKind,
   message: string,
   at: number,
 ): ManagedVolume {

@@ -59,8 +59,10 @@ export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
   const machines = Object.entries(volume.formerMachines ?? {}).filter(([id]) =>
     formerNodes.includes(id as NodeId),
   );
+  const { cleanup: _past, ...failures } = volume.failures;
   return changeVolume(volume, {
     copies,
+    ...(scratchNodes.length === 0 && { failures }),
     formerNodes,
     ...((volume.scratchNodes ?? scratchNodes[0]) && { scratchNodes }),
     ...(volume.formerMachines && { formerMachines: Object.fromEntries<FormerMachine>(machines) }),
@@ -134,7 +136,9 @@ export function planChoreEnd(
 ): Action[] {
   const next = openOperationOf(view, volume.id);
   const isNeeded = next?.epoch !== undefined && [next.fromNode, next.toNode].includes(nodeId);
+  const { cleanup: _past, ...failures } = volume.failures;
   const actions = changeVolume(volume, {
+    failures,
     formerNodes: volume.formerNodes.filter((id) => id !== nodeId),
     scratchNodes: (volume.scratchNodes ?? []).filter((id) => id !== nodeId || isNeeded),
   });
