@@ -5,11 +5,12 @@
 import { counted } from '../../base/counted.ts';
 import { nextTime, parseCron } from '../../model/cron.ts';
 import { roughDuration } from '../../model/history/event.ts';
-import { isNodeUp, type Service } from '../../model/objects.ts';
+import { type Service } from '../../model/objects.ts';
 import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import type { BackupTarget, ManagedVolume, StandbyCopy } from '../../model/volumes/objects.ts';
 import type { BackupPolicy, CopiesPolicy } from '../../model/volumes/policy.ts';
+import { isLost } from '../planning/orchestrator/node-fit.ts';
 import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
@@ -74,17 +75,18 @@ export function targetRisks({ id, meta, cluster, clusterBackup }: BackupTarget, 
   ];
 }
 
-/** The copies on other nodes that are up, newest first. */
-export function reachableCopies(view: StateView, volume: ManagedVolume): StandbyCopy[] {
-  return copiesOf(view, volume).filter(({ nodeId }) => {
-    const node = view.get('node', nodeId);
-    return node !== undefined && isNodeUp(node);
-  });
+/** The copies that a failover can use, newest first. */
+export function usableCopies(view: StateView, volume: ManagedVolume): StandbyCopy[] {
+  return copiesOf(view, volume).filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
 }
 
-function copiesOf(view: StateView, volume: ManagedVolume): StandbyCopy[] {
+/** Those of its present data, also on nodes that are down. */
+export function copiesOf(view: StateView, volume: ManagedVolume): StandbyCopy[] {
   return volume.copies
-    .filter(({ nodeId }) => nodeId !== volume.nodeId && view.get('node', nodeId) !== undefined)
+    .filter(
+      ({ nodeId, epoch }) =>
+        epoch === volume.epoch && nodeId !== volume.nodeId && view.get('node', nodeId) !== undefined,
+    )
     .sort((a, b) => b.at - a.at);
 }
 
@@ -175,7 +177,7 @@ function copyRisk(
 function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
   const { id, name, hostname, nodeId } = volume;
   const isRemoved = view.get('node', nodeId) === undefined;
-  const [copy] = reachableCopies(view, volume);
+  const [copy] = usableCopies(view, volume);
   const backup = lastGoodBackup(view, id);
   const ways = [
     'bring the machine back',

@@ -4,6 +4,7 @@ import { isRequiredData, localVolumes, volumeName } from '../../../model/placeme
 import type { ClusterNode, Task, VolumeLocation } from '../../../model/objects.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
 import { warningNote } from '../../../model/status/texts.ts';
+import { copiesOf } from '../../state/volume-conditions.ts';
 import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
 import { volumeWarnings } from '../../planning/scheduler/volume-records.ts';
 import type { StateView } from '../../state/view.ts';
@@ -61,7 +62,6 @@ function recoveryOf(
 ): Pick<RemovedNode['volumes'][number], 'recovery'> {
   const volume = managedVolume(view, name, node.id);
   if (volume === undefined) return {};
-  if (volume.copies.some(({ nodeId }) => view.get('node', nodeId) !== undefined))
-    return { recovery: 'failover' };
+  if (copiesOf(view, volume).length > 0) return { recovery: 'failover' };
   return lastGoodBackup(view, volume.id) === undefined ? {} : { recovery: 'restore' };
 }

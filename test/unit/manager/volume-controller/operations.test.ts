@@ -5,6 +5,7 @@ import { mayRead } from '../../../../src/manager/controllers/volumes/core/copies
 import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
 import { recovering } from '../../../../src/manager/planning/replacement/recovery.ts';
 import { openOperations } from '../../../../src/manager/state/managed-volumes.ts';
+import { volumeConditions } from '../../../../src/manager/state/volume-conditions.ts';
 import { volumeHold } from '../../../../src/manager/state/volume-holds.ts';
 import type { TaskId } from '../../../../src/model/ids.ts';
 import type { StepName } from '../../../../src/model/volumes/steps.ts';
@@ -274,6 +275,10 @@ test('a failover needs copies of one capture and of the present epoch', async ()
   assert.match(rig.refusal({ kind: 'failover', name }), /from the same moment/);
   rig.cluster.apply([put('managedVolume', { ...rig.volume(), epoch: rig.volume().epoch + 1 })]);
   assert.match(rig.refusal({ kind: 'failover', name }), /no standby copy/);
+  assert.doesNotMatch(
+    volumeConditions(rig.view, rig.volume(), rig.cluster.nowMs)[0]?.hint ?? assert.fail(),
+    /failover/,
+  );
 });
 
 test('a failover gives way to an owner that returns in time', async () => {

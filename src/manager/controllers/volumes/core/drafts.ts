@@ -20,10 +20,11 @@ import {
   managedVolumesOn,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
+import { usableCopies } from '../../../state/volume-conditions.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
 import { type BackupChoice, findBackup, predecessorsOf } from './lookup.ts';
-import { hostnameOf, nodeRefusal, usableCopies } from './records.ts';
+import { hostnameOf, nodeRefusal } from './records.ts';
 
 export interface Drafting {
   readonly view: StateView;

@@ -10,8 +10,8 @@ import { recordsOn } from '../../../planning/volumes/group.ts';
 import { lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
 import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
+import { usableCopies } from '../../../state/volume-conditions.ts';
 import { recordsAt } from './adoption.ts';
-import { usableCopies } from './records.ts';
 import type { VolumeRequest } from './requests.ts';
 
 /** The delay after a failure. It doubles with each further one. */

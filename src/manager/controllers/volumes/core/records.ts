@@ -6,7 +6,6 @@ import type { Tables } from '../../../../model/objects.ts';
 import {
   type FailureKind,
   type ManagedVolume,
-  type StandbyCopy,
   type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
 import type { VolumeRef } from '../../../../model/volumes/steps.ts';
@@ -63,13 +62,6 @@ export function nodeRefusal(
   return reportedLevel(node) < LEVEL_0_3
     ? `node ${hostname} runs swarmd ${node.description.swarmdVersion}; upgrade it to work on its volumes`
     : null;
-}
-
-/** The copies of its present data that can be reached, newest first. */
-export function usableCopies(view: StateView, volume: ManagedVolume): StandbyCopy[] {
-  return volume.copies
-    .filter(({ epoch, nodeId }) => epoch === volume.epoch && nodeRefusal(view, nodeId) === null)
-    .sort((a, b) => b.at - a.at);
 }
 
 /** A node's text goes into the log of every manager. */

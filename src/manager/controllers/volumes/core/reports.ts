@@ -10,7 +10,7 @@ import { lastGoodBackup, managedVolumesOn } from '../../../state/managed-volumes
 import type { StateView } from '../../../state/view.ts';
 import {
   holding,
-  reachableCopies,
+  usableCopies,
   targetConditions,
   targetRisks,
   volumeConditions,
@@ -25,7 +25,7 @@ export function volumeMetrics(view: StateView, nowMs: number): MetricValues {
     if (volume.removed === true) continue;
     // Nodes can share a host name.
     const labels = [volume.name, volume.hostname, volume.nodeId];
-    const [backup, copy] = [lastGoodBackup(view, volume.id), reachableCopies(view, volume)[0]];
+    const [backup, copy] = [lastGoodBackup(view, volume.id), usableCopies(view, volume)[0]];
     if (backup !== undefined) backups.push([backup.at / 1_000, ...labels]);
     if (copy !== undefined) copies.push([copy.at / 1_000, ...labels]);
     const types = volumeConditions(view, volume, nowMs).map(({ type }) => type);
@@ -79,9 +79,7 @@ export function volumesAtRisk(view: StateView, lost: readonly ClusterNode[], now
     return [...names].sort().map((name): VolumeAtRisk => {
       const volume = managed.find((one) => one.name === name);
       if (volume === undefined) return { name, hostname };
-      const copy = reachableCopies(view, volume).find(
-        ({ nodeId }) => !lost.some((node) => node.id === nodeId),
-      );
+      const copy = usableCopies(view, volume).find(({ nodeId }) => !lost.some((node) => node.id === nodeId));
       const backup = lastGoodBackup(view, volume.id);
       const isDirectory = view.get('backupTarget', backup?.target ?? '')?.url.startsWith('/');
       return compact({
