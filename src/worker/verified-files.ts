@@ -1,7 +1,7 @@
 /** Reads, stores and transfers files that are known by their digests: those of images, and of volumes' repositories. */
 import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
-import { open, rm, statfs } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../base/clock.ts';
@@ -23,14 +23,6 @@ export interface Incoming {
   readonly path: string;
   readonly digest: string;
   readonly bytes: number;
-}
-
-/** Throws RESOURCE_EXHAUSTED unless the disk has room for `bytes`. */
-export async function requireRoom(directory: string, bytes: number, subject: string): Promise<void> {
-  const { bavail, bsize } = await statfs(directory);
-  if (bavail * bsize - bytes >= RESERVED_BYTES) return;
-  const megabytes = Math.ceil((bytes + RESERVED_BYTES) / 1e6);
-  throw new SwarmdError('RESOURCE_EXHAUSTED', `${subject} needs ${megabytes} MB free in ${directory}`);
 }
 
 /**

@@ -7,13 +7,13 @@
  * - No layer is deleted while an image is being written.
  */
 import { hash } from 'node:crypto';
-import { copyFile, link, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { copyFile, link, mkdir, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasCode, ignoreMissing, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import type { ImageReport } from '../../model/images/messages.ts';
 import { hexOf, isDigest } from '../../model/images/reference.ts';
 import type { Platform } from '../../model/objects.ts';
-import { type Incoming, readVerified, receiveFile, requireRoom } from '../verified-files.ts';
+import { type Incoming, readVerified, receiveFile, RESERVED_BYTES } from '../verified-files.ts';
 
 export const CONFIG_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -135,7 +135,10 @@ export class ImageStore {
 
   /** Throws RESOURCE_EXHAUSTED unless the disk has room for `bytes`. */
   async requireRoom(bytes: number): Promise<void> {
-    await requireRoom(this.#directory, bytes, 'the image');
+    const { bavail, bsize } = await statfs(this.#directory);
+    if (bavail * bsize - bytes >= RESERVED_BYTES) return;
+    const megabytes = Math.ceil((bytes + RESERVED_BYTES) / 1e6);
+    throw new SwarmdError('RESOURCE_EXHAUSTED', `the image needs ${megabytes} MB free in ${this.#directory}`);
   }
 
   /** Writes bytes to a temporary file. */

@@ -6,7 +6,7 @@ import { ignoreMissing, SwarmdError } from '../../base/errors.ts';
 import { formatBytes } from '../../model/quantities.ts';
 import { RESERVED_BYTES } from '../verified-files.ts';
 
-export const TOOLS_PATH = '/usr/local/bin:/usr/bin:/bin:/run/current-system/sw/bin';
+export const TOOLS_PATH = '/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin:/run/current-system/sw/bin';
 /** For cleaning up, which an aborted step must still do. */
 export const NEVER: AbortSignal = new AbortController().signal;
 const OUTPUT_MAX = 4_096;

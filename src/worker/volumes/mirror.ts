@@ -15,7 +15,8 @@ import { syncDirectory } from '../../base/durable-files.ts';
 import { hasCode, ignoreMissing, invalidArgument, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { MIRROR_METHOD, type StepProgress, type Steps } from '../../model/volumes/steps.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../rpc/types.ts';
-import { fetchAll, fetchFile, messagesOf, readVerified, requireRoom, sendChunks } from '../verified-files.ts';
+import { fetchAll, fetchFile, messagesOf, readVerified, sendChunks } from '../verified-files.ts';
+import { requireRoom } from './disk.ts';
 import { localSnapshots } from './restic/restic.ts';
 
 /** About this much of what a node already holds is verified again by each pull, chosen at random. */
@@ -162,7 +163,7 @@ export class Mirror {
       if (file.path === 'config' || !(await reuse(file, earlier, incoming, scrubs))) missing.push(file);
     }
     const totalBytes = sumBytes(missing);
-    await requireRoom(incoming, totalBytes, 'the copy');
+    await requireRoom(incoming, totalBytes, 'for the copy');
     let doneBytes = 0;
     const onBytes = (bytes: number): void => {
       if ((doneBytes += bytes) > totalBytes)

@@ -1,4 +1,5 @@
 /** The commands that start and cancel operations on volumes. */
+import { compact } from '../../../base/compact.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import type { VolumeChoice } from '../../../model/api/volumes.ts';
 import type { VolumeOperationView } from '../../../model/volumes/views.ts';
@@ -26,11 +27,6 @@ type Start = (
 /** A script must not take an interrupted backup or move for a finished one. */
 const INTERRUPTED = 130;
 
-/** Without the flags that were not given. */
-function given<T extends object>(values: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
-  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never;
-}
-
 function runOperation(command: SwarmdCommand, run: Run, start: Start): void {
   withNodeFlag(command)
     .flag('-d, --detach', 'do not wait for it to end')
@@ -39,7 +35,7 @@ function runOperation(command: SwarmdCommand, run: Run, start: Start): void {
     withApi(command, run.cli, async (api) => {
       const [{ cli }, flags] = [run, command.opts<Flags>()];
       const { node, dryRun = false, detach = false } = flags;
-      const started = await start(api, { name, dryRun, ...given({ node }) }, flags, args);
+      const started = await start(api, { name, dryRun, ...compact({ node }) }, flags, args);
       printLine(cli, escapeValue(`${dryRun ? 'Would start' : 'Started'} the ${operationTitle(started)}`));
       if (dryRun || detach) {
         for (const note of started.notes) printLine(cli, escapeValue(note));
@@ -62,7 +58,7 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
       'the target (default: that of x-backup)',
     ),
     run,
-    (api, choice, { to }) => api.call('volume.backup', { ...choice, ...given({ target: to }) }),
+    (api, choice, { to }) => api.call('volume.backup', { ...choice, ...compact({ target: to }) }),
   );
   runOperation(sub('verify', "read all data of a volume's backups, to find damage"), run, (api, choice) =>
     api.call('volume.verify', choice),
@@ -77,7 +73,7 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
     if (at !== undefined && backup !== undefined)
       throw new UsageError('give either --at or --backup', fullName(restore));
     const until = at === undefined ? undefined : parseTime(restore, '--at', at, run.cli.clock.nowMs());
-    return api.call('volume.restore', { ...choice, ...given({ until, backup, as, target: from, to }) });
+    return api.call('volume.restore', { ...choice, ...compact({ until, backup, as, target: from, to }) });
   });
   runOperation(
     sub('move', 'move a volume and its tasks to another node').argument('<node>', 'host name or id'),
@@ -90,13 +86,13 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
       'the node of the copy (default: the newest copy)',
     ),
     run,
-    (api, choice, { to }) => api.call('volume.failover', { ...choice, ...given({ to }) }),
+    (api, choice, { to }) => api.call('volume.failover', { ...choice, ...compact({ to }) }),
   );
   const cancel = withNodeFlag(
     sub('cancel', "end a volume's operation; its tasks go on with the data that they had"),
   );
   runForEach(cancel, run, async (api, cli, name) => {
-    const ended = await api.call('volume.cancel', { name, ...given({ node: cancel.opts<Flags>().node }) });
+    const ended = await api.call('volume.cancel', { name, ...compact({ node: cancel.opts<Flags>().node }) });
     printLine(cli, escapeValue(`Cancelled the ${operationTitle(ended)}`));
   });
 }

@@ -15,6 +15,7 @@ import { ProposedState } from '../../admission/proposed-state.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { findNode } from '../../calls/lookup.ts';
+import { put, withNodes } from '../../controllers/volumes/core/records.ts';
 import { holderOf } from '../../planning/scheduler/volume-data.ts';
 import type { Action } from '../../state/actions.ts';
 import { managedVolumesNamed, openOperationOf } from '../../state/managed-volumes.ts';
@@ -53,16 +54,11 @@ function mayMount({ spec, serviceAnnotations }: Task, name: string): boolean {
 
 /** The controller then clears the nodes, and drops the record once no backup needs it. */
 function markRemoved(volume: ManagedVolume): Action {
-  const { nodeId, copies, scratchNodes = [], meta } = volume;
-  const nodes = new Set([...scratchNodes, nodeId, ...copies.map((copy) => copy.nodeId)]);
-  const object: ManagedVolume = {
-    ...volume,
-    removed: true,
-    copies: [],
-    failures: {},
-    scratchNodes: [...nodes],
-  };
-  return { kind: 'update', table: 'managedVolume', object, expect: meta.version };
+  const scratchNodes = withNodes(
+    volume.scratchNodes,
+    ...[volume, ...volume.copies].map(({ nodeId }) => nodeId),
+  );
+  return put('managedVolume', { ...volume, removed: true, copies: [], failures: {}, scratchNodes });
 }
 
 export async function removeVolume(

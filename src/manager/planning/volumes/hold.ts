@@ -135,7 +135,6 @@ export function planVolumeHolds(view: StateView, context: PlanContext): Plan {
 }
 
 export interface StopStatus {
-  readonly isStopped: boolean;
   /** When a fence ends; null if only a change of the state can help. */
   readonly wakeAt: number | null;
   /** '' once they have stopped. */
@@ -167,7 +166,6 @@ export function unfencedNotes(view: StateView, operation: VolumeOperation): stri
 /** Whether nothing writes the volumes of an operation that holds its tasks. */
 export function usersStopped(view: StateView, operation: VolumeOperation, time: PlanTime): StopStatus {
   const waiting = (waitsFor: string, wakeAt: number | null = null): StopStatus => ({
-    isStopped: false,
     wakeAt,
     waitsFor,
     notes: [],
@@ -189,5 +187,5 @@ export function usersStopped(view: StateView, operation: VolumeOperation, time: 
     if (cause === 'policy') return waiting(`${name} has no fence, and may still run on ${where}`);
     notes.add(mayStillRun(view, task));
   }
-  return { isStopped: true, wakeAt: null, waitsFor: '', notes: [...notes] };
+  return { wakeAt: null, waitsFor: '', notes: [...notes] };
 }

@@ -34,7 +34,7 @@ import { parseCron } from '../../cron.ts';
 const kept = integer(0, KEPT_BACKUPS_MAX).optional();
 const duration = z.number().min(0);
 
-export const retentionSchema = object<Retention>({
+const retentionSchema = object<Retention>({
   last: kept,
   hourly: kept,
   daily: kept,

@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { shellQuote } from '../../../base/shell-word.ts';
+import { TOOLS_PATH } from '../disk.ts';
 
 export interface Mount {
   readonly source: string;
@@ -25,7 +26,6 @@ export interface Needs {
   readonly files?: Readonly<Record<string, string>>;
 }
 
-export const TOOLS_PATH = '/usr/sbin:/usr/bin:/sbin:/bin';
 /** The line of output that precedes restic's own. */
 export const CONFINED = 'confined';
 /** The exit codes of checks. */

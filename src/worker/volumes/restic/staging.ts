@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { lstat, lutimes, realpath, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { ignoreMissing } from '../../../base/errors.ts';
-import { TOOLS_PATH } from './confine.ts';
+import { TOOLS_PATH } from '../disk.ts';
 
 /** With more changed files, restic compares the contents of all. */
 export const CHANGES_MAX = 100_000;

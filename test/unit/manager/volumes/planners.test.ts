@@ -104,7 +104,7 @@ class Site extends FakeCluster {
     const state = { phase: 'holding', phaseSince: this.nowMs, error: '', notes: [] } as const;
     const object = { ...what, ...state, fromNode: N3, toNode: N2, capture: DEFAULT_CAPTURE, ...fields };
     this.apply([{ kind: 'create', table: 'volumeOperation', object }]);
-    assert.equal(this.status.isStopped, false, 'the control loop has not confirmed it');
+    assert.notEqual(this.status.waitsFor, '', 'the control loop has not confirmed it');
     this.settle();
   }
 
@@ -218,7 +218,7 @@ test('a budget, a running job and an image that cannot be pulled keep every task
   assert.match(budgeted.status.waitsFor, /disruption budget of service svc/);
   assert.deepEqual(places(budgeted, 'second'), [N3]);
   budgeted.configure(N3, { availability: 'drain', moveVolumes: true, forceDrain: true });
-  assert.ok(budgeted.status.isStopped);
+  assert.equal(budgeted.status.waitsFor, '');
 
   const busy = new Site({ svc: using(['data']), dump: specWith({ mode: job }) });
   busy.hold();
@@ -226,7 +226,7 @@ test('a budget, a running job and an image that cannot be pulled keep every task
   assert.deepEqual(places(busy), [N3]);
   for (const task of busy.tasks('dump')) busy.report(task, 'complete');
   busy.settle();
-  assert.ok(busy.status.isStopped);
+  assert.equal(busy.status.waitsFor, '');
 
   const offline = new Site();
   offline.fate = ({ prepull }) => (prepull ? 'hang' : 'run');

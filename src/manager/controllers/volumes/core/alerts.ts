@@ -8,6 +8,7 @@ import type { Action } from '../../../state/actions.ts';
 import { openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { GRACE_MS_MAX, type Risk, targetRisks, volumeRisks } from '../../../state/volume-conditions.ts';
+import { put } from './records.ts';
 
 /** The others follow in the next round. */
 const ACTIONS_MAX = 200;
@@ -28,16 +29,14 @@ export function planAlerts(view: StateView, nowMs: number): { actions: Action[];
   };
   for (const target of view.all('backupTarget')) {
     const object = noted(target, targetRisks(target, nowMs));
-    if (object !== target)
-      actions.push({ kind: 'update', table: 'backupTarget', object, expect: target.meta.version });
+    if (object !== target) actions.push(put('backupTarget', object));
   }
   for (const volume of view.all('managedVolume')) {
     const object = noted(
       volume,
       volumeRisks(view, volume, nowMs).map((risk) => afterFirstAttempt(view, volume, risk)),
     );
-    if (object !== volume)
-      actions.push({ kind: 'update', table: 'managedVolume', object, expect: volume.meta.version });
+    if (object !== volume) actions.push(put('managedVolume', object));
   }
   return { actions: actions.slice(0, ACTIONS_MAX), wakeAtMs };
 }

@@ -1,6 +1,11 @@
 /** When an operation cannot go on, and the one write that ends it. */
 import { stateSince } from '../../../../model/objects.ts';
-import { holdsTasks, type ManagedVolume, type VolumeOperation } from '../../../../model/volumes/objects.ts';
+import {
+  hasEnded,
+  holdsTasks,
+  type ManagedVolume,
+  type VolumeOperation,
+} from '../../../../model/volumes/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
 import type { Action } from '../../../state/actions.ts';
@@ -171,7 +176,7 @@ const RECENT_MS = 60_000;
 export const OPERATIONS_KEPT = 10;
 
 export function planPruning(view: StateView, nowMs: number): Action[] {
-  const past = [...view.all('volumeOperation')].filter(({ phase }) => phase === 'done' || phase === 'failed');
+  const past = [...view.all('volumeOperation')].filter(hasEnded);
   // Routine operations do not push out those of people.
   const groups = Map.groupBy(
     past,

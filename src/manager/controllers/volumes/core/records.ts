@@ -14,7 +14,7 @@ import type { Action } from '../../../state/actions.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 
-type Table = 'managedVolume' | 'volumeBackup' | 'volumeOperation' | 'node';
+type Table = 'backupTarget' | 'managedVolume' | 'volumeBackup' | 'volumeOperation' | 'node';
 
 /** Creates the object, or replaces the version from which it was derived. */
 export function put<T extends Table>(table: T, object: Tables[T]): Action {
