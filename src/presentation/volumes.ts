@@ -80,6 +80,7 @@ export function statusText(one: NodeVolume): string {
     ...(volume.managed?.some(({ formerNodes }) => formerNodes.includes(one.nodeId)) ? ['not current'] : []),
     ...(volume.keptFrom === undefined ? [] : ['kept data']),
     ...(open === undefined ? [] : [`${open.kind} ${open.phase === 'queued' ? 'queued' : 'running'}`]),
+    ...(managed?.failures.some(({ kind }) => kind === 'cleanup') ? ['cleanup failing'] : []),
     ...(managed?.conditions.map(({ type }) => type) ?? []),
   ].join(', ');
 }

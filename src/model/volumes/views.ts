@@ -3,7 +3,7 @@ import type { VolumeCondition } from '../status/conditions.ts';
 import type {
   Failure,
   ManagedVolume,
-  OperationKind,
+  FailureKind,
   StandbyCopy,
   VolumeBackup,
   VolumeOperation,
@@ -31,8 +31,8 @@ export interface ManagedVolumeView extends Pick<ManagedVolume, 'id' | 'stack' | 
   readonly formerNodes: readonly string[];
   readonly policy?: VolumePolicy;
   readonly conditions: readonly VolumeCondition[];
-  /** For each kind of operation, the last failure since a success. */
-  readonly failures: readonly (Failure & { readonly kind: OperationKind })[];
+  /** For each kind, the last failure since a success. */
+  readonly failures: readonly (Failure & { readonly kind: FailureKind })[];
   /** Newest first, as are the next two. */
   readonly copies: readonly (Pick<StandbyCopy, 'nodeId' | 'at' | 'sizeBytes'> & {
     readonly hostname: string;

@@ -2,7 +2,11 @@
 import type { Authority } from '../../../model/access/caller.ts';
 import type { VolumeView } from '../../../model/resource-api.ts';
 import { keptFrom } from '../../../model/volumes/kept.ts';
-import type { ManagedVolume, OperationKind, VolumeOperation } from '../../../model/volumes/objects.ts';
+import {
+  type FailureKind,
+  type ManagedVolume,
+  type VolumeOperation,
+} from '../../../model/volumes/objects.ts';
 import type { ManagedVolumeView, VolumeOperationView } from '../../../model/volumes/views.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
 import { reachingStack } from '../../admission/volume-access.ts';
@@ -81,7 +85,7 @@ export function managedViews(
       .sort((a, b) => b.meta.version - a.meta.version)
       .map((one) => operationView(view, one));
     const failures = Object.entries(volume.failures).map(([kind, failure]) => ({
-      kind: kind as OperationKind,
+      kind: kind as FailureKind,
       ...failure,
     }));
     const [isRemoved, conditions] = [volume.removed === true, volumeConditions(view, volume, nowMs)];
