@@ -67,8 +67,18 @@ export function shownPayload<T extends Secret | Config>(scope: CallerScope, obje
   return scope.seesValues ? object : { ...object, spec: withheld(object.spec) };
 }
 
+/** What a node reports of a volume may quote a hook's output, a file's name or a target's address. */
+export function reported(scope: CallerScope, text: string): string {
+  return scope.seesValues || text === '' ? text : 'the details need the role deployer';
+}
+
 export function shownNode(scope: CallerScope, node: NodeView): NodeView {
-  if (!scope.isScoped) return node;
+  if (!scope.isScoped) {
+    const volumesLeft = node.volumesLeft?.map((one) =>
+      one.state === 'stuck' ? { ...one, reason: reported(scope, one.reason) } : one,
+    );
+    return volumesLeft === undefined ? node : { ...node, volumesLeft };
+  }
   const { containers: _containers, volumesLeft: _left, ...rest } = node;
   const { goneContainers: _gone, volumes, warnings, ...description } = node.description;
   const used = volumes === undefined ? new Set() : volumesInUse(scope, node);

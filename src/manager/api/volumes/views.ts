@@ -8,6 +8,7 @@ import {
   type VolumeOperation,
 } from '../../../model/volumes/objects.ts';
 import type { ManagedVolumeView, VolumeOperationView } from '../../../model/volumes/views.ts';
+import { reported } from '../../access/shown.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
 import { reachingStack } from '../../admission/volume-access.ts';
 import type { CallerScope } from '../../access/caller-scope.ts';
@@ -109,11 +110,6 @@ export function managedViews(
   });
 }
 
-/** What a node reports may quote a hook's output or a target's address, which viewers do not get. */
-function reported(scope: CallerScope, text: string): string {
-  return scope.seesValues || text === '' ? text : 'the details need the role deployer';
-}
-
 /** Without the names of other stacks' services in its texts. */
 export function redactedOperation(scope: CallerScope, operation: VolumeOperationView): VolumeOperationView {
   const { kind, error, notes, volumes, progress } = operation;
@@ -121,7 +117,7 @@ export function redactedOperation(scope: CallerScope, operation: VolumeOperation
   const texts = {
     ...(progress && { progress }),
     error: reported(scope, error),
-    notes: notes.map((note) => (kind === 'backup' ? reported(scope, note) : note)),
+    notes: notes.map((note) => (kind === 'backup' || kind === 'copy' ? reported(scope, note) : note)),
   };
   return { ...operation, ...scope.redact(texts, isKnown) };
 }

@@ -278,3 +278,17 @@ test("a locked service's data is not restored, copied or mounted as kept data wi
     assert.match(await run(1, line, SHOP), /needs volume=shop_data/);
   await run(0, 'volume backup -d shop_data --to offsite', SHOP);
 });
+
+test("a failed cleanup is listed, and a drained node does not give viewers a move's error", async (t) => {
+  const { run, mount, patch, store } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  const { id, nodeId } = store.all('managedVolume').find(({ name }) => name === 'shop_data');
+  const failure = { at: 0, message: 'cannot read hunter2' };
+  patch('managedVolume', id, { failures: { move: failure, cleanup: failure } });
+  patch('node', nodeId, {
+    spec: { ...store.get('node', nodeId).spec, availability: 'drain', moveVolumes: true },
+  });
+  assert.match(await run(0, 'volume ls'), /shop_data .*cleanup failing/);
+  assert.match(await run(0, 'node inspect vm'), /hunter2/);
+  assert.doesNotMatch(await run(0, 'node inspect vm', VIEWER), /hunter2/);
+});
