@@ -202,3 +202,27 @@ test("a failover starts from the copy, and the returning node's data is set asid
   assert.equal((await readKept(h2, 's_data.kept')).events, 'start start stop start stop');
   await runsOn(h1, 'start start stop start start');
 });
+
+test('a daemon that was killed after pre_backup runs post_backup when it is back', async () => {
+  const app = {
+    image: NODE_IMAGE,
+    entrypoint: ['sleep', '3600'],
+    volumes: ['data:/data'],
+    'x-hooks': {
+      pre_backup: { exec: ['sh', '-c', 'echo pre >>/data/hooks; sleep 3600'] },
+      post_backup: { exec: ['sh', '-c', 'echo post >>/data/hooks'] },
+    },
+    deploy: ON_MANAGER,
+  };
+  await deployStack('k', { services: { app }, volumes: { data: POLICY } });
+  await h1.daemon.waitForRunning('k_app', 1);
+  const ran = (hooks: string): Promise<boolean> =>
+    waitFor('the hooks', async () =>
+      (await h1.host.run(['cat', join(pathOf(h1, 'k_data'), 'hooks')])).startsWith(hooks),
+    );
+  await swarmd('volume', 'backup', '-d', 'k_data');
+  await ran('pre\n');
+  await h1.daemon.kill();
+  await h1.daemon.start('daemon');
+  await ran('pre\npost\n');
+});
