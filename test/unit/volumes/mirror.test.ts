@@ -103,7 +103,7 @@ it('refuses wrong bytes, a path outside the repository, and more than fits', asy
   for (const [path, bytes, message] of [
     [pack('c'), 1, /do not have the digest/],
     [`../${id('c')}`, 1, /invalid list/],
-    [pack('c'), 2 ** 47, /needs \d+ MB free/],
+    [pack('c'), 2 ** 47, /128TiB are needed/],
   ] as const) {
     pair.serve = async (params, stream, context) => {
       const asked = (params as { path?: string }).path;
