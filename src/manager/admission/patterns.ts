@@ -4,6 +4,7 @@ import { cleanPath } from '../../model/access/grant.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { Annotations } from '../../model/spec.ts';
 import { isTemplate } from '../../model/task-template.ts';
+import { keptLineage, mayBeKeptFrom } from '../../model/volumes/kept.ts';
 
 /** The placeholders that a service cannot choose. None expands to a slash or to nothing. */
 const VARYING = new Set(['Service.ID', 'Node.ID', 'Node.Hostname', 'Task.ID', 'Task.Slot', 'Task.Ordinal']);
@@ -40,6 +41,16 @@ export function namePattern(text: string, service: Annotations): string {
   const parts = partsOf(text, service);
   const unknown = parts.indexOf(null);
   return unknown < 0 ? parts.join('') : `${parts.slice(0, unknown).join('')}*`;
+}
+
+/** The pattern of a mount's source, and the volumes whose kept data it may name. */
+export function volumePatterns(source: string, service: Annotations): string[] {
+  const pattern = namePattern(source, service);
+  const [start = ''] = pattern.split('*', 1);
+  // The placeholders of `VARYING` can supply the digits of a time, but not the word before them.
+  const isOpen = start !== pattern && (!start.endsWith('.') || partsOf(source, service).includes(null));
+  const origin = isOpen ? mayBeKeptFrom(start) : null;
+  return [...keptLineage(pattern), ...(origin === null ? [] : keptLineage(origin))];
 }
 
 /** A clean path, or `DIRECTORY/*` if it varies. What is not understood may contain `..`, and so be any path. */

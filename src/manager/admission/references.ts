@@ -7,9 +7,9 @@ import { networkAccess } from './host-access.ts';
 import { volumeNeeds } from './mounts.ts';
 import { foreignName, foreignVolume } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
-import { namePattern, stackOf } from './patterns.ts';
+import { stackOf, volumePatterns } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
-import { keptFrom } from '../../model/volumes/kept.ts';
+import { keptLineage } from '../../model/volumes/kept.ts';
 import { isNamedVolume } from '../../model/workload/volumes.ts';
 import { filesOfRoute } from '../../model/routes/files.ts';
 import { ONE_OFF_LABEL, originOf } from '../../model/stack/one-off.ts';
@@ -26,15 +26,22 @@ function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec)
   ];
 }
 
-/** Applies `needsOf` to every mount of a named volume. Kept data counts as the volume that it was. */
-export function inVolumes(spec: ServiceSpec, needsOf: (volume: string, mount: Mount) => Need[]): Need[] {
+/**
+ * Applies `needsOf` to each volume whose data a mount may reach. For kept data, `original` is the volume that it was,
+ * which decides its owner and its grant.
+ */
+export function inVolumes(
+  spec: ServiceSpec,
+  needsOf: (volume: string, mount: Mount, original: string) => Need[],
+): Need[] {
   return inContainers(spec, ({ mounts }) =>
     below(
       'mounts',
       each(mounts, (mount) => {
         if (!isNamedVolume(mount)) return [];
-        const volume = namePattern(mount.source ?? '', spec);
-        return needsOf(keptFrom(volume) ?? volume, mount);
+        return volumePatterns(mount.source ?? '', spec).flatMap((volume) =>
+          needsOf(volume, mount, keptLineage(volume).at(-1) ?? volume),
+        );
       }),
     ),
   );
@@ -51,7 +58,7 @@ export function indirectAccess(state: ProposedState, spec: ServiceSpec): Need[] 
         : networkAccess(network.spec).filter(({ grant }) => grant?.kind !== 'subnet');
     return needs.map((one) => ({ ...one, setting: '' }));
   });
-  const volumes = inVolumes(spec, (volume, mount) => {
+  const volumes = inVolumes(spec, (volume, mount, original) => {
     const own = new Set(volumeNeeds(mount.volume ?? {}).map(({ grant }) => grant && grantText(grant)));
     const origin = state
       .origins()(volume)
@@ -62,7 +69,7 @@ export function indirectAccess(state: ProposedState, spec: ServiceSpec): Need[] 
       });
     return origin === undefined
       ? []
-      : [{ ...need('volume', volume), why: `${volume} was created with ${origin.access}` }];
+      : [{ ...need('volume', original), why: `${volume} was created with ${origin.access}` }];
   });
   return [...below('task.networks', networks), ...volumes];
 }
@@ -111,10 +118,10 @@ export function foreignReferences(state: ProposedState, spec: ServiceSpec): Need
       ...below('privileges.credentialSpec', object('config', privileges?.credentialSpec?.config ?? '')),
       ...below('labels', label(labels)),
     ]),
-    ...inVolumes(spec, (volume, mount) => {
-      const why = foreignVolume(state, stack, volume);
+    ...inVolumes(spec, (_volume, mount, original) => {
+      const why = foreignVolume(state, stack, original);
       return [
-        ...(why === null ? [] : [{ ...need('volume', volume), why }]),
+        ...(why === null ? [] : [{ ...need('volume', original), why }]),
         ...below('volume.labels', label(mount.volume?.labels)),
       ];
     }),

@@ -90,12 +90,12 @@ export class ServiceNeeds {
       if (network === undefined || ['host', 'null'].includes(network.driver)) return [];
       return beside('network', network.name, state.networkUsers(target), state.networkUsers(target));
     });
-    const volumes = inVolumes(spec, (volume, mount) => {
+    const volumes = inVolumes(spec, (volume, mount, original) => {
       const uses = state.volumeUses()(volume);
       const ways = uses.filter((use) => use.volume === volume && (!writesVolume(mount) || !use.readOnly));
       return beside(
         'volume',
-        volume,
+        original,
         [...uses.map(({ service }) => service), ...this.#anonymousOwners(volume)].values(),
         ways.values().map(({ service }) => service),
       );

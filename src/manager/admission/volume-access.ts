@@ -3,7 +3,7 @@ import { type Authority, type Caller, isInScope } from '../../model/access/calle
 import { defaultContainerSpec, defaultServiceSpec, defaultTaskSpec } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { keptFrom } from '../../model/volumes/kept.ts';
+import { keptLineage } from '../../model/volumes/kept.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { managedVolumesNamed } from '../state/managed-volumes.ts';
 import { foreignVolume } from './names.ts';
@@ -22,7 +22,7 @@ export function reachingStack(
   caller: Authority,
   volume: OwnedVolume,
 ): string | undefined {
-  const [name, { stack }] = [keptFrom(volume.name) ?? volume.name, volume];
+  const [name, { stack }] = [keptLineage(volume.name).at(-1) ?? volume.name, volume];
   if (caller.stacks === null || (stack !== '' && isInScope(caller, stack))) return stack;
   const own = [
     ...[...state.stacks().values()].flat(),
