@@ -4,6 +4,7 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import type { NodeView } from '../../../model/api.ts';
 import { drainHoldsOf, type TaskView } from '../../../model/status/conditions.ts';
 import { isTerminalState, isDesired } from '../../../model/task-state.ts';
+import { KEPT_DATA_NOTE } from '../../../model/volumes/kept.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
@@ -48,6 +49,7 @@ export async function followDrain(
     const holds = drainHoldsOf(tasks);
     const { volumesLeft: groups = [] } = node;
     const lines = [...holds, ...(holds.length === 0 ? [] : [hint]), ...groups.map(groupText)];
+    if (groups.some(({ state }) => state !== 'stuck')) lines.push(KEPT_DATA_NOTE);
     for (const line of lines) {
       if (!printed.has(line)) printError(cli, escapeValue(line));
       printed.add(line);

@@ -1,7 +1,7 @@
 /** Managed volumes and their operations as one caller may see them. */
 import type { Authority } from '../../../model/access/caller.ts';
 import type { VolumeView } from '../../../model/resource-api.ts';
-import { keptFrom } from '../../../model/volumes/kept.ts';
+import { KEPT_DATA_NOTE, keptFrom } from '../../../model/volumes/kept.ts';
 import {
   type FailureKind,
   type ManagedVolume,
@@ -23,6 +23,12 @@ export function operationView(view: StateView, operation: VolumeOperation): Volu
     view.get('node', nodeId)?.description.hostname ??
     (first?.nodeId === nodeId ? first : first?.formerMachines?.[nodeId])?.hostname ??
     nodeId;
+  const keepsData =
+    operation.epoch !== undefined &&
+    !operation.isNew &&
+    !first?.removed &&
+    cause !== 'recovery' &&
+    phase !== 'failed';
   return {
     id,
     kind,
@@ -30,7 +36,7 @@ export function operationView(view: StateView, operation: VolumeOperation): Volu
     phase,
     phaseSince,
     error,
-    notes,
+    notes: keepsData ? [KEPT_DATA_NOTE, ...notes] : notes,
     volumes: volumes.map(({ name }) => name),
     from: hostname(operation.fromNode),
     to: hostname(operation.toNode),
