@@ -1,5 +1,5 @@
 /** Runs a daemon, in the foreground until a signal arrives, or in the background. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -157,8 +157,9 @@ async function runInBackground({ cli, command, options, mode, announce }: Launch
         `a daemon is already running with the data directory ${options.dataDir}`,
       );
     }
+    const earlierBytes = existsSync(logFile) ? statSync(logFile).size : 0;
     const daemon = cli.startBackground(backgroundArgs(command, cli, options), logFile);
-    const info = await waitUntilResponding(cli, api, daemon, logFile, mode);
+    const info = await waitUntilResponding(cli, api, daemon, () => lastLines(logFile, earlierBytes), mode);
     const { nodeId, advertiseAddress: advertised } = info;
     await announce(api, { nodeId, advertised, socketPath: options.socketPath });
     printLine(cli, `swarmd runs in the background (process ${daemon.pid}); its log is ${logFile}`);
@@ -184,7 +185,7 @@ async function waitUntilResponding(
   cli: CliEnv,
   api: ApiConnection,
   daemon: BackgroundDaemon,
-  logFile: string,
+  endOfLog: () => string,
   mode: StartMode,
 ): Promise<{ nodeId: string; advertiseAddress: string }> {
   // The images of a backup may take any time to download.
@@ -194,7 +195,7 @@ async function waitUntilResponding(
     if (ended !== null) {
       throw new SwarmdError(
         'UNAVAILABLE',
-        `the daemon exited with code ${ended}; end of its log:\n${lastLines(logFile)}`,
+        `the daemon exited with code ${ended}; end of its log:\n${endOfLog()}`,
       );
     }
     try {
@@ -208,16 +209,21 @@ async function waitUntilResponding(
     if (cli.clock.monotonicMs() > deadline) {
       throw new SwarmdError(
         'TIMEOUT',
-        `the daemon (process ${daemon.pid}) did not respond within ${START_MS / 1000} s; end of its log:\n${lastLines(logFile)}`,
+        `the daemon (process ${daemon.pid}) did not respond within ${START_MS / 1000} s; end of its log:\n${endOfLog()}`,
       );
     }
     await sleep(cli.clock, POLL_MS, cli.interrupt);
   }
 }
 
-function lastLines(logFile: string): string {
+/** Without what earlier daemons wrote, whose errors may no longer apply. */
+function lastLines(logFile: string, earlierBytes: number): string {
   try {
-    const lines = readFileSync(logFile, 'utf8').trimEnd().split('\n');
+    const log = readFileSync(logFile);
+    const lines = log
+      .toString('utf8', log.length < earlierBytes ? 0 : earlierBytes)
+      .trimEnd()
+      .split('\n');
     return lines.slice(-LOG_LINES_SHOWN).join('\n');
   } catch {
     return `(no log at ${logFile})`;

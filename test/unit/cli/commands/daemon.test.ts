@@ -248,9 +248,10 @@ describe('--detach', () => {
     const cli = new TestCli();
     cli.cwd = temporary(t);
     cli.api.failures.set('info', new SwarmdError('UNAVAILABLE', 'cannot connect'));
+    mkdirSync(join(cli.cwd, 'd'));
+    writeFileSync(join(cli.cwd, 'd', 'swarmd.log'), 'Error: of an earlier start\n');
     cli.startBackground = (_args, logFile) => {
-      mkdirSync(join(cli.cwd, 'd'));
-      writeFileSync(logFile, 'starting\nError: the port is in use\n');
+      writeFileSync(logFile, 'starting\nError: the port is in use\n', { flag: 'a' });
       return { pid: 1, exitCode: () => 1 };
     };
     const { exitCode, stderr } = await cli.run('init', '-d', '--data-dir', 'd');
