@@ -80,6 +80,11 @@ export function openOperationOf(view: StateView, volumeId: string): VolumeOperat
   return operations(view, volumeId)[0];
 }
 
+/** A scheduled backup or copy, which gives way to a person's command. */
+export function isRoutine({ cause, kind }: VolumeOperation): boolean {
+  return cause === 'policy' && kind !== 'failover';
+}
+
 export function openOperations(view: StateView): VolumeOperation[] {
   return operations(view, ANY);
 }

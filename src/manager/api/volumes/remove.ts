@@ -2,12 +2,13 @@
 import { errorMessage, failedPrecondition, type SwarmdError } from '../../../base/errors.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { volumeName } from '../../../model/placement/local-volumes.ts';
+import { localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
 import { parseAnonymous, REMOVE_VOLUME_METHOD } from '../../../model/stack/project.ts';
-import { hasEnded } from '../../../model/task-state.ts';
+import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
+import { hasEnded, isLive, keepsRunning } from '../../../model/task-state.ts';
 import { keptFrom } from '../../../model/volumes/kept.ts';
-import type { ManagedVolume } from '../../../model/volumes/objects.ts';
-import type { Task } from '../../../model/objects.ts';
+import type { ManagedVolume, VolumeOperation } from '../../../model/volumes/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
 import { isNamedVolume } from '../../../model/workload/volumes.ts';
 import { mayOverlap, namePattern } from '../../admission/patterns.ts';
@@ -16,10 +17,13 @@ import { commitLatest } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { findNode } from '../../calls/lookup.ts';
 import { put, withNodes } from '../../controllers/volumes/core/records.ts';
+import { planFailure } from '../../controllers/volumes/core/outcomes.ts';
 import { holderOf } from '../../planning/scheduler/volume-data.ts';
 import type { Action } from '../../state/actions.ts';
-import { managedVolumesNamed, openOperationOf } from '../../state/managed-volumes.ts';
+import { isRoutine, managedVolumesNamed, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
+import { mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { reportsVolume } from '../../state/volume-index.ts';
 
 /** An engine takes long to delete many files. */
 const REMOVAL_TIMEOUT_MS = 10 * 60_000;
@@ -29,27 +33,56 @@ function fits(pattern: string, name: string): boolean {
   return keptFrom(name) === null ? mayOverlap(pattern, name) : pattern === name;
 }
 
-function obstacleOf(view: StateView, name: string, nodeId: NodeId): string | null {
+/** The sources of the task's mounts that may expand to the name, in any slot and on any node. */
+function sourcesFor({ spec, serviceAnnotations }: Task, name: string): string[] {
+  return containersOf(spec)
+    .flatMap(({ mounts }) => mounts.filter(isNamedVolume))
+    .flatMap(({ source = '' }) => (fits(namePattern(source, serviceAnnotations), name) ? source : []));
+}
+
+function mayMount(task: Task, name: string): boolean {
+  const local = localVolumeSources(task.spec);
+  return (
+    mountKeys(task).includes(mountKey(name)) || sourcesFor(task, name).some((one) => !local.includes(one))
+  );
+}
+
+/** Whether each slot of the service has a task that mounts other volumes, or runs on another node's of this name. */
+function doesWithout(view: StateView, service: Service, name: string, nodeId: NodeId): boolean {
+  const { mode } = service.spec;
+  // A service without replicas is stopped, and will need its data again.
+  if (mode.kind !== 'replicated' || mode.replicas === 0) return false;
+  const tasks = [...view.tasksOfService(service.id)].filter(isLive);
+  if (new Set(tasks.map(({ slot }) => slot)).size < mode.replicas) return false;
+  const node = view.get('node', nodeId);
+  const isLocal = node === undefined || reportsVolume(node, name);
+  return tasks.every((task) =>
+    mountKeys(task).includes(mountKey(name))
+      ? isLocal && task.nodeId !== nodeId && keepsRunning(task)
+      : ![task.spec, ...taskSpecsInUse(service)].some((spec) => mayMount({ ...task, spec }, name)),
+  );
+}
+
+function operationsOn(view: StateView, name: string, nodeId: NodeId): VolumeOperation[] {
+  return managedVolumesNamed(view, name)
+    .flatMap(({ id }) => openOperationOf(view, id) ?? [])
+    .filter(({ fromNode, toNode }) => fromNode === nodeId || toNode === nodeId);
+}
+
+/** @param isChosen whether a person named this volume, rather than its stack. */
+function obstacleOf(view: StateView, name: string, nodeId: NodeId, isChosen: boolean): string | null {
   const user = [
     ...new ProposedState(view)
       .volumeUses()(name)
       .filter(({ volume }) => fits(volume, name))
       .map(({ service }) => service),
     view.get('service', parseAnonymous(name)?.serviceId ?? ''),
-  ].find((service) => service?.pendingDelete === false);
+  ].find((one) => one?.pendingDelete === false && !(isChosen && doesWithout(view, one, name, nodeId)));
   if (user !== undefined) return `service ${user.spec.name} mounts it`;
-  const open = managedVolumesNamed(view, name)
-    .map(({ id }) => openOperationOf(view, id))
-    .find((one) => one?.fromNode === nodeId || one?.toNode === nodeId);
+  const open = operationsOn(view, name, nodeId).find((one) => !isRoutine(one));
   return open === undefined
     ? null
     : `its ${open.kind} has not ended; wait, or run "swarmd volume cancel ${name}"`;
-}
-
-function mayMount({ spec, serviceAnnotations }: Task, name: string): boolean {
-  return containersOf(spec)
-    .flatMap(({ mounts }) => mounts.filter(isNamedVolume))
-    .some(({ source = '' }) => fits(namePattern(source, serviceAnnotations), name));
 }
 
 /** The controller then clears the nodes, and drops the record once no backup needs it. */
@@ -75,8 +108,14 @@ export async function removeVolume(
     lost === undefined ? findNode(view, ref) : { id: lost.nodeId, description: lost };
   const refusal = (reason: string): SwarmdError =>
     failedPrecondition(`cannot delete volume ${name} on ${description.hostname}: ${reason}`);
-  const obstacle = obstacleOf(view, name, nodeId);
-  if (obstacle !== null) throw refusal(obstacle);
+  // As failures, they are not repeated at once, on data that is being deleted.
+  const endRoutines = (): Action[] => {
+    const obstacle = obstacleOf(view, name, nodeId, stack === undefined);
+    if (obstacle !== null) throw refusal(obstacle);
+    const fault = { message: `it gave way to the removal of volume ${name}` };
+    return operationsOn(view, name, nodeId).flatMap((one) => planFailure(view, one, fault, context.nowMs()));
+  };
+  await commitLatest(context, endRoutines, signal);
   const records = [...view.all('volume')].filter(
     (one) => volumeName(one) === name && (holderOf(view, one)?.id ?? one.nodeId) === nodeId,
   );

@@ -159,7 +159,8 @@ function anonymousVolumes(
 
 /**
  * Resolves to false while a task's container, which the worker is about to remove, still has the volume.
- * With a `stack`, the volume and such tasks must belong to it.
+ * With a `stack`, the volume and such tasks must belong to it. Without one their service may stay, and with it the
+ * containers of its ended tasks, so those are removed here.
  */
 export async function removeEngineVolume(
   request: EngineRequest,
@@ -178,9 +179,14 @@ export async function removeEngineVolume(
   const other = users.find((one) => !(stack === null ? isTask(one, nodeId) : isTaskOf(one, nodeId, stack)));
   if (other !== undefined) throw failedPrecondition(`container ${nameOf(other)} uses it`);
   const foreign = stack === null ? null : foreignReason(stack, volume);
+  const isHeld = users.some(({ State }) => stack !== null || State !== 'exited');
   // The engine deletes a volume that it named a moment after the container.
-  if (users.length > 0 || (foreign !== null && ANONYMOUS.test(name))) return false;
+  if (isHeld || (foreign !== null && ANONYMOUS.test(name))) return false;
   if (foreign !== null) throw failedPrecondition(foreign);
+  for (const { Id } of users) {
+    // The worker may be removing it too.
+    if ((await request('DELETE', `/containers/${Id}`).catch(() => null)) === null) return false;
+  }
   await request('DELETE', `/volumes/${encodeURIComponent(name)}`);
   return true;
 }

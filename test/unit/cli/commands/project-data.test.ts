@@ -22,6 +22,7 @@ import {
 } from '../../../../src/worker/runtime/docker/inventory.ts';
 import { recordUsedImage, usedImages } from '../../../../src/worker/runtime/docker/used-images.ts';
 import { aCaller } from '../../../support/access/scene.ts';
+import { NODE_LABEL, TASK_LABEL } from '../../../../src/worker/runtime/docker/container-options.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import { aConnection } from '../../../support/fixtures/manager.ts';
@@ -782,4 +783,21 @@ test("up warns when a sidecar's tag starts on an existing volume", async (t) => 
   far.volumes.set('shop_data', OWN);
   assert.match(await run(0, 'compose', 'up', '--no-wait'), /cannot tell which version of y last ran/);
   assert.doesNotMatch(await run(0, 'compose', 'up', '--no-wait'), /cannot tell which version/);
+});
+
+test("the container of an ended task goes with a volume, and a stranger's protects it", async () => {
+  const { volumes, containers, request } = anEngine();
+  const deleted: string[] = [];
+  const recording: EngineRequest = (method, path) => {
+    if (method === 'DELETE') deleted.push(path);
+    return request(method, path);
+  };
+  const remove = (State: string, Labels: object = { [TASK_LABEL]: 't', [NODE_LABEL]: 'n' }) => {
+    containers[0] = { Id: 'c', Names: ['/c'], State, Labels, Mounts: [{ Name: 'data' }] };
+    return removeEngineVolume(recording, 'n', { stack: null, name: 'data' });
+  };
+  volumes.set('data', {});
+  await assert.rejects(remove('exited', {}), /container c uses it/);
+  assert.deepEqual([await remove('running'), await remove('created'), deleted], [false, false, []]);
+  assert.deepEqual([await remove('exited'), deleted], [true, ['/containers/c', '/volumes/data']]);
 });

@@ -86,7 +86,7 @@ async function site(t: TestContext) {
     return result.stdout + result.stderr;
   };
   const mount = async (name: string, volumes: string[], flags = ''): Promise<void> => {
-    const mounts = volumes.map((one) => `--mount src=${one},dst=/${one}`).join(' ');
+    const mounts = volumes.map((one) => `--mount src=${one},dst=/${one.replace(/\W/g, '')}`).join(' ');
     await run(
       0,
       `service create -d --no-resolve-image --name ${name} -l ${STACK_LABEL}=shop ${mounts}${flags} pg`,
@@ -291,4 +291,95 @@ test("a failed cleanup is listed, and a drained node does not give viewers a mov
   assert.match(await run(0, 'volume ls'), /shop_data .*cleanup failing/);
   assert.match(await run(0, 'node inspect vm'), /hunter2/);
   assert.doesNotMatch(await run(0, 'node inspect vm', VIEWER), /hunter2/);
+});
+
+test('no template or repeated suffix reaches kept data that its plain name would not', async (t) => {
+  const { run, mount } = await site(t);
+  const create = (stack: string, source: string) =>
+    `service create -d --no-resolve-image --name ${stack}_x -l ${STACK_LABEL}=${stack} --mount src=${source},dst=/d pg`;
+  const time = '.kept-20260131-120000';
+  await mount('shop_db', ['shop_data', 'shop_eu_data', `shop_old${time}`], ' --cap-add SYS_ADMIN');
+  for (const suffix of [
+    '.kept-20260131-12000{{.Task.Slot}}',
+    '.kept-{{.Task.Slot}}0260131-120000',
+    '.{{.Service.Labels.rest}}',
+    '.ke{{.Service.Labels.rest}}',
+    `${time}{{.Service.Labels.rest}}`,
+    `${time}.kept-{{.Service.Labels.rest}}`,
+    time + time,
+  ]) {
+    assert.match(await run(1, create('shop', `shop_data${suffix}`), SHOP), /needs volume=shop_data \(/);
+    assert.match(
+      await run(1, create('shop_eu', `shop_eu_data${suffix}`), as('deployer', ['shop_eu'])),
+      /another stack has used shop_eu_data\)/,
+    );
+  }
+  assert.match(await run(1, create('shop', `shop_old${time}`), SHOP), /needs volume=shop_old \(/);
+  await run(0, create('shop', 'shop_data.{{.Task.Slot}}'), SHOP);
+});
+
+test('rm ends a scheduled backup, unless it is refused', async (t) => {
+  const { run, mount, store, patch, pathOf } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  await run(0, 'volume backup -d shop_data --to offsite');
+  const [{ id }] = store.all('volumeOperation');
+  patch('volumeOperation', id, { cause: 'policy', phase: 'working' });
+  await run(1, 'volume rm shop_data');
+  assert.equal(store.get('volumeOperation', id).phase, 'working');
+  await run(0, 'service rm shop_db');
+  await run(0, 'volume rm shop_data');
+  assert.match(store.get('volumeOperation', id).error, /gave way to the removal/);
+  assert.equal(existsSync(pathOf('shop_data')), false);
+});
+
+test("rm deletes a former slot's volume, but none that a slot is about to need", async (t) => {
+  const { cli, run, mount, pathOf, describe, nodeId } = await site(t);
+  const local = ['d-1', 'd-2'];
+  for (const name of local) mkdirSync(pathOf(name));
+  describe(nodeId, { volumes: { engineId: '', local, other: [] } });
+  await mount('shop_db', ['d-{{.Task.Slot}}']);
+  await run(0, 'service scale -d shop_db=2');
+  assert.match(await run(1, 'volume rm d-2'), /shop_db mounts it/);
+  cli.node.plan();
+  assert.match(await run(1, 'volume rm d-2'), /shop_db mounts it/);
+  await run(0, 'service scale -d shop_db=1');
+  cli.node.plan();
+  assert.match(await run(1, 'volume rm d-1'), /shop_db mounts it/);
+  await run(0, 'volume rm d-2');
+  await run(0, 'service scale -d shop_db=0');
+  cli.node.plan();
+  assert.match(await run(1, 'volume rm d-1'), /shop_db mounts it/);
+  assert.deepEqual(local.map(pathOf).map(existsSync), [true, false]);
+});
+
+test("rm deletes an unused local volume once the task runs on another node's", async (t) => {
+  const { cli, run, mount, store, pathOf, describe, nodeId } = await site(t);
+  const volumes = { engineId: 'far', local: ['loose'], other: [] };
+  describe('far', { volumes });
+  await mount('shop_db', ['loose'], ' --constraint node.id==far');
+  const remove = 'volume rm loose --node vm';
+  assert.match(await run(1, remove), /shop_db mounts it/);
+  const [{ id, status }] = store.all('task');
+  cli.node.log.apply([
+    { kind: 'report-task', id, nodeId: 'far' as never, status: { ...status, state: 'running' } },
+  ]);
+  assert.match(await run(1, 'volume rm loose --node far'), /shop_db mounts it/);
+  describe(nodeId, { volumes: { engineId: 'vm', local: [], other: ['loose'] } });
+  assert.match(await run(1, remove), /shop_db mounts it/);
+  describe(nodeId, { volumes: { ...volumes, engineId: 'vm' } });
+  await run(0, remove);
+  assert.equal(existsSync(pathOf('loose')), false);
+});
+
+test('the commands that keep data say what deletes it', async (t) => {
+  const { run, mount, loseNode } = await site(t);
+  const note = /docker volume prune --all/;
+  await mount('shop_db', ['shop_data']);
+  assert.match(await run(0, 'volume restore --dry-run shop_data', SHOP), note);
+  assert.match(await run(0, 'volume move --dry-run shop_data far'), note);
+  assert.doesNotMatch(await run(0, 'volume restore --dry-run shop_data --as shop_new'), note);
+  assert.doesNotMatch(await run(0, 'volume backup --dry-run shop_data --to offsite'), note);
+  assert.match(await run(0, 'node update --availability drain --move-volumes vm'), note);
+  loseNode();
+  assert.match(await run(0, 'volume failover -d shop_data'), note);
 });
