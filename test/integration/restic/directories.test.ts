@@ -15,6 +15,7 @@ import { NetworkNamespace } from '../../../src/system/network-namespace.ts';
 import { adoptRepository } from '../../../src/worker/volumes/mirror.ts';
 import { probeRestic } from '../../../src/worker/volumes/restic/probe.ts';
 import { localSnapshots } from '../../../src/worker/volumes/restic/restic.ts';
+import { unlinkShared } from '../../../src/worker/volumes/restic/staging.ts';
 import { startMirrors } from '../../support/fixtures/mirrors.ts';
 import { waitFor } from '../../support/wait.ts';
 import {
@@ -82,6 +83,15 @@ it('updates an earlier restore, also where size and mtime stayed the same', asyn
     assert.ok(statSync(join(staging, 'holes')).blocks < 4096);
     base = snapshot;
   }
+});
+
+it('trusts no name of a hard link, which a live backup may have read at different times', async () => {
+  const staging = join(root, 'linked');
+  sh(root, 'cp -a volume linked; cd linked; echo TWIN >twin; touch -r ../volume/twin twin');
+  await unlinkShared(staging, plain.signal);
+  assert.equal(sh(staging, 'find . -name twin -o -name hard'), '');
+  await restic.restore(local, first.snapshot, staging, { ...plain, base: first.snapshot });
+  assert.deepEqual(contentsOf(staging), contentsOf(volume));
 });
 
 it('restores from a mirror, and goes on capturing into it', async (t) => {

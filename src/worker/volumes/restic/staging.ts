@@ -8,9 +8,12 @@ import { TOOLS_PATH } from '../disk.ts';
 /** With more changed files, restic compares the contents of all. */
 export const CHANGES_MAX = 100_000;
 
-/** Leaves no file with several names, since restic would keep hard links that the snapshot does not have. */
+/**
+ * Deletes files with several names. restic would keep hard links that the snapshot does not have, and it gave all names
+ * the contents of the first, which a live backup read earlier. `sort` delays the deletion, or the last name would stay.
+ */
 export async function unlinkShared(directory: string, signal: AbortSignal): Promise<void> {
-  await runIn(directory, 'find . -type f -links +1 -delete', signal);
+  await runIn(directory, 'find . -type f -links +1 -print0 | sort -z | xargs -0r rm', signal);
 }
 
 /** restic fills the holes of a file that it updates. `%S` is the share of a file that is allocated. */
