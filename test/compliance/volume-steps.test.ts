@@ -192,6 +192,26 @@ test('staging stops before it fills the disk, and gives the space back', async (
   assert.doesNotMatch(await sh('rm $V/filler; ls $V'), /scratch/);
 });
 
+test("a backup prunes the node's repository only when that frees much", async () => {
+  await sh('mkdir target');
+  const remote = {
+    url: `${host.directory}/target`,
+    path: 'plain',
+    password: 'key',
+    credentials: {},
+    mayCreate: true,
+  };
+  const items = [{ volume: ref('plain'), key: 'key', keep: [], remote }];
+  for (const [change, snapshots] of [
+    ['head -c 9M /dev/urandom >plain/large', '1'],
+    ['echo >plain/file', '3'],
+  ] as const) {
+    await sh(change);
+    await step('capture', { items, capture: { mode: 'pause', maxPauseMs: 60_000 }, runsHooks: false });
+    assert.equal(await sh(`ls ${repository('plain')}/snapshots | wc -l`), snapshots);
+  }
+});
+
 test('a damaged repository is rebuilt', async () => {
   await sh(
     `echo kept >plain/file; for index in ${repository('plain')}/index/*; do echo damage >$index; done`,

@@ -104,9 +104,9 @@ export class Capture {
   async #attempt(signal: AbortSignal): Promise<Captured[]> {
     const { restic, onProgress } = this.#context;
     const { mode } = this.#params.capture;
+    const captured: Captured[] = [];
     try {
       if (mode !== 'pause' || !(await this.#fromClones(signal))) await this.#fromOriginals(signal);
-      const captured: Captured[] = [];
       for (const {
         series,
         item: { remote },
@@ -125,22 +125,23 @@ export class Capture {
       return captured;
     } finally {
       // The tasks are down meanwhile. The next capture prunes.
-      if (mode !== 'stop' && !signal.aborted) await this.#prune(signal);
+      if (mode !== 'stop' && !signal.aborted)
+        await this.#prune(captured.length === this.#sources.length, signal);
     }
   }
 
-  async #prune(signal: AbortSignal): Promise<void> {
+  async #prune(hasSucceeded: boolean, signal: AbortSignal): Promise<void> {
     const { root, clock, log } = this.#context;
     for (const { series, name } of this.#parts) {
-      await withinRoom([root], PURPOSE, { clock, signal }, (inner) => series.prune(inner)).catch(
-        (error: unknown) => {
-          if (hasCode(error, 'CORRUPT')) throw error;
-          log.warn("cannot prune the node's repository of a volume", {
-            volume: name,
-            error: errorMessage(error),
-          });
-        },
-      );
+      await withinRoom([root], PURPOSE, { clock, signal }, (inner) =>
+        series.prune(hasSucceeded, inner),
+      ).catch((error: unknown) => {
+        if (hasCode(error, 'CORRUPT')) throw error;
+        log.warn("cannot prune the node's repository of a volume", {
+          volume: name,
+          error: errorMessage(error),
+        });
+      });
     }
   }
 

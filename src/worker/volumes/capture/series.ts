@@ -9,7 +9,7 @@ import type { Clock } from '../../../base/clock.ts';
 import { writeFileAtomically } from '../../../base/durable-files.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { Captured, CaptureItem } from '../../../model/volumes/steps.ts';
-import { runTool } from '../disk.ts';
+import { runTool, usedBytes } from '../disk.ts';
 import { dropCopies, ownRepository } from '../mirror.ts';
 import { localSnapshots, type Restic } from '../restic/restic.ts';
 import type { OnProgress } from '../step-server.ts';
@@ -17,6 +17,8 @@ import { markModified, type Period, timesShowAllChanges } from './changes.ts';
 
 /** How often every file is read, and the node's repository checked. */
 export const FULL_READ_INTERVAL_MS = 7 * 24 * 3_600_000;
+/** A prune costs as much as a small backup, so backups leave up to this many snapshots, or about this share of the bytes. */
+const UNPRUNED_MAX = { snapshots: 10, share: 0.1 };
 const PARENT_FILE = 'parent.json';
 
 interface Parent {
@@ -111,12 +113,16 @@ export class Series {
   }
 
   /** Removes the snapshots of the node's repository that neither a copy nor the next capture needs. */
-  async prune(signal: AbortSignal): Promise<void> {
+  async prune(hasSucceeded: boolean, signal: AbortSignal): Promise<void> {
     if (!this.isLocal) return;
     const kept = [...this.#item.keep, this.#parent?.snapshot];
     const unneeded = (await localSnapshots(this.local.directory)).filter((id) => !kept.includes(id));
-    if (unneeded.length > 0)
-      await this.#context.restic.forget(this.local, unneeded, { prunes: true, isWriter: true, signal });
+    if (unneeded.length === 0) return;
+    if (hasSucceeded && this.#item.remote !== undefined && unneeded.length <= UNPRUNED_MAX.snapshots) {
+      const allBytes = await usedBytes(this.local.directory, signal);
+      if (unneeded.length * this.result.addedBytes < UNPRUNED_MAX.share * allBytes) return;
+    }
+    await this.#context.restic.forget(this.local, unneeded, { prunes: true, isWriter: true, signal });
   }
 
   async #backup(
