@@ -36,6 +36,7 @@ const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
     from: z.object({ nodeId: name, hostname: text, address: text }),
     snapshot,
     keep: snapshots,
+    isUrgent: z.boolean().exactOptional(),
   }),
   stage: z.object({
     volume,

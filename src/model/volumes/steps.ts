@@ -58,6 +58,8 @@ export interface Steps {
     from: { nodeId: string; hostname: string; address: string };
     snapshot: string;
     keep: readonly string[];
+    /** Tasks are stopped meanwhile, so what the node holds already is not read again. */
+    isUrgent?: boolean;
   }>;
   /** Makes a staging directory equal to a snapshot of the node's repository (`key`) or of a target's, verified and synced. */
   stage: Step<{

@@ -133,7 +133,7 @@ export class Mirror {
   }
 
   async #fetch(
-    { volume, snapshot }: Pull,
+    { volume, snapshot, isUrgent }: Pull,
     connection: RpcConnection,
     earlier: readonly string[],
     signal: AbortSignal,
@@ -159,7 +159,7 @@ export class Mirror {
     const missing: RepositoryFile[] = [];
     for (const file of files) {
       signal.throwIfAborted();
-      const scrubs = Math.random() * allBytes < SCRUB_BYTES;
+      const scrubs = !isUrgent && Math.random() * allBytes < SCRUB_BYTES;
       if (file.path === 'config' || !(await reuse(file, earlier, incoming, scrubs))) missing.push(file);
     }
     const totalBytes = sumBytes(missing);

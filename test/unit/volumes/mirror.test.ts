@@ -90,9 +90,11 @@ it('keeps its copy when the source is damaged, has the source start anew, and re
   assert.equal(readdirSync(holder).length, 1);
 });
 
-it('replaces a file that was damaged on its own disk', async (t) => {
+it('replaces a file that was damaged on its own disk, but looks for none while tasks wait', async (t) => {
   const { pair, holder, held } = await start(t);
   writeFileSync(globSync(`${holder}/*/${pack('a')}`).join(), 'x');
+  await pair.pull(id('1'), [], true);
+  assert.deepEqual(held(), ['1 b x']);
   await pair.pull(id('1'));
   assert.deepEqual(held(), ['1 a b']);
 });

@@ -148,6 +148,7 @@ export class Run extends Job {
         from: { nodeId: volume.nodeId, hostname: volume.hostname, address },
         snapshot: capture.snapshot,
         keep: volume.copies.flatMap((copy) => (copy.nodeId === nodeId ? copy.snapshot : [])),
+        isUrgent: holdsTasks(this.operation),
       });
     }
   }

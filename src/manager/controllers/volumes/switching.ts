@@ -12,12 +12,24 @@ import { isLost } from '../../planning/orchestrator/node-fit.ts';
 import { intactText } from './core/drafts.ts';
 import { mayHaveActivated } from './core/outcomes.ts';
 import { hostnameOf, refOf, withNodes } from './core/records.ts';
-import type { Run, Taken } from './run.ts';
+import { itemOf, type Run, type Taken } from './run.ts';
+
+/** What changes during a longer pass is copied by another, and not while the tasks are stopped. */
+const SHORT_PASS_MS = 30_000;
+const LIVE_PASSES_MAX = 3;
 
 export async function move(run: Run): Promise<void> {
   const { view, operation } = run;
+  const { clock } = run.dependencies;
+  let taken: Taken[] = [];
+  // With the staged snapshot, the destination can tell which files have changed.
+  const keepingStaged: typeof itemOf = (volume) => {
+    const item = itemOf(volume);
+    const staged = taken.flatMap((one) => (one.volume.id === volume.id ? one.capture.snapshot : []));
+    return { ...item, keep: [...item.keep, ...staged] };
+  };
   const transfer = async (mode: 'live' | 'stop'): Promise<Taken[]> => {
-    const taken = await run.capture(mode);
+    taken = await run.capture(mode, keepingStaged);
     await run.pull(operation.toNode, taken);
     for (const one of taken) await stage(run, one);
     return taken;
@@ -27,7 +39,11 @@ export async function move(run: Run): Promise<void> {
     throw failedPrecondition('the leader changed just before the switch; move it again');
   if (!holdsTasks(operation)) {
     await checkRoom(run);
-    await transfer('live');
+    for (let pass = 0; pass < LIVE_PASSES_MAX; pass++) {
+      const startMs = clock.monotonicMs();
+      await transfer('live');
+      if (clock.monotonicMs() - startMs < SHORT_PASS_MS) break;
+    }
   }
   using _held = await run.hold();
   await activate(run, await transfer('stop'));

@@ -106,3 +106,29 @@ for (const [title, flow] of Object.entries(flows))
       while (await tryFault(flow, fault, point)) point++;
       assert.ok(point >= 5);
     });
+
+test('a slow move catches up while the task runs, at most twice, and keeps the staged snapshot', async () => {
+  for (const [slowPasses, expected] of [
+    [0, 'live:0 stop:1'],
+    [1, 'live:0 live:1 stop:1'],
+    [4, 'live:0 live:1 live:1 stop:1'],
+  ] as const) {
+    const rig = await VolumeRig.start();
+    const captures: string[] = [];
+    let resume = (): void => {};
+    rig.nodes.after = async (_node, { step, params }) => {
+      if (
+        step === 'capture' &&
+        captures.push(`${params.capture.mode}:${params.items[0]?.keep.length}`) <= slowPasses
+      )
+        await new Promise<void>((resolve) => (resume = resolve));
+    };
+    const id = rig.request({ kind: 'move', name, to: N2 });
+    for (let pass = 0; pass < slowPasses; pass++) {
+      await rig.pass(40_000);
+      resume();
+    }
+    assert.equal((await rig.run(id)).error, '');
+    assert.equal(captures.join(' '), expected);
+  }
+});
