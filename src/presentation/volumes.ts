@@ -81,6 +81,9 @@ export function statusText(one: NodeVolume): string {
     ...(volume.keptFrom === undefined ? [] : ['kept data']),
     ...(open === undefined ? [] : [`${open.kind} ${open.phase === 'queued' ? 'queued' : 'running'}`]),
     ...(managed?.failures.some(({ kind }) => kind === 'cleanup') ? ['cleanup failing'] : []),
+    ...(managed?.failures.some(({ kind }) => kind === 'restore') && !volume.nodeIds.includes(one.nodeId)
+      ? ['restore failed']
+      : []),
     ...(managed?.conditions.map(({ type }) => type) ?? []),
   ].join(', ');
 }

@@ -179,6 +179,7 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
   const isRemoved = view.get('node', nodeId) === undefined;
   const [copy] = usableCopies(view, volume);
   const backup = lastGoodBackup(view, id);
+  const hasFailed = volume.failures.restore !== undefined;
   const ways = [
     'bring the machine back',
     ...(copy ? [`run "swarmd volume failover ${name}" for a copy that is ${ageText(copy.at, nowMs)}`] : []),
@@ -191,8 +192,8 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
     condition: {
       type: 'VolumeLost',
       reason: isRemoved ? 'NodeRemoved' : 'NodeDown',
-      message: `volume ${name} is on ${hostname}, which ${isRemoved ? 'was removed' : 'is down'}`,
-      hint: ways.join(', or '),
+      message: `volume ${name} is on ${hostname}, which ${isRemoved ? 'was removed' : 'is down'}${hasFailed ? ', and its restore failed' : ''}`,
+      hint: (hasFailed ? `"swarmd volume inspect ${name}" shows the error; ` : '') + ways.join(', or '),
     },
   };
 }

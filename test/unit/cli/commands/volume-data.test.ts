@@ -383,3 +383,11 @@ test('the commands that keep data say what deletes it', async (t) => {
   loseNode();
   assert.match(await run(0, 'volume failover -d shop_data'), note);
 });
+
+test('a lost volume is listed with the failure of its restore', async (t) => {
+  const { run, patch } = await site(t);
+  patch('managedVolume', 'shop', { failures: { restore: { at: 0, message: 'no such target' } } });
+  assert.doesNotMatch(await run(0, 'volume ls'), /restore failed/);
+  patch('managedVolume', 'shop', { nodeId: 'removed' });
+  assert.match(await run(0, 'volume ls'), /shop_data .*restore failed/);
+});

@@ -349,3 +349,26 @@ test('outdated data that cannot be set aside is reported, and no task gets it', 
   await rig.pass(90_000);
   assert.deepEqual([rig.volume().failures, volumeHold(rig.view, task, N1)], [{}, null]);
 });
+
+test("a recovery's failed restore is reported, names another target, and gives way to it", async () => {
+  const rig = await VolumeRig.start({ backup: { to: 'offsite' } });
+  const [target = assert.fail()] = rig.view.all('backupTarget');
+  rig.cluster.apply([
+    { kind: 'create', table: 'backupTarget', object: { ...target, id: 'lost', url: '/lost' } },
+  ]);
+  await rig.run({ kind: 'backup', name });
+  rig.write('two');
+  await rig.run({ kind: 'backup', name, target: 'lost' });
+  for (const path of rig.nodes.remotes.keys()) if (path.startsWith('/lost')) rig.nodes.remotes.delete(path);
+  rig.setState(N1, 'down');
+  const recovery = { kind: 'restore', name, cause: 'recovery' } as const;
+  const chosen = { kind: 'restore', name, target: 'offsite', to: N2 } as const;
+  const first = rig.request(recovery);
+  assert.match(rig.refusal(chosen), /in progress/);
+  assert.match((await rig.run(first)).error, /is at lost, and a restore with --from offsite/);
+  const [condition] = volumeConditions(rig.view, rig.volume(), rig.cluster.nowMs);
+  assert.match(`${condition?.message} ${condition?.hint}`, /its restore failed .*volume inspect data/);
+  rig.request(recovery);
+  assert.equal((await rig.run(chosen)).error, '');
+  assert.equal(rig.seen(), 'n2 one one');
+});

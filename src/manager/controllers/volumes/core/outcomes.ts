@@ -9,6 +9,7 @@ import {
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
 import type { Action } from '../../../state/actions.ts';
+import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { displacedTasks, isSuperseded, recordsAt, rejoinedOwner } from './adoption.ts';
 import {
@@ -79,13 +80,26 @@ export interface Fault {
   readonly ownerEpoch?: number | undefined;
 }
 
+/** For a restore that failed while it read its backup. An older one loses more, so a person chooses it. */
+function otherTargetAdvice(view: StateView, { phase, volumes: [first] }: VolumeOperation): string {
+  const tried = view.get('volumeBackup', first?.backupId ?? '');
+  if (tried === undefined || phase !== 'working') return '';
+  const other = backupsOf(view, tried.volumeId).find(
+    ({ target, verified }) => target !== tried.target && !verified?.error,
+  );
+  return other === undefined
+    ? ''
+    : `; that backup is at ${tried.target}, and a restore with --from ${other.target} reads another`;
+}
+
 export function planFailure(
   view: StateView,
   operation: VolumeOperation,
   fault: Fault,
   nowMs: number,
 ): Action[] {
-  const message = fault.message.slice(0, MESSAGE_LENGTH_MAX) || 'unknown error';
+  const advice = fault.isCancelled ? '' : otherTargetAdvice(view, operation);
+  const message = (fault.message.slice(0, MESSAGE_LENGTH_MAX - advice.length) || 'unknown error') + advice;
   // The destination obeys only a later epoch. After a recovery it may have the live data, and must go on refusing.
   const isOvertaken = mayHaveActivated(view, operation) && !fault.isUntouched && !isStale(view, operation);
   const changes = volumesOf(view, operation).flatMap((before) => {

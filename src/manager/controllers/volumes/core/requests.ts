@@ -8,12 +8,12 @@ import type { Random } from '../../../../base/random.ts';
 import { ok, refuse, type Result } from '../../../../base/result.ts';
 import { newId, type NodeId } from '../../../../model/ids.ts';
 import { NEW_META } from '../../../../model/meta.ts';
-import type { ManagedVolume, VolumeOperation } from '../../../../model/volumes/objects.ts';
+import { holdsTasks, type ManagedVolume, type VolumeOperation } from '../../../../model/volumes/objects.ts';
 import { type CapturePolicy, DEFAULT_CAPTURE } from '../../../../model/volumes/policy.ts';
 import { unfencedNotes } from '../../../planning/volumes/hold.ts';
 import type { Action } from '../../../state/actions.ts';
 import { requireLevel } from '../../../state/feature-levels.ts';
-import { backupsOf, openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
+import { backupsOf, isRoutine, openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { nextEpoch } from './adoption.ts';
 import {
@@ -107,12 +107,14 @@ function plan(drafting: Drafting, request: VolumeRequest): PlannedRequest {
   return { operation, actions };
 }
 
-/** The routine operations that end in favour of this request. Any other one refuses it. */
+/** The routine operations and retries that end in favour of this request. Any other one refuses it. */
 function yielding({ view, cause }: Drafting, volumes: readonly ManagedVolume[]): VolumeOperation[] {
-  const open = volumes.flatMap(({ id, name }) => {
+  const open = volumes.flatMap(({ id, name, failures }) => {
     const one = openOperationOf(view, id);
     if (one === undefined) return [];
-    if (one.cause === 'policy' && one.kind !== 'failover' && cause !== 'policy') return one;
+    if (isRoutine(one) && cause !== 'policy') return one;
+    const isRetry = one.cause === 'recovery' && failures.restore !== undefined && !holdsTasks(one);
+    if (isRetry && cause === 'user') return one;
     throw failedPrecondition(
       `a ${one.kind} of volume ${name} is in progress; wait for it, or run "swarmd volume cancel ${name}"`,
     );
