@@ -15,7 +15,7 @@ import type { ClusterNode, Service, Task } from '../objects.ts';
 import { type RolloutVerdict, rolloutVerdict, jobProgress } from './rollout-verdict.ts';
 import { failedTaskIn, isPortWarning, isRouterPortWarning, READ_OUTPUT_HINT } from './texts.ts';
 import { isUpToDate } from '../task-currency.ts';
-import { foundNoNode, isDesired, isTerminalState, isUp, keepsRunning } from '../task-state.ts';
+import { foundNoNode, isDesired, isTerminalState, isUp, keepsRunning, isLive } from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
@@ -348,6 +348,13 @@ function jobHealth(evidence: Evidence): HealthCondition {
     return { type: 'Available', reason: 'Suspended', message: 'is suspended' };
   if (spec.schedule !== undefined && (lastRun === undefined || isOver))
     return { type: 'Available', reason: 'AwaitingSchedule', message: 'is waiting for its next run' };
+  const followsProvider = (task: Task): boolean => isLive(task) && task.origin?.kind === 'provider';
+  if (!isOver && taskCounts.running === 0 && evidence.tasks.some(followsProvider))
+    return {
+      type: 'Progressing',
+      reason: 'Starting',
+      message: 'is starting again with the service that it shares with',
+    };
   return isOver ? COMPLETE : RUNNING;
 }
 

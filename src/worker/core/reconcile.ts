@@ -154,8 +154,8 @@ function applyAssignments(
       local === undefined ? newRecord(task, task.status, draft.nowMs) : reassigned(local, task, draft.nowMs);
     draft.tasks.set(task.id, next);
     if (needsPersisting(local, task)) draft.effects.push({ kind: 'persist', task, status: next.status });
-    // Resend a status that the managers missed while the worker was disconnected.
-    if (local !== undefined && event.complete && differs(next.status, task.status)) {
+    // Resend a status that the managers missed while the worker was disconnected, or lost in a recovery.
+    if (local !== undefined && (event.complete || !local.assigned) && differs(next.status, task.status)) {
       draft.effects.push({ kind: 'report', taskId: task.id, status: next.status });
     }
   }

@@ -66,21 +66,25 @@ export function dataActions({ ledger, machines, call, anyCaller }: Means): DataA
     },
     // Its daemon stays away for a while, and its unfenced tasks write on.
     loseOwner: async () => {
-      const copied = [...(ledger.store?.all('managedVolume') ?? [])].filter(
-        ({ copies }) => copies.length > 0,
-      );
-      const volume = managed(copied.length > 0 ? copied.map(({ id }) => id) : backedUp());
+      const copied = (): string[] =>
+        [...(ledger.store?.all('managedVolume') ?? [])].flatMap(({ id, copies }) =>
+          copies.length > 0 ? id : [],
+        );
+      for (let round = 0; round < 10 && copied().length + backedUp().length === 0; round++)
+        await sleep(2_000);
+      const volume = managed(copied().length > 0 ? copied() : backedUp());
       const host = machines().workers.find(({ nodeId }) => nodeId === volume.node);
-      const keepAway = async (rounds: number): Promise<void> => {
-        for (let round = 0; round < rounds; round++) {
-          host?.crash();
-          await sleep(2_000);
-        }
-      };
-      await keepAway(12);
-      void keepAway(dice.below(40)).then(() => host?.start());
+      if (host === undefined || host.isKeptOff) return;
+      host.isKeptOff = true;
+      host.crash();
+      const isDown = (): boolean => ledger.store?.get('node', volume.node)?.status.state === 'down';
+      for (let round = 0; round < 30 && !isDown(); round++) await sleep(2_000);
+      void sleep(50_000).then(() => {
+        host.isKeptOff = false;
+        host.start();
+      });
       if (ledger.store && policyOf(ledger.store, volume)?.copies?.failover && dice.chance(700)) return;
-      if (dice.chance(300)) await call('volume.restore', volume);
+      if (copied().length === 0 || dice.chance(150)) await call('volume.restore', volume);
       else await relocate('volume.failover', { ...volume, to: maybe(dice, anyNode()) });
     },
   };

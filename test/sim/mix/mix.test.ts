@@ -10,6 +10,8 @@ const SEEDS = [
   9, 41, 80, 83, 93, 107, 138, 139, 160, 161, 163, 173, 176, 177, 178, 192, 199, 202, 205, 207, 209, 211, 223,
   239, 244, 269, 317, 340, 368, 371, 416, 432, 441, 443, 471, 489,
 ];
+/** These operate on volumes. */
+const DATA_SEEDS = [166, 182, 194, 210, 214, 362, 426];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',
@@ -40,12 +42,21 @@ const OCCASIONS = [
   'rejoinedPin',
   'sharedImage',
   'imageCopies',
+  'backup.user',
+  'copy.policy',
+  'move.user',
+  'move.drain',
+  'restore.user',
+  'failover.user',
+  'failover.policy',
+  'holdFailed',
+  'setAside',
 ];
 const options = { mix: true, events: MIX_EVENTS };
 
 test('the promises hold in mixes of settings, actions and faults', async (t) => {
   const counts = new Map(OCCASIONS.map((name) => [name, 0]));
-  for (const seed of SEEDS) {
+  for (const seed of [...SEEDS, ...DATA_SEEDS]) {
     const result = await simulate({ seed, ...options });
     assert.deepEqual(result.problems, [], describeFailure(result, options));
     for (const [name, count] of counts) counts.set(name, count + Number(result.facts[`check.${name}`] ?? 0));

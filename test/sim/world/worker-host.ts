@@ -90,6 +90,8 @@ export class WorkerHost {
   process: Process | null = null;
   /** Its node was removed, so it is never restarted. */
   isRetired = false;
+  /** Nothing restarts it meanwhile. */
+  isKeptOff = false;
   agent: Agent | null = null;
   /** The tasks whose endpoints it last received. */
   endpoints: readonly string[] = [];
@@ -184,7 +186,7 @@ export class WorkerHost {
   }
 
   start(): void {
-    if (this.process !== null || this.isRetired) return;
+    if (this.process !== null || this.isRetired || this.isKeptOff) return;
     const world = this.#world;
     const process = new Process(this.name);
     const isGuarding = this.engine.running().some(({ member }) => member.spec.whenCutOff === 'stop');

@@ -331,3 +331,14 @@ test('a status is urgent if the task is ready or shut down as desired, and the n
   for (const state of ['ready', 'running', 'failed'] as const)
     assert.equal(urgent('running', state), false, state);
 });
+
+test('a task that is assigned again, as after a recovery, reports the status that the managers lack', () => {
+  const task = makeTask();
+  const assignment = { kind: 'assignments', complete: false, put: [task], remove: [] } as const;
+  const first = reconcile(initialWorkerState(), { ...assignment, complete: true }, 0).state;
+  const { state } = reconcile(first, { ...assignment, complete: true, put: [] }, 0);
+  const reported = reconcile(state, assignment, 0).effects.flatMap((one) =>
+    one.kind === 'report' ? one.status.state : [],
+  );
+  assert.deepEqual(reported, ['preparing']);
+});

@@ -31,7 +31,7 @@ import { type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage } from './usage.ts';
 import { holderOf, isDeleted, placedAt, requiredCopies } from './volume-data.ts';
 import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
-import { isOutdatedOn, managedFor } from '../../state/volume-holds.ts';
+import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import { holdsTasks } from '../../../model/volumes/objects.ts';
 
@@ -158,7 +158,11 @@ function bindRequired(search: Search, records: readonly VolumeLocation[]): Volum
   const nodes = new Set(holders.length === 1 && loss === undefined ? holders : []);
   const binding = { names: [...new Set(records.map(volumeName))], holders, nodes, untilMs: null };
   // Giving up data is no advice for a node that is merely full.
-  if (loss === undefined && [...nodes].some(({ takesTasks }) => takesTasks)) return binding;
+  if (
+    loss === undefined &&
+    [...nodes].some(({ takesTasks, node }) => takesTasks || mayReturnTo(search.view, search.task, node))
+  )
+    return binding;
   return { ...binding, reason: loss ?? `${describeWait(binding)}; ${abandonAdvice(binding.names)}` };
 }
 
