@@ -160,7 +160,11 @@ function isLaterNode(view: StateView, record: VolumeLocation, node: ClusterNode)
 
 /** The node that now has `node`'s volume: the same machine after it rejoined, or else `node` itself. */
 export function currentHolder(view: StateView, node: ClusterNode, name: string): ClusterNode {
-  if (isNodeUp(node)) return node;
+  return isNodeUp(node) ? node : latestHolder(view, node, name);
+}
+
+/** Like {@link currentHolder}, also before the leader has noticed that `node` left. */
+export function latestHolder(view: StateView, node: ClusterNode, name: string): ClusterNode {
   const successors = view
     .derived(volumeIndex)
     .reporters.get(name)

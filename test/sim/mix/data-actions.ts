@@ -3,7 +3,7 @@ import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../src/model/api.ts';
 import type { Machines } from '../faults/membership.ts';
 import type { Ledger } from './ledger.ts';
-import { maybe, type Patch } from './recipe.ts';
+import type { Patch } from './recipe.ts';
 import { TARGET } from './service-settings.ts';
 import { policyOf } from '../../../src/manager/state/managed-volumes.ts';
 
@@ -85,7 +85,7 @@ export function dataActions({ ledger, machines, call, anyCaller }: Means): DataA
       });
       if (ledger.store && policyOf(ledger.store, volume)?.copies?.failover && dice.chance(700)) return;
       if (copied().length === 0 || dice.chance(150)) await call('volume.restore', volume);
-      else await relocate('volume.failover', { ...volume, to: maybe(dice, anyNode()) });
+      else await relocate('volume.failover', { ...volume, to: dice.chance(150) ? anyNode() : undefined });
     },
   };
 }

@@ -13,6 +13,7 @@ import { isOutdatedOn, mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { newTask } from '../replacement/task-factory.ts';
 import { holderOf, locatesData, ownerOf } from '../scheduler/volume-data.ts';
 import { Groups } from '../sharing/groups.ts';
+import { nodesOfMachine, reportsVolume } from '../../state/volume-index.ts';
 
 /** A slot that has data on the node, or shares with one that has. It may have no task now. */
 export interface VolumeUser {
@@ -35,7 +36,13 @@ interface LinkedUser extends VolumeUser {
 
 /** The location records of the node's machine, with those of abandoned data. */
 export function recordsOn(view: StateView, nodeId: NodeId): VolumeLocation[] {
-  return [...view.all('volume')].filter((one) => one.nodeId === nodeId || holderOf(view, one)?.id === nodeId);
+  const node = view.get('node', nodeId);
+  const hasIt = (one: VolumeLocation): boolean => node !== undefined && reportsVolume(node, volumeName(one));
+  return [...view.all('volume')].filter(
+    (one) =>
+      one.nodeId === nodeId ||
+      (holderOf(view, one) !== undefined && nodesOfMachine(view, one).includes(nodeId) && hasIt(one)),
+  );
 }
 
 /** The local volumes that have data on the node, sorted. */

@@ -30,6 +30,7 @@ import { goneAt } from '../replacement/claims.ts';
 import { displaceTasks, type Replacement } from '../replacement/replace.ts';
 import { destinationRefusal } from './destination.ts';
 import { volumeGroup } from './group.ts';
+import { latestHolder } from '../../state/volume-index.ts';
 
 function keysOf({ volumes }: VolumeOperation): string[] {
   return volumes.map(({ name }) => mountKey(name));
@@ -64,6 +65,21 @@ export function relocationRefusal(view: StateView, operation: VolumeOperation): 
   const { id, kind, fromNode, toNode } = operation;
   if (fromNode === toNode) return null;
   const names = operation.volumes.map(({ name }) => name);
+  const source = view.get('node', fromNode);
+  // Its records may have followed the machine, and would then stay with the outdated data.
+  const rejoined =
+    source &&
+    names
+      .map((name) => latestHolder(view, source, name))
+      .find(
+        (one) =>
+          one !== source &&
+          (isLost(source) || one.status.address === source.status.address) &&
+          one.id !== toNode &&
+          one.description.volumes?.engineId === source.description.volumes?.engineId,
+      );
+  if (rejoined !== undefined)
+    return `node ${rejoined.description.hostname} has joined again; repeat the ${kind}`;
   const group = volumeGroup(view, names, fromNode);
   const added = kind === 'move' ? group.names.find((name) => !names.includes(name)) : undefined;
   if (added !== undefined) return `its tasks now also use volume ${added}; move it again`;

@@ -361,6 +361,26 @@ test("a project's pins follow, and no earlier spec pulls them back", () => {
   assert.equal(current(site).id, id);
 });
 
+test('a move takes the records of a machine that has rejoined, and ends if it joins once more', () => {
+  const site = new Site();
+  const rejoin = (id: string): void => {
+    site.advance(1_000);
+    site.addNode(id, { description: { ...site.node(N3).description, volumes: listing(['data']) } });
+    site.change('node', id, { status: { ...site.node(N3).status, state: 'ready' } });
+  };
+  site.scale(0);
+  site.settle();
+  site.setNode(N3, 'down');
+  rejoin('n4');
+  site.manage('data', { nodeId: 'n4' as NodeId });
+  site.hold({ fromNode: 'n4' as NodeId });
+  assert.equal(relocationRefusal(site.store, site.operation), null);
+  rejoin('n5');
+  assert.match(relocationRefusal(site.store, site.operation) ?? '', /joined again/);
+  site.finish();
+  assert.equal(site.store.get('volume', 'data/svc/1')?.nodeId, N2);
+});
+
 test('anonymous volumes move, whatever the nodes still report', () => {
   const name = 'swarmd-anonymous-svc-1-0a';
   const site = new Site({ svc: { labels } });

@@ -56,10 +56,11 @@ export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
     copies.length + scratchNodes.length + backupsOf(view, volume.id).length === 0
   )
     return [remove('managedVolume', volume)];
-  const machines = Object.entries(volume.formerMachines ?? {}).filter(([id]) =>
-    formerNodes.includes(id as NodeId),
-  );
   const { cleanup: _past, ...failures } = volume.failures;
+  // The machine may leave and join once more before its data is set aside.
+  const machines = Object.entries(volume.formerMachines ?? {})
+    .map(([id, machine]) => [successorOf(view, volume, id as NodeId)?.id ?? id, machine] as const)
+    .filter(([id]) => formerNodes.includes(id as NodeId));
   return changeVolume(volume, {
     copies,
     ...(scratchNodes.length === 0 && { failures }),
@@ -89,6 +90,7 @@ function successorOf(view: StateView, volume: ManagedVolume, id: NodeId): Cluste
     ...[...view.all('node')].filter(
       (node) =>
         machine !== undefined &&
+        node.meta.createdAt > (former?.meta.createdAt ?? -Infinity) &&
         node.meta.createdAt >= machine.lostAt &&
         isKnownAs(node, machine.hostname, reportsVolume(node, volume.name) ? machine.engineId : ''),
     ),
