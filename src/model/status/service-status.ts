@@ -15,6 +15,8 @@ export interface UpdateStatus {
   readonly message: string;
   /** The number of slots to update when the update began: the denominator of the failure ratio. */
   readonly slots?: number;
+  /** What protection of volumes an automatic rollback has ended. */
+  readonly warnings?: readonly string[];
 }
 
 /** Whether an update or a rollback is in progress, and not paused. */

@@ -167,6 +167,17 @@ export function failedTaskIn(message: string): string | null {
   return / of task (\S+)$/.exec(splitUpdateWait(message)[0])?.[1] ?? null;
 }
 
+const ROLLBACK_WARNING = '; warning: ';
+
+/** The message of an automatic rollback, with what no command was there to warn of. */
+export function withRollbackWarnings(message: string, warnings: readonly string[] = []): string {
+  return [message, ...warnings].join(ROLLBACK_WARNING);
+}
+
+export function splitRollbackWarnings(text: string): string[] {
+  return text.split(ROLLBACK_WARNING);
+}
+
 const UPDATE_WAIT = ', waiting: ';
 
 /** An update's message with the reason why it waits, or without a former one. */

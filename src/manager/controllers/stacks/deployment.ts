@@ -53,6 +53,8 @@ import {
 } from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { retriedServices } from './retries.ts';
+import { withRollbackWarnings } from '../../../model/status/texts.ts';
+import { policyWarnings } from '../../planning/forecast/policy-warnings.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -135,6 +137,14 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...hostnameWarnings(view, [...written.values()]),
     ],
   };
+  const { failure } = request;
+  const recorded =
+    failure === undefined
+      ? request
+      : {
+          ...request,
+          failure: withRollbackWarnings(failure, policyWarnings(view, [...written.values()], plan.removed)),
+        };
   const changes = (): Action[] => objectActions(view, request, plan, { networks, written, pruned });
   return {
     plan: described,
@@ -148,7 +158,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     }),
     objectActions: () => [...changes(), ...retries],
     actions: () =>
-      withRenewals(view, request, plan, withRevisions(context, request, plan, pruned, changes()), retries),
+      withRenewals(view, request, plan, withRevisions(context, recorded, plan, pruned, changes()), retries),
   };
 }
 

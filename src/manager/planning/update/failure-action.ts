@@ -9,6 +9,7 @@ import type { UpdateProgress } from './progress.ts';
 import { automaticRollback } from './start.ts';
 import type { StateView } from '../../state/view.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
+import { policyWarnings } from '../forecast/policy-warnings.ts';
 
 /** `rolledBack` if its spec passes the checks. Otherwise the update pauses with `status`, and says why. */
 export function rollBackOrPause(
@@ -19,7 +20,10 @@ export function rollBackOrPause(
 ): Service {
   const restored = withRestorableRoutes(view, service, rolledBack);
   const refusal = automaticRefusal(view, service, restored);
-  if (refusal === null) return restored;
+  if (refusal === null) {
+    const [warnings, { updateStatus = status }] = [policyWarnings(view, [restored], []), restored];
+    return warnings.length === 0 ? restored : { ...restored, updateStatus: { ...updateStatus, warnings } };
+  }
   const message = `cannot roll back (${refusal}): ${status.message}`;
   return { ...service, updateStatus: { ...status, state: 'paused', message } };
 }

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { policyOf } from '../../../../src/manager/state/managed-volumes.ts';
 import { composePath } from '../../../../src/presentation/stack-changes.ts';
 import { clusterWithTarget, withVolume } from '../../../support/fixtures/backed-up-stack.ts';
+import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
 
 const BACKUP = 'x-backup: { to: offsite, schedule: "@daily" }';
 const SINGLE = 'driver: rclone, x-single-writer: true';
@@ -162,3 +163,25 @@ test('the single writer changes only once the former one has stopped, or under i
   await cluster.run(3);
   assert.deepEqual(states(), ['running']);
 });
+
+for (const isAtomic of [false, true])
+  test(`the automatic rollback of a ${isAtomic ? 'stack' : 'service'} says what it ends, in its status and its alert`, async () => {
+    const cluster = await running('');
+    await cluster.elect();
+    const { log, store } = cluster;
+    const [{ onApplied }, alerts] = [log, [] as string[]];
+    log.onApplied = (changes) => {
+      for (const { alert, message } of deriveEvents(store, changes, { index: store.index, at: log.nowMs }))
+        if (alert === 'update-failed') alerts.push(message);
+      onApplied?.(changes);
+    };
+    const update = `update_config: { failure_action: ${isAtomic ? 'pause' : 'rollback'} }`;
+    const failing = withVolume(BACKUP, `db: { image: crash, volumes: [data:/data], deploy: { ${update} } }`);
+    await cluster.apply(failing, isAtomic ? { atomicTimeoutMs: 20_000 } : {});
+    await cluster.run(30);
+    const { atomic } = await cluster.call('stack.inspect', { stack: 'shop' });
+    const { conditions } = await cluster.call('service.inspect', { ref: 'shop_db' });
+    const status = atomic ?? conditions?.find(({ type }) => type === 'UpdateInterrupted');
+    for (const text of [status?.message ?? '', alerts.join()])
+      assert.ok(text.includes(`; warning: ${ENDED}`), text);
+  });

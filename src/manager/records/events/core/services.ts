@@ -9,6 +9,7 @@ import { brief, deploymentCause, emit, type Entry, stackOf, type Subject } from 
 import { specChanges } from './spec-changes.ts';
 import { endCause, nodeNameOf, slotNameOf } from './task-causes.ts';
 import { canariesText, canaryCount } from '../../../../model/canary/status.ts';
+import { withRollbackWarnings } from '../../../../model/status/texts.ts';
 
 /** One change of a service that exists before and after it. */
 interface Step {
@@ -70,7 +71,8 @@ function specEvents(step: Step): void {
       cause: failure ?? deployment,
       alert: failure && ('update-failed' as const),
     };
-    emit(entry, subject, 'rollback-started', `${name} rolling back${what}`, details);
+    const text = withRollbackWarnings(`${name} rolling back${what}`, after.updateStatus?.warnings);
+    emit(entry, subject, 'rollback-started', text, details);
   } else if (changes.length > 0) {
     const isNewImage = after.autoUpdateStatus?.last?.at !== before.autoUpdateStatus?.last?.at;
     const isAutomatic = isNewImage && after.autoUpdateStatus?.last !== undefined;

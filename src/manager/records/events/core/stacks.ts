@@ -4,6 +4,7 @@ import { chain } from '../../../../model/history/event.ts';
 import type { Config, Network, Secret } from '../../../../model/objects.ts';
 import type { Stack } from '../../../../model/stack/objects.ts';
 import { brief, deploymentCause, emit, type Entry, stackOf, type Subject } from './entry.ts';
+import { splitRollbackWarnings, withRollbackWarnings } from '../../../../model/status/texts.ts';
 
 export function stackEvents(entry: Entry, before: Stack | null, after: Stack | null): void {
   const name = (after ?? before)?.id ?? '';
@@ -16,10 +17,14 @@ export function stackEvents(entry: Entry, before: Stack | null, after: Stack | n
     const deployment = `stack ${name} revision ${atomic.revision}`;
     if (atomic.state === 'succeeded')
       return emit(entry, subject, 'succeeded', `${deployment} is up`, { attributes });
-    const failure = `${deployment} failed: ${brief(atomic.message)}`;
+    const [reason, ...warnings] = splitRollbackWarnings(atomic.message).map((part) => brief(part));
+    const failure = `${deployment} failed: ${reason}`;
     const outcome = atomic.previous === 0 ? 'services removed' : `rolled back to revision ${atomic.previous}`;
     const text = atomic.state === 'rolled-back' ? chain(failure, outcome) : failure;
-    return emit(entry, subject, atomic.state, text, { attributes, alert: 'update-failed' });
+    return emit(entry, subject, atomic.state, withRollbackWarnings(text, warnings), {
+      attributes,
+      alert: 'update-failed',
+    });
   }
   if (after.revision === before?.revision) return;
   const { cause, note = '' } = entry.view.get('revision', `${name}/${after.revision}`) ?? {};
