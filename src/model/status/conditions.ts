@@ -267,3 +267,7 @@ export function drainHoldsOf(tasks: readonly TaskView[]): string[] {
   const holds = tasks.flatMap(conditionsOf).filter(({ reason }) => reason === 'DisruptionBudget');
   return [...new Set(holds.map(({ message }) => message))];
 }
+
+export function isVolumeCondition(condition: { readonly type: string }): condition is VolumeCondition {
+  return ['BackupOverdue', 'CopyStale', 'VolumeLost'].includes(condition.type);
+}

@@ -1,14 +1,28 @@
 /** The summary of a service. */
 import type { ScaledView } from '../api.ts';
 import { type Service, STACK_LABEL, type Task } from '../objects.ts';
-import type { ServiceSummary } from './api.ts';
+import { isVolumeCondition, type VolumeCondition } from '../status/conditions.ts';
+import type { Problem, ServiceSummary } from './api.ts';
 import { serviceHealth } from './service-health.ts';
 import { portsText, serviceWorkOf } from './texts.ts';
+
+/** A service can have a volume for each slot. */
+const RISKS_MAX = 3;
+
+function riskProblem({ message, hint }: VolumeCondition): Problem {
+  return { severity: 'troubled', what: 'has data at risk', why: message, help: hint };
+}
 
 /** `tasks` are all tasks of the service. */
 export function serviceSummary(service: ScaledView, tasks: readonly Task[], nowMs: number): ServiceSummary {
   const { id, spec, specVersion, taskCounts, selection } = service;
-  const { severity, reason, state, problem } = serviceHealth(service, tasks, nowMs);
+  const health = serviceHealth(service, tasks, nowMs);
+  const risks = service.conditions?.filter(isVolumeCondition).slice(0, RISKS_MAX) ?? [];
+  const [risk] = health.severity === 'fine' || health.severity === 'notice' ? risks : [];
+  const { severity, reason, state } =
+    risk === undefined
+      ? health
+      : ({ severity: 'troubled', reason: risk.type, state: 'data at risk' } as const);
   return {
     id,
     name: spec.name,
@@ -19,7 +33,7 @@ export function serviceSummary(service: ScaledView, tasks: readonly Task[], nowM
     severity,
     reason,
     state,
-    problems: problem === null ? [] : [problem],
+    problems: [...(health.problem === null ? [] : [health.problem]), ...risks.map(riskProblem)],
     running: selection?.ready ?? taskCounts.running,
     desired: selection?.selected ?? taskCounts.desired,
     completed: taskCounts.completed,

@@ -61,3 +61,8 @@ export function artifactName({ source }: Artifact): string {
 export function unpacksByName(artifact: Artifact): boolean {
   return artifact.unpack === true && /\.(?:zip|bz2|tbz2?|xz|txz)$/i.test(artifactName(artifact));
 }
+
+/** Whether these options of the local driver make a directory of the host the volume. */
+export function bindsDirectory({ device = '', o = '' }: Readonly<Record<string, string>> = {}): boolean {
+  return device.startsWith('/') && o.split(',').some((one) => /^r?bind$/.test(one));
+}

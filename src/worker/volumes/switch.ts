@@ -151,7 +151,9 @@ export class VolumeSwitch {
     if (found === null) return null;
     const reason = found.unmovable ?? otherOwner(found, volume);
     if (reason === null && found.directory !== null) return { ...found, directory: found.directory };
-    throw failedPrecondition(`the data of volume ${volume.name} cannot be replaced on this node: ${reason}`);
+    throw failedPrecondition(
+      `the data of volume ${volume.name} cannot be replaced on this node: ${reason}; "swarmd volume restore --as" reads a backup into a new volume`,
+    );
   }
 
   async #findUnused(volume: VolumeRef, signal: AbortSignal): Promise<ReadableVolume | null> {

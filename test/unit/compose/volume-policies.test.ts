@@ -61,6 +61,12 @@ test('a mistyped or misplaced key, and the volume of an inactive profile, get a 
   );
 });
 
+const BIND = 'driver_opts: { type: none, o: bind, device: /srv }';
+
+test('a volume that binds a directory can have backups', () => {
+  assert.doesNotThrow(() => stack(`${BIND}, ${BACKUP}`));
+});
+
 const refused: [error: RegExp, volume: string, services?: string][] = [
   [/:2.*x-backup needs the name of a backup target/, 'x-backup: { schedule: "@daily" }'],
   [/:2.*x-backup: .*hour/, 'x-backup: { to: a, schedule: "0 25 * * *" }'],
@@ -79,7 +85,8 @@ const refused: [error: RegExp, volume: string, services?: string][] = [
     'db: { image: db, volumes: [data:/data], x-hooks: { post_backup: { sleep: 1s } } }',
   ],
   [/has a driver or device/, `driver: rclone, ${BACKUP}`],
-  [/only plain local volumes/, `driver_opts: { type: none, o: bind, device: /srv }, ${BACKUP}`],
+  [/only plain local volumes/, `driver_opts: { type: ext4, device: /dev/sdb }, ${BACKUP}`],
+  [/binds a directory of its node/, `${BIND}, x-copies: {}`],
   [/another name on each node/, `name: "d-{{.Node.ID}}", ${BACKUP}`],
   [/volumes.data: no service mounts it/, BACKUP, 'db: { image: db }'],
   [/another declaration of shop_data/, `${BACKUP} }, other: { name: shop_data, x-backup: { to: b }`],

@@ -8,9 +8,11 @@ import {
   type Task,
 } from '../../../model/objects.ts';
 import { isLive, isServing } from '../../../model/task-state.ts';
+import type { ManagedVolume } from '../../../model/volumes/objects.ts';
 import type { Change } from '../../state/actions.ts';
 import { selectorsOfSpec, selectorsOfTask } from '../../state/selector-index.ts';
 import type { StateView } from '../../state/view.ts';
+import { volumeIndex } from '../../state/volume-index.ts';
 
 /** These decide which names a confined caller may read in a message. */
 const NAMING_TABLES: ReadonlySet<TableName> = new Set(['network', 'secret', 'config', 'stack', 'grant']);
@@ -50,6 +52,7 @@ export class Affected {
     for (const { table, id, before, after } of changes) {
       if (table === 'task') this.#task(before, after);
       else if (table === 'service') this.#service(before, after);
+      else if (table === 'managedVolume') this.#volume(before, after);
       else if (table === 'node') {
         this.nodes.add(id);
         this.hasNodeChanged ||= !deepEqual(standingOf(before), standingOf(after));
@@ -88,6 +91,15 @@ export class Affected {
       this.tasks.add(task.id);
       if (hasMoved && task.nodeId !== '') this.nodes.add(task.nodeId);
       for (const { id } of selectorsOfTask(view, task)) this.services.add(id);
+    }
+  }
+
+  /** The leader notes when a condition begins or ends, also if only time has passed. */
+  #volume(before: ManagedVolume | null, after: ManagedVolume | null): void {
+    if (deepEqual(before?.alerted, after?.alerted)) return;
+    for (const { user } of this.#view.derived(volumeIndex).records((after ?? before)?.name ?? '')) {
+      const service = this.#view.byName('service', user?.service ?? '');
+      if (service !== undefined) this.services.add(service.id);
     }
   }
 

@@ -2,7 +2,7 @@
 import type { AutoscaleView } from '../../../model/api.ts';
 import type { NodeId, ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { withConditions } from '../../../model/status/conditions.ts';
+import { isVolumeCondition, withConditions } from '../../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../../model/status/dependency-conditions.ts';
 import { nextHealthChangeMs } from '../../../model/status/service-conditions.ts';
 import type {
@@ -22,6 +22,9 @@ import { shownWarnings } from '../../access/shown.ts';
 import { nodeView } from '../../calls/views/nodes.ts';
 import type { StateView } from '../../state/view.ts';
 import { healthViewOf } from '../../calls/views/services.ts';
+
+/** How long a row that states the age of a backup or copy is kept. */
+const AGES_MS = 10_000;
 
 /** The autoscaler's measurements, by service id. */
 export type Measurements = Readonly<Record<string, AutoscaleView>>;
@@ -116,7 +119,10 @@ export class Rows {
     const autoscaling = service.spec.autoscale && this.#source.measurements()[service.id];
     return {
       row: serviceSummary(autoscaling === undefined ? viewed : { ...viewed, autoscaling }, tasks, nowMs),
-      expiresAtMs: nextHealthChangeMs(service, tasks, nowMs),
+      expiresAtMs: Math.min(
+        nextHealthChangeMs(service, tasks, nowMs),
+        viewed.conditions?.some(isVolumeCondition) ? nowMs + AGES_MS : Infinity,
+      ),
       followsNodes: viewed.selection !== undefined || viewed.runsOnce === true,
     };
   }

@@ -30,6 +30,7 @@ import {
 import { isFenced } from '../../workload/exclusivity.ts';
 import { timeZoneProblem } from '../schedule.ts';
 import { parseCron } from '../../cron.ts';
+import { bindsDirectory } from '../../workload/volumes.ts';
 
 const kept = integer(0, KEPT_BACKUPS_MAX).optional();
 const duration = z.number().min(0);
@@ -112,7 +113,10 @@ function mountProblem(spec: ServiceSpec, policy: VolumePolicy): string | null {
   )
     return 'has another name on each node or in each task, so it cannot have a policy';
   if (protectsData(policy) || policy.capture !== undefined) {
-    if (!volumes.every((one) => isLocalStorage(one) && one.driverOptions?.['device'] === undefined))
+    const unbound = volumes.filter(({ driverOptions }) => !bindsDirectory(driverOptions));
+    if (policy.copies !== undefined && unbound.length < volumes.length)
+      return 'binds a directory of its node, so no other node could take a copy over; use a backup';
+    if (!volumes.every(isLocalStorage) || unbound.some((one) => one.driverOptions?.['device'] !== undefined))
       return 'has a driver or device of its own, and only plain local volumes are backed up or copied';
   }
   if (policy.copies !== undefined && spec.mode.kind.startsWith('global'))

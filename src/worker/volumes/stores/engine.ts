@@ -22,6 +22,7 @@ import { DockerVolumes, type EngineVolume, SCRATCH_VOLUME_PREFIX } from '../../r
 import { isWithin } from '../../runtime/process/sandbox/hidden-paths.ts';
 import { isEmpty, NEVER, removeTree } from '../disk.ts';
 import type { StoredVolume, VolumeStore, VolumeUser } from './types.ts';
+import { bindsDirectory } from '../../../model/workload/volumes.ts';
 
 interface Container {
   readonly Id: string;
@@ -34,11 +35,11 @@ const titleOf = ({ Names, Id }: Container): string => `container ${Names[0]?.sli
 
 async function stored(volume: EngineVolume, isOnThisMachine: boolean): Promise<StoredVolume> {
   const { Name: name, Driver, Mountpoint = '' } = volume;
-  const { device = '', o = '' } = volume.Options ?? {};
+  const { device = '' } = volume.Options ?? {};
   const base = { name, labels: volume.Labels ?? {} };
   const unreadable = (unmovable: string): StoredVolume => ({ ...base, directory: null, unmovable });
   if (Driver !== 'local') return unreadable(`the plugin ${Driver} keeps its data`);
-  const isBind = isAbsolute(device) && o.split(',').some((one) => /^r?bind$/.test(one));
+  const isBind = bindsDirectory(volume.Options ?? {});
   if (device !== '' && !isBind) return unreadable('its driver options mount another file system');
   const isVisible = await access(dirname(Mountpoint)).then(
     () => isOnThisMachine,

@@ -17,6 +17,8 @@ import { aNode } from '../../../support/fixtures/builders.ts';
 import { recordingLogger } from '../../../support/fixtures/manager.ts';
 import { isRecorded } from '../../../../src/manager/records/history/recorded-tables.ts';
 import { withAudit } from '../../../../src/manager/records/audit/changes.ts';
+import { Affected } from '../../../../src/manager/records/summary/affected.ts';
+import { serviceSummary } from '../../../../src/model/summary/service.ts';
 
 const [N1, N2] = ['n1' as NodeId, 'n2' as NodeId];
 const HOURLY = 'x-backup: { to: offsite, schedule: "@hourly" }';
@@ -237,4 +239,23 @@ test("a target's credentials reach no read, event, audit record or history", asy
   ];
   assert.doesNotMatch(JSON.stringify([audit, events, reads]), /sesame/);
   assert.equal(isRecorded({ table: 'backupTarget', id: 'offsite', before, after }), false);
+});
+
+test("a service's row in the dashboard follows the conditions of its volume", async (t) => {
+  const { cluster, pass, backUp } = await setUp(t, HOURLY);
+  const row = async () => serviceSummary(await cluster.call('service.inspect', { ref: 'shop_db' }), [], 0);
+  const before = cluster.store.get('managedVolume', 'v') ?? null;
+  await pass(120);
+  const { id, severity, problems } = await row();
+  assert.deepEqual(
+    [severity, ...problems.map(({ why }) => why)],
+    ['troubled', 'volume shop_data on one has no good backup at offsite'],
+  );
+  const after = cluster.store.get('managedVolume', 'v') ?? null;
+  assert.deepEqual(
+    [...new Affected(cluster.store, [{ table: 'managedVolume', id: 'v', before, after }]).services],
+    [id],
+  );
+  backUp('b');
+  assert.equal((await row()).severity, 'fine');
 });

@@ -83,9 +83,9 @@ function Service({
       <Findings nodes={NO_NODES} services={services} />
       {service?.conditions?.map(
         ({ type, message }) =>
-          ['RouteUnavailable', 'PortUnavailable', 'BackupOverdue', 'CopyStale', 'VolumeLost'].includes(
-            type,
-          ) && <Notice severity="troubled" title={sentence(message)} />,
+          ['RouteUnavailable', 'PortUnavailable'].includes(type) && (
+            <Notice severity="troubled" title={sentence(message)} />
+          ),
       )}
       {service !== undefined && <Update service={service} tasks={tasks.data} />}
       <Tabs
