@@ -100,6 +100,25 @@ after(async () => {
   bed.remove();
 });
 
+test('a capture tells an emptied volume, and one that was created again', async () => {
+  const following = async (script: string) => {
+    await sh(script);
+    const items = [{ volume: ref('again'), key: 'key', keep: [] }];
+    const { captured } = await step('capture', {
+      items,
+      capture: { mode: 'pause', maxPauseMs: 60_000 },
+      runsHooks: false,
+    });
+    return captured[0] ?? assert.fail();
+  };
+  const fill = 'docker volume create again; mkdir $V/again/_data/d; echo x >$V/again/_data/d/file';
+  const first = await following(fill);
+  const emptied = await following('rm $V/again/_data/d/file');
+  assert.deepEqual([first.sizeBytes, emptied.sizeBytes, emptied.createdAt], [2, 0, first.createdAt]);
+  assert.notEqual((await following(`docker volume rm again; ${fill}`)).createdAt, first.createdAt);
+  await sh('docker volume rm again');
+});
+
 test('a clone misses no change that keeps size and mtime, and what a user paused stays paused', async () => {
   await sh(`docker pause idle; cd $V/db/_data; echo old >file; touch -d 2020-01-01 file; ln file hard; ln -s /etc soft
     truncate -s 64M holes; chown 70:71 . file; chmod 750 .`);

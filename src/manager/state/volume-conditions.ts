@@ -9,7 +9,7 @@ import { type Service } from '../../model/objects.ts';
 import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import type { BackupTarget, ManagedVolume, StandbyCopy } from '../../model/volumes/objects.ts';
-import type { BackupPolicy, CopiesPolicy } from '../../model/volumes/policy.ts';
+import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/volumes/policy.ts';
 import { isLost } from '../planning/orchestrator/node-fit.ts';
 import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
@@ -57,6 +57,8 @@ export function volumeRisks(view: StateView, volume: ManagedVolume, nowMs: numbe
   const node = view.get('node', volume.nodeId);
   if (node === undefined || node.status.state === 'down')
     return isWanted(view, volume) ? [lossOf(view, volume, nowMs)] : [];
+  const condition = contentLoss(view, volume);
+  if (condition !== undefined) return [{ fromMs: -Infinity, condition }];
   const { backup, copies } = policyOf(view, volume) ?? {};
   return [
     ...(backup === undefined ? [] : backupRisks(view, volume, backup, nowMs)),
@@ -172,6 +174,31 @@ function copyRisk(
       hint: `each copy needs another node that could run the tasks; "swarmd volume inspect ${name}" shows the last error`,
     },
   };
+}
+
+/** Without a policy, nothing is displaced. */
+export function contentLoss(view: StateView, volume: ManagedVolume): VolumeCondition | undefined {
+  const { id, name, hostname, content } = volume;
+  const policy = content?.loss && policyOf(view, volume);
+  if (content?.loss === undefined || policy === undefined || !protectsData(policy)) return undefined;
+  const what = content.loss === 'Emptied' ? 'found empty' : 'deleted and created again';
+  const ways = [
+    ...(copiesOf(view, volume).length > 0 ? [`"swarmd volume failover ${name}" for its last copy`] : []),
+    ...(lastGoodBackup(view, id) ? [`"swarmd volume restore ${name}" for its last backup`] : []),
+    `"swarmd volume accept ${name}" to go on with what it has now`,
+  ];
+  return {
+    type: 'VolumeLost',
+    reason: content.loss,
+    message: `volume ${name} on ${hostname} was ${what}, so its backups and copies are suspended`,
+    hint: `run ${ways.join(', or ')}`,
+  };
+}
+
+/** Why the volumes must not be backed up, copied or moved; null if they may. */
+export function captureRefusal(view: StateView, volumes: readonly ManagedVolume[]): string | null {
+  const [loss] = volumes.flatMap((one) => contentLoss(view, one) ?? []);
+  return loss === undefined ? null : `${loss.message}; ${loss.hint}`;
 }
 
 function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {

@@ -52,6 +52,7 @@ export const volumeContracts = {
 
   ...about('volumeOperation', {
     'volume.backup': operation<{ target?: string }>('deployer'),
+    'volume.accept': operation<unknown>('deployer'),
     'volume.verify': operation<unknown>('deployer'),
     'volume.restore': operation<{
       until?: number;

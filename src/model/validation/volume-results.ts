@@ -11,7 +11,13 @@ const progress = z.object({ activity: z.string(), doneBytes: size, totalBytes: s
 const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
   capture: z.object({
     captured: z.array(
-      z.object({ snapshot, sizeBytes: size, addedBytes: size, labels: z.record(z.string(), z.string()) }),
+      z.object({
+        snapshot,
+        sizeBytes: size,
+        addedBytes: size,
+        createdAt: z.string().max(64),
+        labels: z.record(z.string(), z.string()),
+      }),
     ),
     pausedMs: size,
     warnings: texts,

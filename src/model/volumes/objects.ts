@@ -106,6 +106,13 @@ export interface ManagedVolume {
   readonly displacedTasks?: readonly string[];
   /** Its data was deleted or given up. Later data of that name is another volume, which cannot displace its backups. */
   readonly removed?: true;
+  /** What its last capture found. `createdAt` is its directory's, or '' after swarmd has replaced that. */
+  readonly content?: {
+    readonly createdAt: string;
+    readonly hasData: boolean;
+    /** A later capture found this instead, and was not recorded. A person decides how it goes on. */
+    readonly loss?: 'Emptied' | 'Recreated';
+  };
   /** The cluster came back from a backup, and this data has yet to. */
   readonly awaitsRecovery?: true;
   /** Its earlier owners, and when the last task before the last change of its data was created. */

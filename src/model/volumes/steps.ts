@@ -38,6 +38,8 @@ export interface Captured {
   readonly snapshot: string;
   readonly sizeBytes: number;
   readonly addedBytes: number;
+  /** The birth time of the volume's directory, as text to compare; '' if the file system keeps none. */
+  readonly createdAt: string;
   /** Those that the volume has now. */
   readonly labels: Labels;
 }

@@ -159,6 +159,7 @@ function methodParams({
     'volume.list': { name: null },
     'volume.measure': { name: null },
     'volume.backup': { name: `${stack}_data` },
+    'volume.accept': { name: `${stack}_data` },
     'volume.verify': { name: `${stack}_data` },
     'volume.restore': { name: `${stack}_data` },
     'volume.move': { name: `${stack}_data`, to: ref },

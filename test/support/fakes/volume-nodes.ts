@@ -20,6 +20,8 @@ export class FakeDisk<T> {
   readonly staged = new Map<string, { readonly snapshot: string; readonly content: T }>();
   readonly activated = new Map<string, { readonly epoch: number; readonly keptAs: readonly string[] }>();
   readonly epochs = new Map<string, number>();
+  /** Of every volume's directory. */
+  createdAt = '1';
   freeBytes = 1e12;
 }
 
@@ -108,7 +110,14 @@ export class FakeVolumeNodes<T = string> {
           const { name, labels } = item.volume;
           if (capture.mode === 'stop') requireUnused(item.volume);
           const snapshot = save(item, found(disk.volumes.get(name), `volume ${name}`));
-          return { snapshot, sizeBytes: SIZE_BYTES, addedBytes: SIZE_BYTES, labels };
+          const sizeBytes = disk.volumes.get(name) === '' ? 0 : SIZE_BYTES;
+          return {
+            snapshot,
+            sizeBytes,
+            addedBytes: sizeBytes,
+            labels,
+            createdAt: `${disk.createdAt} ${disk.activated.get(item.volume.id)?.epoch}`,
+          };
         });
         return { captured, pausedMs: 0, warnings: [] };
       },

@@ -88,6 +88,11 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
     run,
     (api, choice, { to }) => api.call('volume.failover', { ...choice, ...compact({ to }) }),
   );
+  runOperation(
+    sub('accept', 'resume the backups and copies of a volume that was emptied or created again'),
+    run,
+    (api, choice) => api.call('volume.accept', choice),
+  );
   const cancel = withNodeFlag(
     sub('cancel', "end a volume's operation; its tasks go on with the data that they had"),
   );

@@ -101,6 +101,7 @@ function readOperation({ view, caller, volumeProgress }: NodeApiContext, ref: st
 
 export const operationHandlers = {
   'volume.backup': handlerOf<ApiParams<'volume.backup'>>((params) => ({ ...params, kind: 'backup' })),
+  'volume.accept': handlerOf((params) => ({ ...params, kind: 'accept' })),
   'volume.verify': handlerOf((params) => ({ ...params, kind: 'verify' })),
   'volume.cancel': handlerOf((params) => ({ ...params, kind: 'cancel' })),
   'volume.restore': handlerOf<ApiParams<'volume.restore'>>(({ until, backup, to, ...params }, view) => ({

@@ -19,6 +19,8 @@ import {
   usersStopped,
 } from '../../planning/volumes/hold.ts';
 import type { StateView } from '../../state/view.ts';
+import { captureRefusal } from '../../state/volume-conditions.ts';
+import { contentAfter } from './core/content.ts';
 import { planSuccess, withNotes } from './core/outcomes.ts';
 import { changeVolume, put, refOf, volumesOf } from './core/records.ts';
 import { Job, type VolumeDependencies } from './job.ts';
@@ -128,12 +130,29 @@ export class Run extends Job {
       const one = captured[index];
       if (one === undefined) throw new SwarmdError('CORRUPT', `volume ${volume.name} was not captured`);
       const { labels, snapshot, sizeBytes } = one;
-      return { volume: { ...volume, labels }, capture: { snapshot, sizeBytes, at, operationId } };
+      return {
+        volume: { ...volume, labels, content: contentAfter(this.view, volume, one) },
+        capture: { snapshot, sizeBytes, at, operationId },
+      };
     });
-    await this.change(({ id, labels }) => ({
-      labels: taken.find(({ volume }) => volume.id === id)?.volume.labels ?? labels,
-    }));
-    return taken;
+    await this.change((stored) => {
+      const { labels, content } = taken.find(({ volume }) => volume.id === stored.id)?.volume ?? stored;
+      return { ...(content?.loss === undefined && { labels }), ...(content && { content }) };
+    });
+    const refusal = captureRefusal(this.view, this.volumes);
+    if (refusal === null) return taken;
+    // A restore with restic alone would take them for the latest backups.
+    for (const one of taken) {
+      const { volume, remote } = item(one.volume);
+      if (remote === undefined) continue;
+      await this.step(fromNode, 'forget', {
+        volume,
+        remote,
+        snapshots: [one.capture.snapshot],
+        isWriter: true,
+      }).catch(() => this.note(`snapshot ${one.capture.snapshot} is left at the target`));
+    }
+    throw failedPrecondition(refusal);
   }
 
   /** Has a node mirror the owner's repositories. The copies that it holds stay whole meanwhile. */

@@ -91,7 +91,7 @@ export async function failOver(run: Run): Promise<void> {
   const isOwnerLost = (): boolean => isLost(view.get('node', fromNode));
   const back = `node ${hostnameOf(view, fromNode)} is back, and its data is newer than the copy`;
   if (isOwnerLost() || operation.cause === 'policy') run.guard(() => (isOwnerLost() ? null : back));
-  else {
+  else if (!run.volumes.some(({ content }) => content?.loss)) {
     const [first] = run.volumes;
     const { volumes } = await run.measure(fromNode);
     if (first !== undefined && volumes.length >= operation.volumes.length)

@@ -26,6 +26,11 @@ function operationShapes(once: z.ZodType<string | null>) {
       summary: 'Starts a backup of a volume.',
       parameters: { ...choice, target: optional('The backup target, if not that of its policy.') },
     },
+    'volume.accept': {
+      summary:
+        'Resumes the backups and copies of a volume that was emptied or created again, and starts one.',
+      parameters: choice,
+    },
     'volume.verify': { summary: "Starts reading all data of a volume's backups.", parameters: choice },
     'volume.restore': {
       summary: 'Starts restoring a backup. The data that it replaces is kept under another name.',

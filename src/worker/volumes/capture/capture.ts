@@ -118,9 +118,15 @@ export class Capture {
           const options = { mayCreate: remote.mayCreate, isWriter: true, signal, onProgress };
           snapshot = await restic.copy(series.local, remote, snapshot, options);
         }
-        // restic counts holes, which need no room in a restore.
-        const sizeBytes = Math.min(series.result.sizeBytes, await usedBytes(directory, signal));
-        captured.push({ ...series.result, snapshot, sizeBytes, labels });
+        // restic counts holes, which need no room in a restore. Only a snapshot without data has the size 0.
+        const sizeBytes = Math.min(series.result.sizeBytes, (await usedBytes(directory, signal)) || 1);
+        captured.push({
+          ...series.result,
+          snapshot,
+          sizeBytes,
+          labels,
+          createdAt: await birthTime(directory, signal),
+        });
       }
       return captured;
     } finally {
@@ -295,6 +301,12 @@ export class Capture {
       for (const taskId of begun) this.#warnings.push(...(await runHooks(taskId, 'postBackup', NEVER)));
     }
   }
+}
+
+/** Inode numbers are reused at once, and Node reports the ctime where it cannot read this. */
+async function birthTime(directory: string, signal: AbortSignal): Promise<string> {
+  const time = (await runTool(['stat', '-c', '%.9W', directory], signal)).trim();
+  return Number(time) > 0 ? time : '';
 }
 
 async function hasReflinks(directory: string): Promise<boolean> {

@@ -38,7 +38,7 @@ export class Series {
   /** The node's repository, whether or not this series is in it. */
   readonly local: { readonly directory: string; readonly password: string };
   /** The last snapshot, with the bytes that all passes added. */
-  result: Omit<Captured, 'labels'> = { snapshot: '', sizeBytes: 0, addedBytes: 0 };
+  result: Omit<Captured, 'labels' | 'createdAt'> = { snapshot: '', sizeBytes: 0, addedBytes: 0 };
   readonly isLocal: boolean;
   readonly #item: CaptureItem;
   readonly #directory: string;

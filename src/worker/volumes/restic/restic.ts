@@ -156,7 +156,7 @@ export class Restic {
     repository: Repository,
     directory: string,
     options: BackupOptions,
-  ): Promise<Omit<Captured, 'labels'>> {
+  ): Promise<Omit<Captured, 'labels' | 'createdAt'>> {
     const { parent, ignoresInodes, readsAll, isLive, tags = [] } = options;
     const args = ['backup', '/data', '--json', '--host=swarmd', ...tags.map((tag) => `--tag=${tag}`)];
     if (ignoresInodes) args.push('--ignore-inode');

@@ -135,7 +135,8 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   const { view, volume, nowMs } = drafting;
   const { name } = volume;
   const owner = view.get('node', volume.nodeId);
-  if (owner !== undefined && !isLost(owner) && (reportsVolume(owner, name) || runningUser(view, volume)))
+  const isUp = owner !== undefined && !isLost(owner);
+  if (isUp && !volume.content?.loss && (reportsVolume(owner, name) || runningUser(view, volume)))
     reject(intactText(volume));
   const volumes = groupOf(drafting);
   const reachable = usableCopies(view, volume).filter(({ nodeId }) => nodeId === (to ?? nodeId));
@@ -186,7 +187,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   const isOwnerLost = isLost(view.get('node', volume.nodeId));
   const [copy] = usableCopies(view, volume);
   const isChosen = cause !== 'user' || (choice.at ?? choice.backupId) !== undefined;
-  if (isOwnerLost && !isChosen && copy !== undefined && copy.at > backup.at)
+  if ((isOwnerLost || volume.content?.loss) && !isChosen && copy !== undefined && copy.at > backup.at)
     reject(
       `the standby copy on node ${hostnameOf(view, copy.nodeId)} is newer than the last backup, and a restore discards it; run "swarmd volume failover ${volume.name}", or add --backup ${backup.id.slice(0, 12)}`,
     );

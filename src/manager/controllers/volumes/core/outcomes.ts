@@ -113,7 +113,12 @@ export function planFailure(
     if (fault.isUntouched)
       volume = { ...volume, formerNodes: volume.formerNodes.filter((id) => id !== operation.toNode) };
     if ((fault.ownerEpoch ?? 0) > volume.epoch)
-      volume = { ...volume, epoch: fault.ownerEpoch ?? 0, formerNodes: [] };
+      volume = {
+        ...volume,
+        epoch: fault.ownerEpoch ?? 0,
+        formerNodes: [],
+        ...(volume.content && { content: { ...volume.content, createdAt: '' } }),
+      };
     return changeVolume(before, volume);
   });
   return [put('volumeOperation', ended(operation, message, nowMs)), ...changes];
@@ -173,9 +178,12 @@ function settled(
   const copies = after.copies.map((one) =>
     one.epoch === before.epoch && one.at <= (used?.at ?? Infinity) ? { ...one, epoch: after.epoch } : one,
   );
+  const source =
+    used ?? view.get('volumeBackup', operation.volumes.find(({ id }) => id === after.id)?.backupId ?? '');
   return {
     ...volume,
     copies,
+    content: { createdAt: '', hasData: source ? source.sizeBytes > 0 : before.content?.hasData === true },
     failures,
     displacedTasks: displacedTasks(view, [before, after]),
     scratchNodes: withNodes(after.scratchNodes, ...before.copies.map(({ nodeId }) => nodeId)),

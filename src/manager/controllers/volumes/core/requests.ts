@@ -15,7 +15,9 @@ import type { Action } from '../../../state/actions.ts';
 import { requireLevel } from '../../../state/feature-levels.ts';
 import { backupsOf, isRoutine, openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
+import { captureRefusal, contentLoss } from '../../../state/volume-conditions.ts';
 import { nextEpoch } from './adoption.ts';
+import { accepted } from './content.ts';
 import {
   type Draft,
   type Drafting,
@@ -33,7 +35,7 @@ import { put, withNodes } from './records.ts';
 
 export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
     | { readonly kind: 'backup'; readonly target?: string | undefined }
-    | { readonly kind: 'copy' | 'verify' | 'cancel' }
+    | { readonly kind: 'copy' | 'verify' | 'cancel' | 'accept' }
     | { readonly kind: 'move'; readonly to: NodeId }
     | ({ readonly kind: 'failover' } & FailoverChoice)
     | ({ readonly kind: 'restore' } & RestoreChoice)
@@ -64,10 +66,12 @@ export function planRequest(
 function plan(drafting: Drafting, request: VolumeRequest): PlannedRequest {
   if (request.kind === 'cancel') return cancel(drafting);
   const { view, volume, cause, nowMs, random } = drafting;
-  const { kind } = request;
+  const kind = request.kind === 'accept' ? routineOf(drafting) : request.kind;
   // An operation under way explains more than the refusals that it causes.
   if (request.kind !== 'restore' || request.as === undefined) yielding(drafting, [volume]);
   const { volumes, backupIds, toNode, ...details } = draft(drafting, request);
+  const refusal = ['backup', 'copy', 'move'].includes(kind) ? captureRefusal(view, volumes) : null;
+  if (refusal !== null) throw failedPrecondition(refusal);
   const fromNode = volumes[0]?.nodeId ?? volume.nodeId;
   const drafted: VolumeOperation = {
     id: newId(random),
@@ -147,11 +151,33 @@ function draft(drafting: Drafting, request: VolumeRequest): Draft {
     return { volumes: [volume] };
   }
   requireData(drafting);
+  if (request.kind === 'accept') return draftAcceptance(drafting);
   if (request.kind === 'backup') return draftBackup(drafting, request.target);
   if (policyOf(view, volume)?.copies === undefined)
     throw failedPrecondition(`volume ${volume.name} has no x-copies`);
   // A task can fail over only with all of its volumes.
   return { volumes: groupOf(drafting) };
+}
+
+function routineOf({ view, volume }: Drafting): 'backup' | 'copy' {
+  return policyOf(view, volume)?.backup === undefined ? 'copy' : 'backup';
+}
+
+function draftAcceptance(drafting: Drafting): Draft {
+  const { view, volume } = drafting;
+  if (contentLoss(view, volume) === undefined)
+    throw failedPrecondition(
+      `volume ${volume.name} was not found emptied or created again, so there is nothing to accept`,
+    );
+  const { volumes } = draft(drafting, { kind: routineOf(drafting), name: volume.name });
+  const lost = volumes.filter((one) => contentLoss(view, one) !== undefined);
+  return {
+    volumes: volumes.map((one) => (lost.includes(one) ? accepted(one) : one)),
+    notes: lost.map(
+      ({ name }) =>
+        `what ${name} has now replaces its standby copies, and its earlier backups expire as usual`,
+    ),
+  };
 }
 
 function draftBackup(drafting: Drafting, named: string | undefined): Draft {

@@ -14,7 +14,7 @@ import { emit, type Entry, type Subject } from './entry.ts';
 const CONDITIONS: Readonly<Record<VolumeCondition['type'], readonly [string, string]>> = {
   BackupOverdue: ['backup-overdue', 'no longer has an overdue backup'],
   CopyStale: ['copy-stale', 'no longer has a stale copy'],
-  VolumeLost: ['lost', 'no longer waits for a lost node'],
+  VolumeLost: ['lost', 'is no longer lost'],
 };
 
 function subjectOf({ id, name, stack, nodeId, hostname }: ManagedVolume): Subject {
