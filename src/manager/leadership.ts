@@ -133,8 +133,11 @@ export class Leadership {
     const checkpoint = () => takeCheckpoint(stateMachine, raft.status());
     this.saver = archive && new ClusterSaver(this.stacks, { ...dependencies, archive, checkpoint });
     const planTime = (): PlanTime => this.#loop.time();
+    // A forced cluster must record its recovery before it releases a task or continues an operation.
+    const isReady = (): boolean => retirements(store, raft.status().expelled).length === 0;
     this.volumes = new VolumeController({
       ...this.stacks,
+      isReady,
       clock,
       log: dependencies.log,
       connectionOf,
@@ -171,8 +174,7 @@ export class Leadership {
         raiser.wake();
       }
     });
-    // A forced cluster must record its recovery before it releases a task.
-    if (retirements(store, dependencies.raft.status().expelled).length === 0) this.#loop.start();
+    if (isReady()) this.#loop.start();
     this.#addManagers();
     this.#finishRotation();
     raiser.wake();

@@ -40,10 +40,26 @@ export function isOutdatedOn(view: StateView, { name, formerNodes }: ManagedVolu
   });
 }
 
+/** Whether it is from before a recovery of the cluster, so that the nodes may be anywhere beyond it. */
+export function isStale(view: StateView, operation: VolumeOperation): boolean {
+  if (operation.isStale) return true;
+  const [cluster] = view.all('cluster');
+  if (cluster?.recovery === undefined || operation.cause === 'recovery') return false;
+  return operation.meta.createdAt < (cluster.recovery.since ?? Infinity);
+}
+
+/** Whether tasks may have written on its destination, without the cluster knowing. */
+export function isInDoubt(view: StateView, operation: VolumeOperation): boolean {
+  return operation.toNode !== operation.fromNode && isStale(view, operation);
+}
+
 /** What the task must wait for before it is assigned to the node; null if nothing. */
 export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string | null {
   for (const volume of managedFor(view, task)) {
     const operation = openOperationOf(view, volume.id);
+    // On every node, since the owner's machine may have a new id.
+    if (operation !== undefined && isInDoubt(view, operation))
+      return `node ${view.get('node', operation.toNode)?.description.hostname ?? operation.toNode} may have newer data of ${volume.name}, from a ${operation.kind} before the cluster's recovery; to go on without that, run "swarmd volume cancel ${volume.name}"`;
     if (operation !== undefined && closes(operation, volume, nodeId))
       return `the ${operation.kind} of ${volume.name} is in progress`;
 

@@ -164,6 +164,8 @@ export interface VolumeOperation {
   readonly epoch?: number;
   /** For a restore: it creates its volume, under a new name. */
   readonly isNew?: true;
+  /** The cluster was recovered from a state in which it had not ended. This outlasts the recovery's own record. */
+  readonly isStale?: true;
   /** For a backup: overrides the policies' targets. */
   readonly target?: string;
   readonly capture: CapturePolicy;

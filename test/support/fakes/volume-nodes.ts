@@ -152,6 +152,7 @@ export class FakeVolumeNodes<T = string> {
       },
       setAside: async ({ volume }) => {
         requireUnused(volume);
+        disk.activated.delete(volume.id);
         return { keptAs: setAside(volume) };
       },
       discard: async ({ volume, keepsRepository }) => {

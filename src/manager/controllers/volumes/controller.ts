@@ -22,6 +22,7 @@ import {
   openOperations,
   servicesWithPolicies,
 } from '../../state/managed-volumes.ts';
+import { isInDoubt } from '../../state/volume-holds.ts';
 import { planAdoptions, runningUser } from './core/adoption.ts';
 import { type Due, nextDue, RETRY_MAX_MS } from './core/due.ts';
 import { obstacle, planFailure, planPruning } from './core/outcomes.ts';
@@ -32,7 +33,7 @@ import { type Chore, choresOf, planChoreEnd, planUpkeep } from './core/upkeep.ts
 import { Job, laterEpoch, type VolumeDependencies } from './job.ts';
 import { Run } from './run.ts';
 import { backUp, copy, verify } from './saving.ts';
-import { failOver, move, restore } from './switching.ts';
+import { failOver, move, resolveDoubt, restore } from './switching.ts';
 
 const flows: Readonly<Record<OperationKind, (run: Run) => Promise<void>>> = {
   backup: backUp,
@@ -134,6 +135,7 @@ export class VolumeController {
     this.#timer = null;
     this.#abort.signal.throwIfAborted();
     this.#planIn(SLEEP_MAX_MS);
+    if (this.#dependencies.isReady?.() === false) return;
     this.#beginRuns();
     for (const { id } of view.all('managedVolume'))
       await this.#writeVolume(id, (volume) => planUpkeep(view, volume));
@@ -242,7 +244,7 @@ export class VolumeController {
       run.guard(() => (isOver() ? 'it has ended' : obstacle(view, run.operation)));
       run.signal.throwIfAborted();
       if (run.operation.phase === 'queued') await run.enter('working');
-      await flows[kind](run);
+      await (isInDoubt(view, run.operation) ? resolveDoubt : flows[kind])(run);
     } catch (error) {
       const message = errorMessage(run.signal.aborted ? run.signal.reason : error);
       const hasData = run.volumes.every((one) => runningUser(view, one) !== undefined);

@@ -22,6 +22,8 @@ export interface VolumeDependencies extends ApiContext {
   readonly log: Logger;
   connectionOf(nodeId: NodeId): StepConnection | null;
   planTime(): PlanTime;
+  /** False until a forced cluster has recorded its recovery. */
+  isReady?(): boolean;
 }
 
 /** A step fails if its node says nothing for this long. */

@@ -9,9 +9,10 @@ import { formatBytes } from '../../../model/quantities.ts';
 import { holdsTasks } from '../../../model/volumes/objects.ts';
 import type { RemoteRepository, Steps } from '../../../model/volumes/steps.ts';
 import { isLost } from '../../planning/orchestrator/node-fit.ts';
+import { relocationRefusal, usersStopped } from '../../planning/volumes/hold.ts';
 import { intactText } from './core/drafts.ts';
-import { mayHaveActivated } from './core/outcomes.ts';
-import { hostnameOf, refOf, withNodes } from './core/records.ts';
+import { mayHaveActivated, planSuccess, STALE_TEXT } from './core/outcomes.ts';
+import { hostnameOf, put, refOf, withNodes } from './core/records.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
 
 /** What changes during a longer pass is copied by another, and not while the tasks are stopped. */
@@ -107,6 +108,25 @@ export async function failOver(run: Run): Promise<void> {
   await activate(run, taken);
 }
 
+/** After a recovery of the cluster: finishes the switch if the destination has the data in place, and fails otherwise. */
+export async function resolveDoubt(run: Run): Promise<void> {
+  const { view } = run;
+  const { fromNode, toNode, epoch = 0 } = run.operation;
+  await run.write(() => [put('volumeOperation', { ...run.operation, isStale: true })]);
+  // No snapshot has this id, so the node can only repeat an earlier answer.
+  const items = run.volumes.map((volume) => ({ volume: { ...refOf(volume), epoch }, snapshot: 'none' }));
+  if ('refusal' in (await untilAnswered(run, { items }))) throw failedPrecondition(STALE_TEXT);
+  run.note(`node ${hostnameOf(view, toNode)} had taken the data over before the cluster was recovered`);
+  if (!holdsTasks(run.operation)) await run.enter('holding');
+  // The former cluster has waited for the tasks of a node that is lost now.
+  const waitsFor = (): string | null =>
+    isLost(view.get('node', fromNode))
+      ? null
+      : usersStopped(view, run.operation, run.dependencies.planTime()).waitsFor || null;
+  await run.until(() => relocationRefusal(view, run.operation) ?? waitsFor(), Infinity);
+  await run.write(() => planSuccess(view, run.operation, run.dependencies.nowMs()));
+}
+
 async function stage(run: Run, { volume, capture }: Taken, remote?: RemoteRepository): Promise<void> {
   const { snapshot, sizeBytes } = capture;
   await run.step(run.operation.toNode, 'stage', {
@@ -145,7 +165,7 @@ async function activate(run: Run, taken: readonly Taken[]): Promise<void> {
   await run.succeed();
 }
 
-/** Without the owner's answer, nobody knows which data its tasks would start on. */
+/** Without the node's answer, nobody knows which data the tasks would start on. */
 async function untilAnswered(
   run: Run,
   params: Steps['activate']['params'],

@@ -293,19 +293,55 @@ test('a failover gives way to an owner that returns in time', async () => {
   assert.equal(rig.seen(), 'n1 two two');
 });
 
-test('a recovered cluster leaves alone the destination of a move whose end it has forgotten', async () => {
-  const rig = await VolumeRig.start();
-  pauseAfter(rig, 'activate');
-  const id = rig.request(MOVE);
+/** Recovers the cluster from its state at a step of an operation. The destination is down. */
+async function recoveredAt(step: StepName, kind: 'move' | 'failover'): Promise<[VolumeRig, string]> {
+  const rig = await VolumeRig.start(kind === 'failover' ? COPIES : undefined);
+  if (kind === 'failover') rig.setState(N1, 'down');
+  const [resume, id] = [pauseAfter(rig, step), rig.request({ ...MOVE, kind })];
   await rig.pass(1_000);
   await rig.controller.stop();
-  rig.nodes.disk(N2).volumes.set(name, 'live');
+  resume();
+  if (step === 'activate') rig.nodes.disk(N2).volumes.set(name, 'live');
   for (const one of rig.view.all('cluster'))
     rig.cluster.apply([
       { kind: 'update', table: 'cluster', object: recovering(one), expect: one.meta.version },
     ]);
+  rig.setState(N1, 'ready');
+  rig.setState(N2, 'down');
   rig.changeLeader();
-  assert.match((await rig.run(id)).error, /was recovered/);
+  await rig.pass(600_000);
+  return [rig, id];
+}
+
+for (const kind of ['move', 'failover'] as const) {
+  for (const step of ['stage', 'activate'] as const)
+    test(`a cluster that is recovered from the ${step} of a ${kind} goes on with the data that tasks wrote since`, async () => {
+      const [rig, id] = await recoveredAt(step, kind);
+      const { volumes, epoch = 0 } = rig.operation(id);
+      for (const one of volumes) {
+        rig.nodes.disk(N2).activated.set(one.id, { epoch, keptAs: [] });
+        rig.nodes.disk(N2).volumes.set(one.name, 'live');
+      }
+      // Here, the task of a move that has not held it still runs.
+      if (kind === 'failover' || step === 'activate') assert.equal(rig.seen(), '');
+      rig.setState(N2, 'ready');
+      assert.equal((await rig.run(id)).error, '');
+      assert.deepEqual([rig.seen(), rig.disk(N1)], ['n2 live live', 'data.kept=one wal.kept=one']);
+    });
+
+  test(`a recovered cluster gives up a ${kind} that never reached its switch`, async () => {
+    const [rig, id] = await recoveredAt('stage', kind);
+    rig.setState(N2, 'ready');
+    assert.match((await rig.run(id)).error, /was recovered/);
+    assert.deepEqual([rig.seen(), rig.disk(N2)], ['n1 one one', '']);
+  });
+}
+
+test('cancelling a move whose end a recovered cluster has forgotten leaves its destination alone', async () => {
+  const [rig] = await recoveredAt('activate', 'move');
+  await rig.run({ kind: 'cancel', name });
+  assert.equal(rig.seen(), 'n1 one one');
+  rig.setState(N2, 'ready');
   assert.match((await rig.run(MOVE)).error, /newer data/);
   assert.equal(rig.disk(N2), 'data=live wal=one');
 });

@@ -11,6 +11,7 @@ import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
+import { isInDoubt, isStale } from '../../../state/volume-holds.ts';
 import { displacedTasks, isSuperseded, recordsAt, rejoinedOwner } from './adoption.ts';
 import {
   changeVolume,
@@ -35,18 +36,24 @@ export function ended(operation: VolumeOperation, error: string, nowMs: number):
   return { ...operation, phase: error === '' ? 'done' : 'failed', phaseSince: nowMs, error };
 }
 
-/** Whether it is from before a recovery of the cluster, so that the nodes may be anywhere beyond it. */
-export function isStale(view: StateView, { cause, meta }: VolumeOperation): boolean {
-  const [cluster] = view.all('cluster');
-  if (cluster?.recovery === undefined || cause === 'recovery') return false;
-  return meta.createdAt < (cluster.recovery.since ?? Infinity);
+export const STALE_TEXT =
+  'the cluster was recovered from a state in which this had not ended; "swarmd volume ls" shows where the data is';
+
+/** One in doubt outlasts nodes that are down. It ends only if nobody can answer, or the owner can no longer change. */
+function staleObstacle(view: StateView, operation: VolumeOperation): string | null {
+  const isOpen = (volume: ManagedVolume): boolean =>
+    view.get('node', volume.nodeId) !== undefined || rejoinedOwner(view, volume) === undefined;
+  return isInDoubt(view, operation) &&
+    view.get('node', operation.toNode) &&
+    volumesOf(view, operation).every(isOpen)
+    ? null
+    : STALE_TEXT;
 }
 
 /** Why the operation must fail now; null if it may go on. It is cheap enough for every change of the state. */
 export function obstacle(view: StateView, operation: VolumeOperation): string | null {
   const { kind, phase, fromNode, toNode } = operation;
-  if (isStale(view, operation))
-    return 'the cluster was recovered from a state in which this had not ended; "swarmd volume ls" shows where the data is';
+  if (isStale(view, operation)) return staleObstacle(view, operation);
   if (operation.volumes.some(({ backupId }) => backupId && !view.get('volumeBackup', backupId)))
     return 'its backup was removed';
   if (phase === 'switching' && view.get('node', toNode) !== undefined) return null;

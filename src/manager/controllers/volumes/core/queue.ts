@@ -1,6 +1,7 @@
 /** Which operations run at the same time. */
 import type { VolumeOperation } from '../../../../model/volumes/objects.ts';
 import type { StateView } from '../../../state/view.ts';
+import { isStale } from '../../../state/volume-holds.ts';
 import { obstacle } from './outcomes.ts';
 
 /** Backups and copies at once on a node. As many moves, restores and failovers run beside them. */
@@ -23,7 +24,8 @@ export function mayBegin(
 ): boolean {
   const ids = volumeIds(view, operation);
   if (running.some((one) => volumeIds(view, one).some((id) => ids.includes(id)))) return false;
-  if (operation.phase !== 'queued' || obstacle(view, operation) !== null) return true;
+  if (operation.phase !== 'queued' || isStale(view, operation) || obstacle(view, operation) !== null)
+    return true;
   const busy = running
     .filter(({ epoch }) => (epoch === undefined) === (operation.epoch === undefined))
     .flatMap(busyNodes);

@@ -8,6 +8,7 @@ import {
   type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
 import { type Risk, targetRisks, volumeRisks } from '../../../state/volume-conditions.ts';
+import { isInDoubt } from '../../../state/volume-holds.ts';
 import { emit, type Entry, type Subject } from './entry.ts';
 
 /** The action with which a condition begins, and what is said when it ends. */
@@ -87,6 +88,7 @@ export function operationEvents(
   if (kind === 'copy' && step !== 'failed') return;
   const nodeName = entry.view.get('node', toNode)?.description.hostname;
   const place = `${fromNode === toNode ? 'on' : 'to'} ${nodeName ?? toNode}`;
+  const isResolved = hasEnded(after) && isInDoubt(entry.view, after);
   const hasLoss = kind === 'failover' && step === 'completed';
   for (const { id: objectId, name } of after.volumes) {
     const subject: Subject = {
@@ -97,7 +99,7 @@ export function operationEvents(
       nodeId: toNode,
       nodeName,
     };
-    const text = `${kind === 'verify' ? 'check of the backups' : kind} of volume ${name} ${place} ${step}`;
+    const text = `${kind === 'verify' ? 'check of the backups' : kind} of volume ${name} ${place} ${step}${isResolved ? ` after a recovery of the cluster; "swarmd volume ls" shows whether another node has data of it` : ''}`;
     emit(
       entry,
       subject,
@@ -105,7 +107,7 @@ export function operationEvents(
       hasLoss ? `${text}, without the writes since its last copy` : text,
       {
         attributes: { operation: id, trigger: cause },
-        alert: hasLoss && cause === 'policy' ? 'data' : undefined,
+        alert: isResolved || (hasLoss && cause === 'policy') ? 'data' : undefined,
       },
     );
   }
