@@ -224,3 +224,15 @@ function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {
     },
   };
 }
+
+/** The command that brings the volume's data back without its node, if any does. */
+export function recoveryOf(
+  view: StateView,
+  name: string,
+  nodeId: string,
+): { recovery?: 'failover' | 'restore' } {
+  const volume = managedVolume(view, name, nodeId);
+  if (volume === undefined) return {};
+  if (copiesOf(view, volume).length > 0) return { recovery: 'failover' };
+  return lastGoodBackup(view, volume.id) === undefined ? {} : { recovery: 'restore' };
+}

@@ -3,6 +3,7 @@ import { formatBytes } from '../../../model/quantities.ts';
 import { shortId } from '../../../presentation/format.ts';
 import {
   ageText,
+  isDamaged,
   lastBackup,
   type NodeVolume,
   statusText,
@@ -104,7 +105,10 @@ function registerBackups(parent: SwarmdCommand, run: Run): void {
         Node: backup.hostname,
         Size: formatBytes(backup.sizeBytes),
         Target: backup.target,
-        Verified: verifiedText(backup, nowMs),
+        Verified:
+          isDamaged(backup) && options.format === undefined
+            ? 'damaged (see volume inspect)'
+            : verifiedText(backup, nowMs),
         Path: backup.path,
         Snapshot: backup.snapshot,
       }));

@@ -9,6 +9,7 @@ import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { isLocalStorage, localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { Mount } from '../../../model/spec.ts';
+import { parseAnonymous } from '../../../model/stack/project.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../../../model/task-template.ts';
 import { LISTED_HOLDERS_MAX, LISTED_VOLUMES_MAX } from '../../../model/resource-api.ts';
@@ -123,6 +124,10 @@ export function listVolumes(
       found?.nodes.add(id);
       if (found?.services.size === 0) found.isLocal = false;
     }
+  }
+  for (const [name, { services }] of all) {
+    const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
+    if (isOwn(service)) services.add(service.id);
   }
   addKeptData(view, caller, entry, all);
   const volumes = [...all].slice(0, LISTED_VOLUMES_MAX).map(([name, { services, nodes, ...storage }]) => ({

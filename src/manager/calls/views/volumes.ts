@@ -4,11 +4,10 @@ import { isRequiredData, localVolumes, volumeName } from '../../../model/placeme
 import type { ClusterNode, Task, VolumeLocation } from '../../../model/objects.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
 import { warningNote } from '../../../model/status/texts.ts';
-import { copiesOf } from '../../state/volume-conditions.ts';
+import { recoveryOf } from '../../state/volume-conditions.ts';
 import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
 import { volumeWarnings } from '../../planning/scheduler/volume-records.ts';
 import type { StateView } from '../../state/view.ts';
-import { lastGoodBackup, managedVolume } from '../../state/managed-volumes.ts';
 
 /**
  * Adds a warning for each volume whose data the task was placed away from. This is done on read, because workers
@@ -50,18 +49,7 @@ export function dataLeftOn(
     name,
     services: [...(users.get(name) ?? [])].toSorted(),
     ...(required.has(name) && { required: true as const }),
-    ...recoveryOf(view, name, node),
+    ...recoveryOf(view, name, node.id),
   }));
   return volumes.length === 0 ? null : { volumes };
-}
-
-function recoveryOf(
-  view: StateView,
-  name: string,
-  node: ClusterNode,
-): Pick<RemovedNode['volumes'][number], 'recovery'> {
-  const volume = managedVolume(view, name, node.id);
-  if (volume === undefined) return {};
-  if (copiesOf(view, volume).length > 0) return { recovery: 'failover' };
-  return lastGoodBackup(view, volume.id) === undefined ? {} : { recovery: 'restore' };
 }

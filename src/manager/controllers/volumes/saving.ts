@@ -209,16 +209,7 @@ export async function verify(run: Run): Promise<void> {
               return { damage: errorMessage(error) };
             throw error;
           });
-        const verified = { at: run.dependencies.nowMs(), error: damage.slice(0, MESSAGE_LENGTH_MAX) };
-        await run.write(() => [
-          ...backups
-            .flatMap(({ id }) => view.get('volumeBackup', id) ?? [])
-            .map((one) => put('volumeBackup', { ...one, verified })),
-          // Later backups would share the damaged data, so they start a new repository.
-          ...run.volumes
-            .filter((one) => damage !== '' && volumePath(one) === newest.path)
-            .flatMap((one) => changeVolume(one, { backupEpoch: nextEpoch([one], verified.at) })),
-        ]);
+        await recordCheck(run, backups, damage);
         if (damage !== '')
           errors.push(`the backups of ${volume.name} at ${newest.target} are damaged: ${damage}`);
       } catch (error) {
@@ -230,4 +221,26 @@ export async function verify(run: Run): Promise<void> {
   }
   if (errors.length > 0) throw failedPrecondition(errors.join('; '));
   await run.succeed();
+}
+
+/** Records what reading these backups of one repository has found. */
+export async function recordCheck(
+  run: Run,
+  backups: readonly [VolumeBackup, ...VolumeBackup[]],
+  damage: string,
+): Promise<void> {
+  const [{ view }, [{ volumeId, path }]] = [run, backups];
+  const verified = { at: run.dependencies.nowMs(), error: damage.slice(0, MESSAGE_LENGTH_MAX) };
+  await run.write(() => {
+    const volume = view.get('managedVolume', volumeId);
+    return [
+      ...backups
+        .flatMap(({ id }) => view.get('volumeBackup', id) ?? [])
+        .map((one) => put('volumeBackup', { ...one, verified })),
+      // Later backups would share the damaged data, so they start a new repository.
+      ...(volume && damage !== '' && volumePath(volume) === path
+        ? changeVolume(volume, { backupEpoch: nextEpoch([volume], verified.at) })
+        : []),
+    ];
+  });
 }

@@ -4,7 +4,7 @@
  */
 import { backoffMs } from '../../../base/backoff.ts';
 import { sleep } from '../../../base/clock.ts';
-import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import { formatBytes } from '../../../model/quantities.ts';
 import { holdsTasks } from '../../../model/volumes/objects.ts';
 import type { RemoteRepository, Steps } from '../../../model/volumes/steps.ts';
@@ -14,6 +14,7 @@ import { intactText } from './core/drafts.ts';
 import { mayHaveActivated, planSuccess, STALE_TEXT } from './core/outcomes.ts';
 import { hostnameOf, put, refOf, withNodes } from './core/records.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
+import { recordCheck } from './saving.ts';
 
 /** What changes during a longer pass is copied by another, and not while the tasks are stopped. */
 const SHORT_PASS_MS = 30_000;
@@ -77,7 +78,17 @@ export async function restore(run: Run): Promise<void> {
     if (capture === undefined) throw failedPrecondition(`the backup for volume ${volume.name} was removed`);
     return { volume, capture };
   });
-  if (!holdsTasks(operation)) for (const one of taken) await stage(run, one, run.repository(one.capture));
+  if (!holdsTasks(operation))
+    for (const one of taken)
+      await stage(run, one, run.repository(one.capture)).catch(async (error: unknown) => {
+        if (!hasCode(error, 'CORRUPT')) throw error;
+        await recordCheck(run, [one.capture], errorMessage(error));
+        const { name } = view.get('managedVolume', one.capture.volumeId) ?? one.volume;
+        throw new SwarmdError(
+          'CORRUPT',
+          `${errorMessage(error)}; "swarmd volume verify ${name}" checks the other backups`,
+        );
+      });
   if (operation.isNew !== true && operation.phase !== 'switching') {
     using _held = await run.hold();
     if (operation.toNode !== operation.fromNode) return await activate(run, taken);

@@ -1,13 +1,17 @@
 /** Operations that people ask for, and what may happen to their services meanwhile. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import { listVolumes } from '../../../../src/manager/api/volumes/list.ts';
 import { mayRead } from '../../../../src/manager/controllers/volumes/core/copies.ts';
 import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
 import { recovering } from '../../../../src/manager/planning/replacement/recovery.ts';
 import { openOperations } from '../../../../src/manager/state/managed-volumes.ts';
 import { volumeConditions } from '../../../../src/manager/state/volume-conditions.ts';
 import { volumeHold } from '../../../../src/manager/state/volume-holds.ts';
+import { OWN_CALLER } from '../../../../src/model/access/caller.ts';
 import type { TaskId } from '../../../../src/model/ids.ts';
+import { PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
 import type { StepName } from '../../../../src/model/volumes/steps.ts';
 import { mountOf, N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
 import { current, place, removeNode } from '../../../support/fixtures/volumes.ts';
@@ -255,6 +259,38 @@ for (const fate of ['is damaged', 'has vanished'])
     assert.equal((await rig.run(BACKUP)).error, '');
     assert.equal(new Set(rig.backups().map(({ path }) => path)).size, 2);
   });
+
+test('a restore that meets damage records it, so the next backup starts a new repository', async () => {
+  const rig = await VolumeRig.start(undefined, [name]);
+  await rig.run(BACKUP);
+  rig.nodes.before = (_node, { step }) => {
+    if (step === 'stage') throw new SwarmdError('CORRUPT', 'it is damaged');
+  };
+  assert.match((await rig.run({ kind: 'restore', name, as: 'check' })).error, /volume verify data/);
+  await rig.run(BACKUP);
+  const [next, first] = rig.backups();
+  assert.match(first?.verified?.error ?? '', /damaged/);
+  assert.notEqual(next?.path, first?.path);
+});
+
+test("a project's service follows a restore, and is told of the anonymous volume that stays on the lost node", async () => {
+  const rig = await VolumeRig.start({ backup: { to: 'offsite' } }, [name]);
+  const [service, anonymous] = [rig.cluster.service(), 'swarmd-anonymous-svc-1-0a'];
+  const object = { ...service, spec: { ...service.spec, labels: { [PROJECT_LABEL]: 'true' } } };
+  rig.cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  place(rig.cluster, { constraints: ['node.id==n1'], volumeAffinity: 'required' });
+  rig.nodes.disk(N1).volumes.set(anonymous, 'one');
+  await rig.pass(60_000);
+  assert.deepEqual(listVolumes(rig.view, OWN_CALLER, { name: anonymous }, 0).volumes[0]?.serviceIds, ['svc']);
+  await rig.run(BACKUP);
+  assert.equal((await rig.run(MOVE)).volumes.length, 2);
+  assert.match(rig.refusal({ kind: 'restore', name, to: N3 }), /anonymous.*then move/);
+  rig.setState(N2, 'down');
+  await rig.pass(60_000);
+  assert.match(JSON.stringify(current(rig.cluster).status), /volume restore data.*volume abandon data/);
+  assert.match((await rig.run({ kind: 'restore', name, to: N3 })).notes.join(), /anonymous.*starts empty/);
+  assert.equal(rig.seen(), 'n3 one');
+});
 
 test('a restore does not silently discard a newer copy of a lost volume', async () => {
   const rig = await VolumeRig.start(COPIES);

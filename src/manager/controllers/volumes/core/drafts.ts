@@ -7,6 +7,7 @@ import type { Random } from '../../../../base/random.ts';
 import { utcText } from '../../../../model/cron.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import { formatDuration } from '../../../../model/quantities.ts';
+import { parseAnonymous } from '../../../../model/stack/project.ts';
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
 import { foreignVolume } from '../../../admission/names.ts';
 import { ProposedState } from '../../../admission/proposed-state.ts';
@@ -210,14 +211,17 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);
   if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));
   for (const name of namesOfGroup(drafting)) {
-    if (volumes.some((one) => one.name === name) || recordsAt(view, { ...volume, name }).length === 0)
-      continue;
+    const isAnonymous = parseAnonymous(name) !== null;
+    const isUsed = isAnonymous || recordsAt(view, { ...volume, name }).length > 0;
+    if (!isUsed || volumes.some((one) => one.name === name)) continue;
     const lead = `volume ${name}, which the same tasks use, is not in this backup`;
     if (!staysOnOwner && !isOwnerLost) reject(`${lead}; restore on node ${volume.hostname}, then move`);
     notes.push(
       staysOnOwner
         ? `${lead} and stays as it is`
-        : `${lead}; to start without it, run "swarmd volume abandon ${name}"`,
+        : isAnonymous
+          ? `${lead}, and starts empty; its data stays on node ${volume.hostname}`
+          : `${lead}; to start without it, run "swarmd volume abandon ${name}"`,
     );
   }
   const toNode = staysOnOwner ? volume.nodeId : destination(drafting, volumes, choice.to);

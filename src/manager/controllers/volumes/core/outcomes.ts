@@ -6,13 +6,15 @@ import {
   type ManagedVolume,
   type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
+import { parseAnonymous } from '../../../../model/stack/project.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
+import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isInDoubt, isStale } from '../../../state/volume-holds.ts';
-import { displacedTasks, isSuperseded, recordsAt, rejoinedOwner } from './adoption.ts';
+import { displacedTasks, isSuperseded, presentVolume, recordsAt, rejoinedOwner } from './adoption.ts';
 import {
   changeVolume,
   MESSAGE_LENGTH_MAX,
@@ -159,7 +161,17 @@ export function planSuccess(view: StateView, operation: VolumeOperation, nowMs: 
   const notes = isLeft
     ? [`what node ${first?.hostname} has is set aside under another name, until you remove it`]
     : [];
-  return [put('volumeOperation', withNotes(done, notes)), ...switched];
+  return [put('volumeOperation', withNotes(done, notes)), ...switched, ...giveUpAnonymous(view, operation)];
+}
+
+/** Those that a restore leaves on a lost node would keep their services pinned there. Their backups stay. */
+function giveUpAnonymous(view: StateView, { kind, volumes, fromNode, toNode }: VolumeOperation): Action[] {
+  if (kind !== 'restore' || fromNode === toNode) return [];
+  const restored = volumes.map(({ name }) => name);
+  return volumeGroup(view, restored, fromNode)
+    .names.filter((name) => parseAnonymous(name) !== null && !restored.includes(name))
+    .flatMap((name) => presentVolume(view, { name, nodeId: fromNode }) ?? [])
+    .flatMap((one) => (one.awaitsRecovery ? [] : changeVolume(one, { removed: true, failures: {} })));
 }
 
 /** Adds what the controller keeps to a volume that has its new owner. */
