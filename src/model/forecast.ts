@@ -88,6 +88,8 @@ export interface VolumeAtRisk {
   readonly name: string;
   readonly hostname: string;
   readonly copyAgeMs?: number;
+  /** Set if its policy would fail over to that copy, which the forecast of tasks leaves out. */
+  readonly failoverAfterMs?: number;
   readonly backupAgeMs?: number;
   /** The backup's target is a directory, which may be on the node's own disk. */
   readonly isBackupInDirectory?: true;

@@ -19,9 +19,20 @@ export function forecastNotes({ shortages, volumes = [], quorum, settled }: Fore
   return notes;
 }
 
-function riskText({ name, hostname, copyAgeMs, backupAgeMs, isBackupInDirectory }: VolumeAtRisk): string {
+function riskText({
+  name,
+  hostname,
+  copyAgeMs,
+  backupAgeMs,
+  isBackupInDirectory,
+  failoverAfterMs,
+}: VolumeAtRisk): string {
   const left = (what: string, ageMs?: number): string =>
     ageMs === undefined ? `no ${what}` : `a ${what} that is ${roughDuration(ageMs)} old`;
   const doubt = isBackupInDirectory ? ", if its directory is not on that node's disk" : '';
-  return `volume ${name} on ${hostname} would be lost, leaving ${left('copy', copyAgeMs)} and ${left('backup', backupAgeMs)}${doubt}`;
+  const failover =
+    failoverAfterMs === undefined
+      ? ''
+      : `; with a quorum, its tasks would fail over to the copy after ${roughDuration(failoverAfterMs)}`;
+  return `volume ${name} on ${hostname} would be lost, leaving ${left('copy', copyAgeMs)} and ${left('backup', backupAgeMs)}${doubt}${failover}`;
 }

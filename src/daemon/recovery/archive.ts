@@ -12,7 +12,7 @@ import { finished } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
-import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { ClusterArchive } from '../../manager/controllers/backup-targets/archive.ts';
 import { retained } from '../../manager/controllers/volumes/core/retention.ts';
 import type { SnapshotInPieces } from '../../model/api.ts';
@@ -61,6 +61,8 @@ export function clusterArchive(
     async open(target, signal) {
       const exists = await restic.exists(repository(target), { signal }).catch((error: unknown) => {
         if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
+        if (toSwarmdError(error).details['isWrongKey'] !== true)
+          throw failedPrecondition(errorMessage(error));
         throw failedPrecondition(
           `${errorMessage(error)}; a target that was used before needs its --key-file`,
         );

@@ -61,7 +61,7 @@ const CREDENTIAL_BYTES_MAX = 65_536;
 
 /** Reads `KEY=VALUE` lines. A value may span lines if it is in quotes or a PEM block. */
 export function parseCredentials(input: string): Result<Labels> {
-  const text = `${input.replaceAll('\r\n', '\n')}\n`;
+  const text = `${input.replace(/^\uFEFF/, '').replaceAll('\r\n', '\n')}\n`;
   const entry =
     /[ \t]*(?:#.*|(?:export )?(\w+)=(?:"([^"]*)"[ \t]*|'([^']*)'[ \t]*|(-----BEGIN [^-]+-----[^-]+-----END .*|(?!["']).*)))?\n/y;
   const credentials: Record<string, string> = {};

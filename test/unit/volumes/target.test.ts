@@ -17,7 +17,9 @@ it('parses the three kinds of target', () => {
 it('reads values of several lines', () => {
   const pem = '-----BEGIN A KEY-----\nabc=\n-----END A KEY-----';
   assert.deepEqual(
-    parseCredentials(`# note\r\n\nexport AWS_REGION=a=b \nSSH_PRIVATE_KEY=${pem}\nSSH_KNOWN_HOSTS="a\nb"`),
+    parseCredentials(
+      `\uFEFF# note\r\n\nexport AWS_REGION=a=b \nSSH_PRIVATE_KEY=${pem}\nSSH_KNOWN_HOSTS="a\nb"`,
+    ),
     ok({ AWS_REGION: 'a=b', SSH_PRIVATE_KEY: pem, SSH_KNOWN_HOSTS: 'a\nb' }),
   );
 });

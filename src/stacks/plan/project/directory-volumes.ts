@@ -1,6 +1,7 @@
 /** The names of volumes that stand for directories of a project. A name holds the path, so nothing else records it. */
 import { bundlePrefix, parentsOf } from '../../../model/stack/bundle.ts';
 import { isPathBelow } from '../../../model/validation/workload/volumes.ts';
+import { keptFrom } from '../../../model/volumes/kept.ts';
 
 const prefixOf = (stack: string): string => `${stack}_bind.`;
 
@@ -20,6 +21,7 @@ export function bundleVolume(stack: string, path: string): string {
 
 /** Null for a volume of neither kind. */
 export function directoryOf(stack: string, volume: string): string | null {
+  if (keptFrom(volume) !== null) return null;
   if (volume === bundleVolume(stack, '')) return '';
   const path = volume
     .slice(volume.indexOf('.', stack.length) + 1)

@@ -97,7 +97,8 @@ export class Failures {
     if (exit === EXIT_REFUSED) return new SwarmdError('FAILED_PRECONDITION', said);
     if (exit === EXIT_NO_REPOSITORY)
       return error('NOT_FOUND', 'it does not exist; check that its disk is mounted and its address is right');
-    if (exit === EXIT_WRONG_PASSWORD) return error('PERMISSION_DENIED', 'wrong key');
+    if (exit === EXIT_WRONG_PASSWORD)
+      return new SwarmdError('PERMISSION_DENIED', `${name}: wrong key`, { details: { isWrongKey: true } });
     if (exit === EXIT_LOCKED) return error('LOCKED', `another restic has locked it (${said})`);
     if (exit === EXIT_INCOMPLETE) return error('RUNTIME', `restic could not process every file (${said})`);
     if (!wasConfined && exit !== EXIT_UNAVAILABLE)

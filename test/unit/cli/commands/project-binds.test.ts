@@ -475,7 +475,7 @@ test("a volume's name gives its directory back", () => {
     assert.equal(directoryOf('shop', directoryVolume('shop', path)), path);
     assert.equal(directoryOf('shop', bundleVolume('shop', path)), path);
   }
-  for (const name of ['shop_data', 'bank_bind.a', 'shop_bind.'])
+  for (const name of ['shop_data', 'bank_bind.a', 'shop_bind.', 'shop_bind.a.kept-20260131-120000'])
     assert.equal(directoryOf('shop', name), null);
 });
 

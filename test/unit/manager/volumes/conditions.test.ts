@@ -165,6 +165,16 @@ test('the first copy has an hour before its alert, and a later one two intervals
   assert.deepEqual([await conditions(), alerts().length], [['CopyStale TooOld'], 2]);
 });
 
+test('whatif tells of an automatic failover while a copy qualifies', async (t) => {
+  const { pass, copy, cluster } = await setUp(t, 'x-copies: { failover: { after: 2m, max_loss: 10m } }');
+  const whatIf = async () =>
+    forecastNotes(await cluster.call('node.forecast', { lose: [N1], drain: [] })).join();
+  copy();
+  assert.match(await whatIf(), /fail over to the copy after 2 min/);
+  await pass(11);
+  assert.doesNotMatch(await whatIf(), /fail over/);
+});
+
 test('whatif names what would be left, and so does the alert of a loss, until the data is given up', async (t) => {
   const { pass, alerts, backUp, copy, conditions, cluster, put, events } = await setUp(
     t,

@@ -6,7 +6,7 @@ import type { MetricValues, Sample } from '../../../../model/metrics.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
 import { mayHaveStarted } from '../../../../model/task-state.ts';
-import { lastGoodBackup, managedVolumesOn } from '../../../state/managed-volumes.ts';
+import { lastGoodBackup, managedVolumesOn, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import {
   holding,
@@ -81,11 +81,13 @@ export function volumesAtRisk(view: StateView, lost: readonly ClusterNode[], now
       if (volume === undefined) return { name, hostname };
       const copy = usableCopies(view, volume).find(({ nodeId }) => !lost.some((node) => node.id === nodeId));
       const backup = lastGoodBackup(view, volume.id);
+      const rule = policyOf(view, volume)?.copies?.failover;
       const isDirectory = view.get('backupTarget', backup?.target ?? '')?.url.startsWith('/');
       return compact({
         name,
         hostname,
         copyAgeMs: ageOf(copy),
+        failoverAfterMs: rule && copy && nowMs - copy.at <= rule.maxLossMs ? rule.afterMs : undefined,
         backupAgeMs: ageOf(backup),
         isBackupInDirectory: isDirectory || undefined,
       });
