@@ -11,7 +11,7 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
-import { mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { managedFor, mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { eligibilityFilters } from '../scheduler/filters.ts';
 import { compareIds, type NodeInfo } from '../scheduler/node-info.ts';
@@ -68,6 +68,19 @@ function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: Cluste
   );
 }
 
+/** The volumes of a lost node can be restored one by one, and must meet again. */
+function splitOf(view: StateView, { names, users, nodeId }: VolumeGroup, to: NodeId): string | null {
+  if (!isLost(view.get('node', nodeId))) return null;
+  const ahead = users
+    .flatMap(({ task }) => managedFor(view, task))
+    .filter(({ name }) => !names.includes(name))
+    .filter((one) => one.left?.nodeIds.at(-1) === nodeId && !isLost(view.get('node', one.nodeId)));
+  const [first] = ahead;
+  return first === undefined || ahead.some((one) => one.nodeId === to)
+    ? null
+    : `its tasks also use volume ${first.name}, which is on node ${first.hostname}`;
+}
+
 function liveTasks(view: StateView, { service, task }: VolumeUser): Task[] {
   if (isGlobal(service)) return [];
   return [...view.tasksOfService(service.id)].filter((one) => one.slot === task.slot && isLive(one));
@@ -117,7 +130,7 @@ export function destinationRefusal(view: StateView, group: VolumeGroup, nodeId: 
   if (reportedLevel(node) < LEVEL_0_3) return tooOld(node);
   const taken = takenName(view, group, node);
   if (taken !== undefined) return `${subject} has a volume ${taken} of another replica or service`;
-  return misfit(view, group, info);
+  return splitOf(view, group, nodeId) ?? misfit(view, group, info);
 }
 
 /** The first of `among` that can take the group. By default, holders of copies come first, then the least busy nodes. */

@@ -444,3 +444,30 @@ test("a recovery's failed restore is reported, names another target, and gives w
   assert.equal((await rig.run(chosen)).error, '');
   assert.equal(rig.seen(), 'n2 one one');
 });
+
+test('a volume that joins a group is copied at once, and until then does not block a failover', async () => {
+  const rig = await VolumeRig.start({ copies: { count: 1, everyMs: 3_600_000 } });
+  const forget = (): void => rig.cluster.apply([put('managedVolume', { ...rig.volume('wal'), copies: [] })]);
+  await rig.run(BACKUP);
+  const service = rig.cluster.service();
+  const object = {
+    ...service,
+    spec: { ...service.spec, volumePolicies: service.spec.volumePolicies?.slice(0, 1) ?? [] },
+  };
+  rig.cluster.apply([{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  forget();
+  await rig.pass(3_000);
+  assert.equal(rig.volume('wal').copies.length, 1);
+  forget();
+  rig.setState(N1, 'down');
+  assert.match(
+    (await rig.run({ kind: 'failover', name })).notes.join(),
+    /has no copy; .* volume restore wal/,
+  );
+  assert.match(
+    rig.refusal({ kind: 'restore', name: 'wal', to: N3 }),
+    /also use volume data, which is on node host-n2/,
+  );
+  await rig.run({ kind: 'restore', name: 'wal' });
+  assert.equal(rig.seen(), 'n2 one one');
+});

@@ -21,7 +21,7 @@ import {
   managedVolumesOn,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { usableCopies } from '../../../state/volume-conditions.ts';
+import { recoveryOf, usableCopies } from '../../../state/volume-conditions.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
 import { type BackupChoice, findBackup, predecessorsOf } from './lookup.ts';
@@ -119,6 +119,23 @@ function togetherNotes({ volume }: Drafting, volumes: readonly ManagedVolume[]):
     : [`this includes ${others.join(', ')}, which tasks use together with ${volume.name}`];
 }
 
+/** The names of the other volumes that the tasks of `taken` need. */
+function leftOut(drafting: Drafting, taken: readonly ManagedVolume[]): string[] {
+  const { view, volume } = drafting;
+  return namesOfGroup(drafting)
+    .filter((name) => !taken.some((one) => one.name === name))
+    .filter((name) => parseAnonymous(name) !== null || recordsAt(view, { ...volume, name }).length > 0);
+}
+
+/** For one that stays on a lost node. */
+function leftOutAdvice({ view, volume }: Drafting, name: string): string {
+  const { recovery } = recoveryOf(view, name, volume.nodeId);
+  if (recovery === 'restore') return `; to bring it back too, run "swarmd volume restore ${name}"`;
+  return parseAnonymous(name) === null
+    ? `; to start without it, run "swarmd volume abandon ${name}"`
+    : `, and starts empty; its data stays on node ${volume.hostname}`;
+}
+
 export function draftMove(drafting: Drafting, to: NodeId): Draft {
   const { volume } = drafting;
   requireData(drafting);
@@ -139,7 +156,10 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   const isUp = owner !== undefined && !isLost(owner);
   if (isUp && !volume.content?.loss && (reportsVolume(owner, name) || runningUser(view, volume)))
     reject(intactText(volume));
-  const volumes = groupOf(drafting);
+  // A person may go on without those that were never copied, and is told.
+  const volumes = groupOf(drafting).filter(
+    (one) => one === volume || one.copies.length > 0 || isUp || drafting.cause !== 'user',
+  );
   const reachable = usableCopies(view, volume).filter(({ nodeId }) => nodeId === (to ?? nodeId));
   if (reachable.length === 0)
     reject(
@@ -171,6 +191,8 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
       ({ at }) =>
         `the copy on node ${hostnameOf(view, toNode)} is from ${timeText(at, nowMs)}; later writes are lost`,
     );
+  for (const other of leftOut(drafting, volumes))
+    notes.push(`volume ${other}, which the same tasks use, has no copy${leftOutAdvice(drafting, other)}`);
   return { volumes, toNode, notes: [...notes, ...togetherNotes(drafting, volumes)] };
 }
 
@@ -210,19 +232,10 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   });
   const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);
   if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));
-  for (const name of namesOfGroup(drafting)) {
-    const isAnonymous = parseAnonymous(name) !== null;
-    const isUsed = isAnonymous || recordsAt(view, { ...volume, name }).length > 0;
-    if (!isUsed || volumes.some((one) => one.name === name)) continue;
+  for (const name of leftOut(drafting, volumes)) {
     const lead = `volume ${name}, which the same tasks use, is not in this backup`;
     if (!staysOnOwner && !isOwnerLost) reject(`${lead}; restore on node ${volume.hostname}, then move`);
-    notes.push(
-      staysOnOwner
-        ? `${lead} and stays as it is`
-        : isAnonymous
-          ? `${lead}, and starts empty; its data stays on node ${volume.hostname}`
-          : `${lead}; to start without it, run "swarmd volume abandon ${name}"`,
-    );
+    notes.push(lead + (staysOnOwner ? ' and stays as it is' : leftOutAdvice(drafting, name)));
   }
   const toNode = staysOnOwner ? volume.nodeId : destination(drafting, volumes, choice.to);
   const labelled = volumes.map((one) => {

@@ -6,12 +6,12 @@ import type { ManagedVolume, OperationKind } from '../../../../model/volumes/obj
 import type { BackupPolicy, CopiesPolicy } from '../../../../model/volumes/policy.ts';
 import { isDue, surelyDueAt } from '../../../planning/orchestrator/deadline.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { recordsOn } from '../../../planning/volumes/group.ts';
+import { recordsOn, volumeGroup } from '../../../planning/volumes/group.ts';
 import { lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
 import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
 import { usableCopies } from '../../../state/volume-conditions.ts';
-import { recordsAt } from './adoption.ts';
+import { nodesWith, presentVolume, recordsAt } from './adoption.ts';
 import type { VolumeRequest } from './requests.ts';
 
 /** The delay after a failure. It doubles with each further one. */
@@ -99,8 +99,17 @@ function copyDueAt(
   const copies = usableCopies(view, volume);
   // With too few nodes every round fails in part, and only the interval counts.
   const lastAt = copies[volume.failures.copy === undefined ? count - 1 : 0]?.at ?? -Infinity;
-  const dueAt = lastAt > nowMs + everyMs ? -Infinity : lastAt + everyMs;
+  const isPartial = volume.failures.copy === undefined && hasUncopiedPartner(view, volume);
+  const dueAt = isPartial || lastAt > nowMs + everyMs ? -Infinity : lastAt + everyMs;
   return Math.max(dueAt, retryAt(view, volume, 'copy', nowMs, Math.min(everyMs, RETRY_MAX_MS)));
+}
+
+/** A mount may be new, and a node reports anonymous volumes only after the first copy. A failover needs them all. */
+function hasUncopiedPartner(view: StateView, { name: own, nodeId }: ManagedVolume): boolean {
+  return volumeGroup(view, [own], nodeId).names.some((name) => {
+    const partner = presentVolume(view, { name, nodeId });
+    return partner ? partner.copies.length === 0 : nodesWith(view, name).some(({ id }) => id === nodeId);
+  });
 }
 
 function failoverDue(

@@ -13,6 +13,7 @@ import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
+import { recoveryOf } from '../../../state/volume-conditions.ts';
 import { isInDoubt, isStale } from '../../../state/volume-holds.ts';
 import { displacedTasks, isSuperseded, presentVolume, recordsAt, rejoinedOwner } from './adoption.ts';
 import {
@@ -164,14 +165,18 @@ export function planSuccess(view: StateView, operation: VolumeOperation, nowMs: 
   return [put('volumeOperation', withNotes(done, notes)), ...switched, ...giveUpAnonymous(view, operation)];
 }
 
-/** Those that a restore leaves on a lost node would keep their services pinned there. Their backups stay. */
+/** Those that stay on a lost node, and cannot be restored, would keep their services pinned there. */
 function giveUpAnonymous(view: StateView, { kind, volumes, fromNode, toNode }: VolumeOperation): Action[] {
-  if (kind !== 'restore' || fromNode === toNode) return [];
+  if (kind === 'move' || fromNode === toNode) return [];
   const restored = volumes.map(({ name }) => name);
   return volumeGroup(view, restored, fromNode)
     .names.filter((name) => parseAnonymous(name) !== null && !restored.includes(name))
     .flatMap((name) => presentVolume(view, { name, nodeId: fromNode }) ?? [])
-    .flatMap((one) => (one.awaitsRecovery ? [] : changeVolume(one, { removed: true, failures: {} })));
+    .flatMap((one) =>
+      recoveryOf(view, one.name, fromNode).recovery === 'restore'
+        ? []
+        : changeVolume(one, { removed: true, failures: {} }),
+    );
 }
 
 /** Adds what the controller keeps to a volume that has its new owner. */
