@@ -52,6 +52,9 @@ it('restores contents, owners, modes, links, holes and attributes from a target,
     'mkdir target outside restored; echo mine >outside/text; ln -s "$PWD/outside" restored/sub; touch restored/extra',
   );
   const target = targetAt('target');
+  await assert.rejects(restic.copy(local, target, first.snapshot, creating), /not the target's storage/);
+  assert.deepEqual(readdirSync(target.url), []);
+  sh(root, 'mkdir target/cluster; touch target/cluster/config');
   const id = await restic.copy(local, target, first.snapshot, creating);
   await restic.restore(target, id, join(root, 'restored'), plain);
   assert.deepEqual(contentsOf(join(root, 'restored')), contentsOf(volume));
@@ -124,7 +127,7 @@ it('takes neither a wrong key nor a target that is gone for an empty target', as
     message: /not mounted/,
   });
   assert.deepEqual(readdirSync(disk.url), []);
-  sh(root, 'mount "$PWD/disk"');
+  sh(root, 'mount "$PWD/disk"; mkdir disk/cluster; touch disk/cluster/config');
   t.after(() => sh(root, 'umount disk /etc/fstab'));
   await assert.rejects(restic.backup(disk, volume, creating), {
     code: 'RESOURCE_EXHAUSTED',

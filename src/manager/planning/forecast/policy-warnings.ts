@@ -1,5 +1,6 @@
-/** What a command says when its change takes a protection from a volume. */
+/** What a command says when its change takes a protection from a volume, or asks for one in vain. */
 import type { Service } from '../../../model/objects.ts';
+import { immovablePath } from '../../../model/placement/host-paths.ts';
 import type { VolumePolicy } from '../../../model/volumes/policy.ts';
 import { servicesWithPolicies } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
@@ -39,4 +40,15 @@ export function policyWarnings(
     });
   });
   return [...new Set(warnings)];
+}
+
+/** A copy goes only to a node that could run the tasks. */
+export function copyWarnings({ spec }: Service): string[] {
+  const copied = spec.volumePolicies?.filter(({ copies }) => copies !== undefined) ?? [];
+  const path = copied.length === 0 ? undefined : immovablePath(spec);
+  if (path === undefined) return [];
+  return copied.map(
+    ({ source }) =>
+      `volume ${source} gets no standby copy while ${spec.name} also uses ${path} of its node; use a config or a volume for that`,
+  );
 }

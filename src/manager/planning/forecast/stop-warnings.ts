@@ -16,7 +16,7 @@ import { resumesFailure } from '../update/start.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
 import { isOfProject, parseAnonymous } from '../../../model/stack/project.ts';
-import { policyWarnings } from './policy-warnings.ts';
+import { copyWarnings, policyWarnings } from './policy-warnings.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 
 /** Judges by the new spec, also while dependencies hold it back. */
@@ -36,6 +36,7 @@ export function serviceStopWarnings(
     ...newFenceWarnings(view, services),
     ...anonymousVolumeWarnings(view, services),
     ...policyWarnings(view, services, removed),
+    ...services.flatMap(copyWarnings),
   ];
 }
 

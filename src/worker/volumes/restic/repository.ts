@@ -5,7 +5,12 @@ import { invalidArgument } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-word.ts';
 import type { Labels } from '../../../model/meta.ts';
 import type { RemoteRepository } from '../../../model/volumes/steps.ts';
-import { checkTarget, repositoryUrl, type TargetAddress } from '../../../model/volumes/target.ts';
+import {
+  checkTarget,
+  CLUSTER_PATH,
+  repositoryUrl,
+  type TargetAddress,
+} from '../../../model/volumes/target.ts';
 import { check, EXIT_REFUSED, EXIT_UNAVAILABLE, hostFile, type Needs } from './confine.ts';
 import { EXIT_NO_REPOSITORY } from './failures.ts';
 
@@ -72,7 +77,11 @@ export function repositoryNeeds(repository: Repository, access: Access): Needs[]
   const address = checked.value;
   const whole = join(address.path, path);
   if (address.kind === 'directory')
-    return [at(mountPoint), presenceNeeds(address.path), directoryNeeds(whole, mountPoint, access)];
+    return [
+      at(mountPoint),
+      presenceNeeds(address.path, access === 'create' && path !== CLUSTER_PATH),
+      directoryNeeds(whole, mountPoint, access),
+    ];
   const resolver: Needs = {
     mounts: ['/etc/resolv.conf', '/etc/hosts'].filter(existsSync).map((file) => hostFile(file)),
     files: { '/etc/nsswitch.conf': 'passwd: files\nhosts: files dns' },
@@ -83,7 +92,7 @@ export function repositoryNeeds(repository: Repository, access: Access): Needs[]
 }
 
 /** The mount point of a disk that is not mounted looks like an empty target. */
-function presenceNeeds(directory: string): Needs {
+function presenceNeeds(directory: string, needsProof: boolean): Needs {
   const checks = [
     check(`[ -d ${shellQuote(directory)}/. ]`, `this node has no directory ${directory}`, EXIT_UNAVAILABLE),
   ];
@@ -93,6 +102,16 @@ function presenceNeeds(directory: string): Needs {
       check(`! ${find} --fstab || ${find}`, `${path} is in /etc/fstab, but not mounted`, EXIT_UNAVAILABLE),
     );
   }
+  // Every target has the cluster's repository from its creation on.
+  const proof = `${CLUSTER_PATH}/config`;
+  if (needsProof)
+    checks.push(
+      check(
+        `[ -e ${shellQuote(join(directory, proof))} ]`,
+        `${directory} has no ${proof} on this node, so it is not the target's storage; mount that there, or create the target again`,
+        EXIT_UNAVAILABLE,
+      ),
+    );
   return { checks };
 }
 

@@ -185,3 +185,10 @@ for (const isAtomic of [false, true])
     for (const text of [status?.message ?? '', alerts.join()])
       assert.ok(text.includes(`; warning: ${ENDED}`), text);
   });
+
+test('a deployment says that a bind mount rules copies out', async () => {
+  const { warnings } = await clusterWithTarget().apply(
+    withVolume('x-copies: {}', 'db: { image: db, volumes: [data:/data, "/srv/conf:/conf:ro"] }'),
+  );
+  assert.match(warnings.join(), /shop_data gets no standby copy while shop_db also uses .srv.conf/);
+});
