@@ -3,7 +3,6 @@ import { formatBytes } from '../../../model/quantities.ts';
 import { shortId } from '../../../presentation/format.ts';
 import {
   ageText,
-  isDamaged,
   lastBackup,
   type NodeVolume,
   statusText,
@@ -105,10 +104,7 @@ function registerBackups(parent: SwarmdCommand, run: Run): void {
         Node: backup.hostname,
         Size: formatBytes(backup.sizeBytes),
         Target: backup.target,
-        Verified:
-          isDamaged(backup) && options.format === undefined
-            ? 'damaged (see volume inspect)'
-            : verifiedText(backup, nowMs),
+        Verified: verifiedText(backup, nowMs),
         Path: backup.path,
         Snapshot: backup.snapshot,
       }));

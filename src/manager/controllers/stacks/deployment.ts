@@ -54,7 +54,7 @@ import {
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { retriedServices } from './retries.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
-import { policyWarnings } from '../../planning/forecast/policy-warnings.ts';
+import { policyWarnings } from '../../planning/update/policy-warnings.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;

@@ -16,7 +16,7 @@ import { resumesFailure } from '../update/start.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
 import { isOfProject, parseAnonymous } from '../../../model/stack/project.ts';
-import { copyWarnings, policyWarnings } from './policy-warnings.ts';
+import { copyWarnings, policyWarnings } from '../update/policy-warnings.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 
 /** Judges by the new spec, also while dependencies hold it back. */

@@ -9,7 +9,7 @@ import type { UpdateProgress } from './progress.ts';
 import { automaticRollback } from './start.ts';
 import type { StateView } from '../../state/view.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
-import { policyWarnings } from '../forecast/policy-warnings.ts';
+import { policyWarnings } from './policy-warnings.ts';
 
 /** `rolledBack` if its spec passes the checks. Otherwise the update pauses with `status`, and says why. */
 export function rollBackOrPause(
