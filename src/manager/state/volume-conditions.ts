@@ -10,7 +10,6 @@ import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import type { BackupTarget, ManagedVolume, StandbyCopy } from '../../model/volumes/objects.ts';
 import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/volumes/policy.ts';
-import { isLost } from '../planning/orchestrator/node-fit.ts';
 import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
@@ -79,7 +78,7 @@ export function targetRisks({ id, meta, cluster, clusterBackup }: BackupTarget, 
 
 /** The copies that a failover can use, newest first. */
 export function usableCopies(view: StateView, volume: ManagedVolume): StandbyCopy[] {
-  return copiesOf(view, volume).filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
+  return copiesOf(view, volume).filter(({ nodeId }) => view.get('node', nodeId)?.status.state !== 'down');
 }
 
 /** Those of its present data, also on nodes that are down. */
