@@ -13,7 +13,13 @@ import {
 } from './conditions.ts';
 import type { ClusterNode, Service, Task } from '../objects.ts';
 import { type RolloutVerdict, rolloutVerdict, jobProgress } from './rollout-verdict.ts';
-import { failedTaskIn, isPortWarning, isRouterPortWarning, READ_OUTPUT_HINT } from './texts.ts';
+import {
+  failedTaskIn,
+  isPortWarning,
+  isRouterPortWarning,
+  READ_OUTPUT_HINT,
+  withRollbackWarnings,
+} from './texts.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { foundNoNode, isDesired, isTerminalState, isUp, keepsRunning, isLive } from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
@@ -286,7 +292,10 @@ function healthWithoutProblem(evidence: Evidence, { state, isFilled }: RolloutVe
     return { type: 'Recovered', reason: 'RecentFailures', message, ...failureOf(failed[0]) };
   }
   if (state === 'rolled-back' && nowMs - completedAt < ROLLBACK_WINDOW_MS) {
-    const message = 'was rolled back: it runs with the settings before its last update';
+    const message = withRollbackWarnings(
+      'was rolled back: it runs with the settings before its last update',
+      service.updateStatus?.warnings,
+    );
     return { type: 'Recovered', reason: 'RolledBack', message, ...failureOf(failed[0]) };
   }
   if (state === 'updating') return { type: 'Progressing', reason: 'Updating', message: 'is updating' };
@@ -398,7 +407,7 @@ const INTERRUPTIONS = {
 
 /** Reports a paused or rolled-back update together with the error of the task that caused it. */
 function updateConditions(service: Service, tasks: readonly Task[]): UpdateCondition[] {
-  const { state, message = '' } = service.updateStatus ?? {};
+  const { state, message = '', warnings } = service.updateStatus ?? {};
   if (state === undefined || state === 'updating' || state === 'completed') return [];
   const failedId = failedTaskIn(message);
   // A completed rollback no longer names the task: take the newest one of another spec that ended by itself.
@@ -407,11 +416,19 @@ function updateConditions(service: Service, tasks: readonly Task[]): UpdateCondi
   const [task] = tasks
     .filter(isCause)
     .sort((a, b) => b.meta.createdAt - a.meta.createdAt || b.meta.version - a.meta.version);
-  const condition = { type: 'UpdateInterrupted', reason: INTERRUPTIONS[state], message } as const;
+  const condition = {
+    type: 'UpdateInterrupted',
+    reason: INTERRUPTIONS[state],
+    message: withRollbackWarnings(message, warnings),
+  } as const;
   if (task === undefined || endOf(task) === '') return [condition];
   const failure = findCondition(task, 'Failed') ?? findCondition(task, 'Blocked');
   return [
-    { ...condition, message: `${message}: ${endOf(task)}`, ...(failure && { taskReason: failure.reason }) },
+    {
+      ...condition,
+      message: withRollbackWarnings(`${message}: ${endOf(task)}`, warnings),
+      ...(failure && { taskReason: failure.reason }),
+    },
   ];
 }
 
