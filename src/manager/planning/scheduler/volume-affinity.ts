@@ -34,6 +34,7 @@ import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
 import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import { holdsTasks } from '../../../model/volumes/objects.ts';
+import { recoveryOf } from '../../state/volume-conditions.ts';
 
 /** The nodes that a task is currently restricted to. */
 export interface VolumeBinding {
@@ -163,7 +164,20 @@ function bindRequired(search: Search, records: readonly VolumeLocation[]): Volum
     [...nodes].some(({ takesTasks, node }) => takesTasks || mayReturnTo(search.view, search.task, node))
   )
     return binding;
-  return { ...binding, reason: loss ?? `${describeWait(binding)}; ${abandonAdvice(binding.names)}` };
+  return { ...binding, reason: loss ?? `${describeWait(binding)}; ${adviceFor(search.view, records)}` };
+}
+
+/** Giving the data up comes last. */
+function adviceFor(view: StateView, records: readonly VolumeLocation[]): string {
+  const [better = ''] = records.flatMap((record) => {
+    const [name, node] = [volumeName(record), holderOf(view, record)];
+    const { recovery } = recoveryOf(view, name, record.nodeId);
+    if (recovery === undefined) return [];
+    return node !== undefined && isNodeUp(node)
+      ? `to take the data along, run "swarmd volume move ${name} NODE"; `
+      : `to go on from a ${recovery === 'failover' ? 'copy' : 'backup'}, run "swarmd volume ${recovery} ${name}"; `;
+  });
+  return better + abandonAdvice([...new Set(records.map(volumeName))]);
 }
 
 function bindBoth(named: VolumeBinding, anonymous: VolumeBinding): VolumeBinding {
@@ -186,8 +200,8 @@ function lossOf({ view, task, time }: Search, record: VolumeLocation): string | 
   if (node === undefined) {
     const rejoined = [...view.all('node')].find((one) => isRejoined(record, one));
     if (rejoined !== undefined)
-      return `waiting for volume ${name}, without which node ${rejoined.description.hostname} has rejoined: restore it there or, ${abandonAdvice([name])}`;
-    return `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name} and was removed: join it again or, ${abandonAdvice([name])}`;
+      return `waiting for volume ${name}, without which node ${rejoined.description.hostname} has rejoined: restore it there or, ${adviceFor(view, [record])}`;
+    return `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name} and was removed: join it again or, ${adviceFor(view, [record])}`;
   }
   // The report of a node that is down may be older than the volume, and an engine that is away is missing from it.
   const isReported = isNodeUp(node) && node.description.runtimes.includes(task.spec.runtime);
