@@ -60,9 +60,10 @@ test('the command forwards the changes that pages make, and no others', () => {
   const built = [...code.matchAll(/call\(`\$\{\w+\}\.(\w+)`/g)].flatMap(([, verb]) =>
     verb === 'list' || verb === 'inspect' ? [] : kindsOf[verb].map((kind) => `${kind}.${verb}`),
   );
+  const offered = code.match(/(?<=\boffer\(')\w+/g).map((verb) => `volume.${verb}`);
   const named = code.match(/(?<=(?<!useMay\w*\()['"])[a-z-]+\.[a-z-]+(?=['"])/g);
   // Its pages need no sign-in.
-  const changes = [...new Set([...named, ...built])].filter(
+  const changes = [...new Set([...named, ...built, ...offered])].filter(
     (name) => isOperation(name) && contracts[name].effect !== 'read' && !name.startsWith('oidc.'),
   );
   assert.deepEqual(new Set(operationsWith('inDashboard')), new Set(changes));
