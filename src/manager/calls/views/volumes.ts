@@ -44,6 +44,9 @@ export function dataLeftOn(
     const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
     if (service !== undefined && currentHolder(view, node, name) === node) add(name, service.spec.name);
   }
+  // These go on elsewhere, after a move, a restore or a failover.
+  for (const { name, formerNodes } of view.all('managedVolume'))
+    if (formerNodes.includes(node.id)) users.delete(name);
   const required = new Set(records.filter(isRequiredData).map(volumeName));
   const volumes = [...users.keys()].toSorted().map((name) => ({
     name,

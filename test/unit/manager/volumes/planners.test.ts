@@ -390,3 +390,13 @@ test('anonymous volumes move, whatever the nodes still report', () => {
   site.finish();
   assert.deepEqual(places(site), [N2]);
 });
+
+test('removing the former owner abandons nothing', () => {
+  const site = new Site({ svc: using(['data'], {}) });
+  report(site, N3, listing(['data']));
+  site.setNode(N3, 'down');
+  site.hold({ kind: 'failover' });
+  site.finish();
+  assert.equal(removeNode(site, N3), null);
+  assert.deepEqual(places(site), [N2]);
+});
