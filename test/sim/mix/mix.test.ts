@@ -11,7 +11,7 @@ const SEEDS = [
   239, 244, 269, 317, 340, 368, 371, 416, 432, 441, 443, 471, 489,
 ];
 /** These operate on volumes. */
-const DATA_SEEDS = [62, 70, 74, 162, 166, 182, 214, 358, 374, 13018];
+const DATA_SEEDS = [62, 70, 74, 162, 166, 182, 214, 314, 358, 374, 13018];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',

@@ -12,12 +12,13 @@ import { reportedLevel } from '../../state/feature-levels.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedFor, mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { isRejoined } from '../../state/volume-index.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { eligibilityFilters } from '../scheduler/filters.ts';
 import { compareIds, type NodeInfo } from '../scheduler/node-info.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { locatesData } from '../scheduler/volume-data.ts';
+import { holderOf, locatesData } from '../scheduler/volume-data.ts';
 import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
 import { Groups } from '../sharing/groups.ts';
 import { recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
@@ -51,8 +52,12 @@ function tooOld({ description }: ClusterNode): string {
 
 /** A name of the group that belongs to other data on the node, or is about to. */
 function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: ClusterNode): string | undefined {
+  // A slot whose machine has rejoined without its volume would take any data of that name for its own.
+  const awaited = [...view.all('volume')].filter(
+    (one) => isRejoined(one, node) && holderOf(view, one) === undefined,
+  );
   const taken = new Set([
-    ...recordsOn(view, node.id).flatMap((one) =>
+    ...[...recordsOn(view, node.id), ...awaited].flatMap((one) =>
       one.nodeId !== nodeId && locatesData(view, one) ? volumeName(one) : [],
     ),
     ...[...view.tasksOfNode(node.id)].filter(holdsPlace).flatMap(mountKeys),
