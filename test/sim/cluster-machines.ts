@@ -227,7 +227,8 @@ export class ClusterMachines implements Machines {
     const { time, bounded } = this.#world;
     const raft = this.leader()?.raft;
     if (raft === undefined || raft === null) throw new Refused('nobody leads');
-    const data = encodeBatch({ at: EPOCH_MS + Math.floor(time.nowMs), actions });
+    const at = Math.floor(this.leader()?.clock?.nowMs() ?? EPOCH_MS + time.nowMs);
+    const data = encodeBatch({ at, actions });
     const outcome = await bounded(20_000, (signal) => raft.propose(data, signal));
     if (outcome.kind === 'refused') throw new Refused(outcome.reason);
   }
