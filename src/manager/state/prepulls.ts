@@ -1,6 +1,8 @@
 /** The pulls that nodes make for tasks that are not assigned yet or whose volumes move, and what their reports change. */
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
+import { containersOf } from '../../model/pod.ts';
 import { compareTaskStates, isDesired, hasEnded } from '../../model/task-state.ts';
 import type { Change, TaskPatch } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
@@ -10,6 +12,15 @@ export function prepullingNode(task: Task | null): NodeId | undefined {
   if (task?.prepull === undefined || task.prepull.isDone || !isDesired(task)) return undefined;
   if (task.prepull.operationId !== undefined) return hasEnded(task) ? undefined : task.prepull.nodeId;
   return compareTaskStates(task.status.state, 'assigned') < 0 ? task.prepull.nodeId : undefined;
+}
+
+/** Whether a node has the images for a task of the service with the same containers. */
+export function isPulled(view: StateView, { serviceId, spec }: Task): boolean {
+  return Iterator.from(view.tasksOfService(serviceId)).some(
+    (one) =>
+      (one.prepull?.isDone === true || ['ready', 'starting', 'running'].includes(one.status.state)) &&
+      deepEqual(containersOf(one.spec), containersOf(spec)),
+  );
 }
 
 /** Null if the report is out of date. A failed pull rejects the task on that node, as if it had been assigned there. */

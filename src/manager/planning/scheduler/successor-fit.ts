@@ -10,10 +10,11 @@ import { isPaused } from '../../../model/status/service-status.ts';
 import { hasStaticAddress, haveSameAddress } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { holdsPlace, isDesired, isLive } from '../../../model/task-state.ts';
+import { holdsPlace, isDesired, isLive, isUp } from '../../../model/task-state.ts';
 import { priorityOf } from '../../../model/placement/priority.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
+import { isPulled } from '../../state/prepulls.ts';
 import type { StateView } from '../../state/view.ts';
 import { type Filter, requiredOf } from './filters.ts';
 import { domainOf } from './limits.ts';
@@ -91,13 +92,14 @@ export function couldPlaceGroup(
     return {
       old,
       task,
+      mustStay: !replaced.includes(old) && isUp(old) && !isPulled(view, task),
       fits: fitCheck(view, service, task, volumeBinding(view, task, time)?.nodes, replaced),
     };
   });
   const takesAll = (info: NodeInfo): boolean =>
-    members.every(({ old, task, fits }) => {
+    members.every(({ old, task, mustStay, fits }) => {
       if (old.nodeId === info.node.id && !replaced.includes(old)) return true;
-      if (!fits(info)) return false;
+      if (mustStay || !fits(info)) return false;
       usage.place(info, task);
       return true;
     });

@@ -14,7 +14,7 @@ import {
   AWAITS_PREPULL_MESSAGE,
   AWAITS_PROVIDER_MESSAGE,
 } from '../../../model/status/texts.ts';
-import { holdsPlace, isLive } from '../../../model/task-state.ts';
+import { holdsPlace, isLive, isUp } from '../../../model/task-state.ts';
 import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainHold } from '../replacement/budgets.ts';
 import { replaceTasks } from '../replacement/replace.ts';
@@ -27,6 +27,7 @@ import type { StateView } from '../../state/view.ts';
 import { explainFit, type GroupFit, innerConflict, withGroupFit } from './group-fit.ts';
 import { GroupRanking } from './group-ranking.ts';
 import { Groups, type Member, memberName, usableTask } from './groups.ts';
+import { isPulled } from '../../state/prepulls.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isGang } from '../../../model/workload/jobs.ts';
 import { requestPrepull } from '../orchestrator/handover.ts';
@@ -118,18 +119,23 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
   if (typeof home === 'string') return home;
   const pending = candidates.filter(({ member }) => isPending(member));
   const builder = newPlanBuilder(run.time);
+  let unpulled: Member | undefined;
   for (const { member } of candidates) {
     const { service, tasks, current } = member;
     if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
     const replaced = isLive(current) ? tasks.filter(isLive) : [current];
     const [hold] = replaced.flatMap((task) => drainHold(run.view, task, 'followers') ?? []);
     if (hold !== undefined) return hold;
-    replaceTasks(builder, run.view, service, replaced, {
+    const next = replaceTasks(builder, run.view, service, replaced, {
       cause: 'sharing',
       reason: { kind: 'group' },
     });
+    if (typeof next !== 'string' && replaced.some(isUp) && !isPulled(run.view, next)) unpulled = member;
   }
   if (builder.actions.length > 0 && awaitsImages(run, members.filter(isPending), home)) return null;
+  // This comes after the requests to pull, or two groups could wait for each other.
+  if (unpulled !== undefined)
+    return `${memberName(unpulled)} has to move too, and no node has prepared its update`;
   // The replacements are placed with the rest in the next iteration.
   if (builder.actions.length > 0) placer.add(builder.actions);
   else for (const { member, task } of pending) assignTo(run, member.current as Task, task, home);

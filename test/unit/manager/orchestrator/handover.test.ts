@@ -411,3 +411,26 @@ it('a sharer follows its provider to another node only after the pull', () => {
     ['n2', 'n2'],
   );
 });
+
+it('a group does not move a ready member to an image that no node has pulled', () => {
+  const cluster = currentCluster();
+  const shares = [{ kind: 'network', service: 'svc' }] as const;
+  cluster.create({ mode: replicated(1) });
+  cluster.create({ name: 'web', mode: replicated(1), task: makeTaskSpec({ shares }) }, 'web');
+  cluster.settle();
+  const up = () => [...cluster.up(), ...cluster.up('web')];
+  const before = up();
+  cluster.fate = ({ spec }) => (spec.container.image === 'missing' ? 'rejected' : 'run');
+  cluster.updateImage('missing');
+  cluster.advance(90_000);
+  const task = makeTaskSpec({ shares, placement: { constraints: ['node.id==n2'] } });
+  cluster.update((spec) => ({ ...spec, task }), 'web');
+  cluster.advance(90_000);
+  assert.deepEqual(up(), before);
+  cluster.updateImage('corrected');
+  cluster.advance(90_000);
+  assert.deepEqual(
+    up().map(({ nodeId }) => nodeId),
+    ['n2', 'n2'],
+  );
+});
