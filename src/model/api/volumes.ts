@@ -12,12 +12,12 @@ export type VolumeChoice = { name: string; node?: string; dryRun?: boolean } & K
 const level: Traits['level'] = [LEVEL_0_3, 'backing up, moving and measuring volumes'];
 
 /** It returns once the operation is recorded. `volume.operation` tells how that ends. */
-const operation = <Params>(role: 'deployer' | 'operator') =>
+const operation = <Params>(role: 'deployer' | 'operator', traits: Traits = { inDashboard: true }) =>
   onLeader<VolumeChoice & Params, VolumeOperationView>(role, 'change', {
     locks: 'none',
     retriedBy: 'client',
-    inDashboard: true,
     level,
+    ...traits,
   });
 
 export const volumeContracts = {
@@ -52,7 +52,7 @@ export const volumeContracts = {
 
   ...about('volumeOperation', {
     'volume.backup': operation<{ target?: string }>('deployer'),
-    'volume.accept': operation<unknown>('deployer'),
+    'volume.accept': operation<unknown>('deployer', {}),
     'volume.verify': operation<unknown>('deployer'),
     'volume.restore': operation<{
       until?: number;
