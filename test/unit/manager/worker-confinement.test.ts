@@ -245,6 +245,27 @@ const rules = {
       await leader.call('images.report', { params: { whole: [], partial: [] } });
       assert.deepEqual(leader.store.get('image', IMAGE).holders, ['other']);
     },
+    async 'volumes.admit'() {
+      const { call, create } = leader;
+      const meta = aNode('me').meta;
+      for (const [id, fromNode] of [
+        ['own', 'me'],
+        ['foreign', 'other'],
+      ])
+        create('volumeOperation', {
+          id,
+          meta,
+          kind: 'move',
+          phase: 'working',
+          fromNode,
+          toNode: 'other',
+          volumes: [{ id, name: id }],
+        });
+      const admit = (volumeId, reader) => call('volumes.admit', { params: { volumeId, reader } });
+      assert.equal(await admit('own', 'other'), null);
+      await assert.rejects(admit('own', 'me'), denied);
+      await assert.rejects(admit('foreign', 'other'), denied);
+    },
     // Any node may be chosen to keep a copy, so any member may look one up.
     async 'images.locate'() {
       const locate = (reader) => leader.call('images.locate', { params: { digest: IMAGE, reader } });
