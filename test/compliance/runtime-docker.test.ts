@@ -23,6 +23,7 @@ import {
   type EngineRequest,
 } from '../../src/worker/runtime/docker/inventory.ts';
 import { warningsOf } from '../../src/model/status/texts.ts';
+import { engineStore } from '../../src/worker/volumes/stores/engine.ts';
 import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
 import { SecretDirectory } from '../../src/worker/runtime/docker/secrets.ts';
 import type { TaskSetup } from '../../src/worker/types.ts';
@@ -64,8 +65,13 @@ describe('docker', () => {
   runtimeSuite('docker', {
     kind: 'docker',
     real: true,
-    setPaused: ({ containerId }, isPaused) =>
-      engine.call({ method: 'POST', path: `/containers/${containerId}/${isPaused ? 'pause' : 'unpause'}` }),
+    setPaused: ({ containerId }, isPaused) => {
+      const store = engineStore(`unix://${engine.socketPath}`, '', {
+        clock: systemClock(),
+        log: silentLogger,
+      });
+      return isPaused ? store.pause(containerId) : store.resume(containerId);
+    },
     start: () => Promise.resolve((runtime = openRuntime())),
     reopen: async () => {
       await runtime.close();
