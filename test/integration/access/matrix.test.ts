@@ -141,7 +141,7 @@ test('no read returns a mark that its caller may not see', async () => {
       const { status, text } = await send(name, sample);
       assertUnmarked(text, marks, `${titleOf(sample)} as ${name}`);
       const needsMore =
-        /^(?:engine\.|(?:image|framework)\.inspect|certificate\.root|oidc\.|\w+\.doctor)/.test(
+        /^(?:engine\.|(?:image|framework|backup-target)\.inspect|volume\.operation|certificate\.root|oidc\.|\w+\.doctor)/.test(
           sample.operation,
         );
       if (isPermitted(authorities[name], sample.operation) && !needsMore)
