@@ -212,7 +212,7 @@ test('staging stops before it fills the disk, and gives the space back', async (
 });
 
 test("a backup prunes the node's repository only when that frees much", async () => {
-  await sh('mkdir target');
+  await sh('mkdir -p target/cluster; touch target/cluster/config');
   const remote = {
     url: `${host.directory}/target`,
     path: 'plain',
