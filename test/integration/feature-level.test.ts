@@ -92,8 +92,14 @@ test("the level stays at the oldest manager's, what needs the next one is refuse
     [1, released],
     [CURRENT, current],
   ] as const) {
-    // The leader hands over when it stops, so a manager of the next version leads.
-    await restart(m1, command);
+    // Only a leader of the next version compares often. If m1 were back before the election, it could win that.
+    await m1.stop();
+    await waitFor('another leader', async () => {
+      const infos = await Promise.all([m2, m3].map((one) => one.call('info', {})));
+      return infos.some(({ raft }) => raft?.role === 'leader');
+    });
+    await running(m1, command).start('daemon');
+    await waitUntilReady(m1, m1);
     await waitFor(`level ${level}`, async () => (await levelAt(m2)) === level);
     await assert.rejects(useNewFeature(m1, 'early'), {
       code: 'FAILED_PRECONDITION',
