@@ -178,7 +178,7 @@ export class Mirror {
   }
 }
 
-/** Oldest first: each pull writes the config anew. */
+/** Oldest first: each pull rewrites the config. */
 async function repositoriesIn(directory: string): Promise<{ path: string; snapshots: string[] }[]> {
   const names = (await readdir(directory).catch(ignoreMissing)) ?? [];
   const found = [];

@@ -156,7 +156,7 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
   const isUp = owner !== undefined && !isLost(owner);
   if (isUp && !volume.content?.loss && (reportsVolume(owner, name) || runningUser(view, volume)))
     reject(intactText(volume));
-  // A person may go on without those that were never copied, and is told.
+  // A manual failover omits those that were never copied, with a note.
   const volumes = groupOf(drafting).filter(
     (one) => one === volume || one.copies.length > 0 || isUp || drafting.cause !== 'user',
   );
