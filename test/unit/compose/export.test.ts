@@ -167,6 +167,11 @@ test('property: generated specs come back as they are', () => {
   );
 });
 
+test('variables that are expanded keep their order', () => {
+  const spec = withContainer(web, { expandVariables: true, env: ['B=1', '2=$(B)', 'A=$(2)'] });
+  assertRoundTrip({ ...plain, services: [spec] });
+});
+
 test('defaults are omitted', () => {
   assert.equal(assertRoundTrip(plain), 'name: stack\nservices:\n  web:\n    image: app:1\n');
 });

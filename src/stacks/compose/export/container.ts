@@ -34,7 +34,10 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
     pull_policy: spec.pullPolicy,
     entrypoint: spec.command,
     command: some(spec.args) ?? (spec.clearArgs === true ? [] : undefined),
-    environment: section(Object.fromEntries(spec.env.map(splitVariable))),
+    // Expansion depends on the order, and a mapping would put numeric names first.
+    environment: spec.expandVariables
+      ? some(spec.env)
+      : section(Object.fromEntries(spec.env.map(splitVariable))),
     labels: without(spec.labels, STACK_LABEL),
     healthcheck: spec.healthCheck && healthKeys(spec.healthCheck),
     extra_hosts: spec.hosts?.flatMap(hostEntries),
