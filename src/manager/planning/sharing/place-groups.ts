@@ -14,7 +14,7 @@ import {
   AWAITS_PREPULL_MESSAGE,
   AWAITS_PROVIDER_MESSAGE,
 } from '../../../model/status/texts.ts';
-import { holdsPlace, isLive, isUp } from '../../../model/task-state.ts';
+import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainHold } from '../replacement/budgets.ts';
 import { replaceTasks } from '../replacement/replace.ts';
@@ -30,7 +30,7 @@ import { Groups, type Member, memberName, usableTask } from './groups.ts';
 import { isPulled } from '../../state/prepulls.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isGang } from '../../../model/workload/jobs.ts';
-import { requestPrepull } from '../orchestrator/handover.ts';
+import { awaitedPuller, requestPrepull } from '../orchestrator/handover.ts';
 
 interface Run {
   readonly view: StateView;
@@ -130,7 +130,8 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
       cause: 'sharing',
       reason: { kind: 'group' },
     });
-    if (typeof next !== 'string' && replaced.some(isUp) && !isPulled(run.view, next)) unpulled = member;
+    if (typeof next === 'string' || isPulled(run.view, next)) continue;
+    if (replaced.some((old) => awaitedPuller(builder, run.view, old, next, home.node.id))) unpulled = member;
   }
   if (builder.actions.length > 0 && awaitsImages(run, members.filter(isPending), home)) return null;
   // This comes after the requests to pull, or two groups could wait for each other.
@@ -145,9 +146,10 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
 /** Holds a move back while the pending members that update a ready task lack their images. */
 function awaitsImages({ view, time, placer }: Run, pending: readonly Member[], home: NodeInfo): boolean {
   const builder = newPlanBuilder(time);
-  const pulling = pending.filter(({ tasks, current }) => {
+  const pulling = pending.filter(({ service, current }) => {
     const task = current as Task;
-    return tasks.some(
+    // Any slot counts: it may have to move too, and waits for this pull.
+    return Iterator.from(view.tasksOfService(service.id)).some(
       (old) => old.specVersion !== task.specVersion && requestPrepull(builder, view, old, task, home.node.id),
     );
   });

@@ -129,7 +129,9 @@ export function clearSlot(
   if (keep === undefined || old === undefined) return;
   const isInTheWay =
     order === 'stop-first' || (order !== 'limits' && awaitedTask(view, service, slot, keep) === old);
-  if (isUp(keep) || hasEnded(old)) stopTask(builder, view, old, 'update');
+  // After a return to an earlier spec. A sharing group places only a slot's newest task.
+  const isWithdrawn = keep.nodeId === '' && !isUp(old) && byCreation(keep, old) < 0;
+  if (isUp(keep) || hasEnded(old) || isWithdrawn) stopTask(builder, view, old, 'update');
   else if (isInTheWay) {
     if (reasonToKeep(builder, view, service, old, keep) === null) stopTask(builder, view, old, 'update');
   } else if (order === 'start-first' && mayDisplace(builder, view, old, keep)) {

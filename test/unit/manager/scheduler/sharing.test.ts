@@ -7,6 +7,7 @@ import { explainService } from '../../../../src/manager/planning/forecast/explai
 import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
+import { prepullingNode } from '../../../../src/manager/state/prepulls.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { startUpdate } from '../../../../src/manager/planning/update/start.ts';
 import type { ClusterNode, Service, Task } from '../../../../src/model/objects.ts';
@@ -16,6 +17,7 @@ import { findCondition } from '../../../../src/model/status/conditions.ts';
 import { isLive, isTerminalState, type TaskState, taskStateRank } from '../../../../src/model/task-state.ts';
 import {
   applyAll,
+  makeCluster,
   makeNode,
   makeService,
   makeStore,
@@ -57,7 +59,7 @@ class Cluster {
     const nodes = levels.map((featureLevel, i) =>
       makeNode('abc'.charAt(i), { description: { featureLevel } }),
     );
-    this.store = makeStore({ nodes });
+    this.store = makeStore({ nodes, clusters: [{ ...makeCluster(), featureLevel: Math.min(...levels) }] });
   }
 
   /** Creates or updates the services in one entry. */
@@ -136,6 +138,9 @@ class Cluster {
 
   #obey(task: Task): Action[] {
     const { state } = task.status;
+    const puller = this.store.get('node', prepullingNode(task) ?? '');
+    if (puller?.status.state === 'ready')
+      return [this.#report({ ...task, nodeId: puller.id }, 'ready', { isPrepull: true })];
     if (isTerminalState(state) || taskStateRank[state] < taskStateRank.assigned) return [];
     if (this.store.get('node', task.nodeId)?.status.state !== 'ready') return [];
     const goal = task.desiredState === 'remove' ? 'shutdown' : task.desiredState;
@@ -143,8 +148,8 @@ class Cluster {
     return next === state ? [] : [this.#report(task, next)];
   }
 
-  #report({ id, nodeId }: Task, state: TaskState): Action {
-    const status = { state, at: this.#nowMs, message: '', error: '' };
+  #report({ id, nodeId }: Task, state: TaskState, more = {}): Action {
+    const status = { state, at: this.#nowMs, message: '', error: '', ...more };
     return { kind: 'report-task', id, nodeId: nodeId as ClusterNode['id'], status };
   }
 }
@@ -346,6 +351,39 @@ test('a group avoids workers that are too old to share', () => {
   assert.equal(cluster.nodes('vpn', 'app'), 'c c');
 });
 
+test('replicas on two nodes join a provider in an update of their image', () => {
+  for (const level of [3, 8]) {
+    const cluster = new Cluster([level, level, level]).deploy({ store: {}, app: { replicas: 3 } });
+    cluster.deploy({
+      app: { replicas: 3, shares: [volumes('store')], task: { container: { image: 'v2' } } },
+    });
+    assert.equal(cluster.nodes('app'), cluster.nodes('store').repeat(3));
+  }
+});
+
+test('a slot without a ready task pulls the update for the slot that has to move with it', () => {
+  const app = (on: string, image: string): Options => ({
+    on,
+    replicas: 2,
+    shares: [volumes('store')],
+    task: { container: { image } },
+  });
+  const cluster = new Cluster([8, 8]).deploy({ store: {}, app: app('a', 'v1') }).setNode('a', 'pause');
+  cluster
+    .fail(cluster.live('app')[0] as Task)
+    .deploy({ app: app('b', 'v2') })
+    .setNode('a', 'active');
+  assert.equal(cluster.nodes('store', 'app'), 'b bb');
+});
+
+test('a pending sharer runs after a start-first update of it was taken back', () => {
+  const spec = { update: { ...makeService('x').spec.update, order: 'start-first' } } as const;
+  const app = { shares: [volumes('store')], spec };
+  const cluster = new Cluster([3]).setNode('a', 'drain').deploy({ store: {}, app });
+  cluster.deploy({ app: { spec } }).deploy({ app }).setNode('a', 'active');
+  assert.deepEqual(joined(cluster.one('app')), [cluster.one('store').id]);
+});
+
 test('after any changes, every sharer runs on the node of a running task of each provider', () => {
   const names = ['s0', 's1', 's2', 's3'];
   const step = fc.oneof(
@@ -364,8 +402,10 @@ test('after any changes, every sharer runs on the node of a running task of each
     fc.record({ fails: fc.nat() }),
   );
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 12, size: 'max' }), (steps) => {
-      const cluster = new Cluster().deploy(Object.fromEntries(names.map((name) => [name, {}])));
+    fc.property(fc.array(step, { maxLength: 12, size: 'max' }), fc.constantFrom(3, 8), (steps, level) => {
+      const cluster = new Cluster([level, level, level]).deploy(
+        Object.fromEntries(names.map((name) => [name, {}])),
+      );
       for (const one of steps) {
         if ('node' in one) cluster.setNode(one.node, one.to);
         else if ('fails' in one) {
