@@ -13,12 +13,14 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { repositoryOf } from '../../../src/model/volumes/target.ts';
 import { NetworkNamespace } from '../../../src/system/network-namespace.ts';
 import { adoptRepository } from '../../../src/worker/volumes/mirror.ts';
+import { createRepository } from '../../../src/worker/volumes/restic/create.ts';
 import { probeRestic } from '../../../src/worker/volumes/restic/probe.ts';
 import { localSnapshots } from '../../../src/worker/volumes/restic/restic.ts';
 import { unlinkShared } from '../../../src/worker/volumes/restic/staging.ts';
 import { startMirrors } from '../../support/fixtures/mirrors.ts';
 import { waitFor } from '../../support/wait.ts';
 import {
+  checkCopy,
   contentsOf,
   creating,
   enterNetwork,
@@ -55,7 +57,7 @@ it('restores contents, owners, modes, links, holes and attributes from a target,
   await assert.rejects(restic.copy(local, target, first.snapshot, creating), /not the target's storage/);
   assert.deepEqual(readdirSync(target.url), []);
   sh(root, 'mkdir target/cluster; touch target/cluster/config');
-  const id = await restic.copy(local, target, first.snapshot, creating);
+  const id = await checkCopy(root, local, target, first.snapshot);
   await restic.restore(target, id, join(root, 'restored'), plain);
   assert.deepEqual(contentsOf(join(root, 'restored')), contentsOf(volume));
   assert.ok(statSync(join(root, 'restored/holes')).blocks < 4096);
@@ -67,6 +69,32 @@ it('restores contents, owners, modes, links, holes and attributes from a target,
   assert.deepEqual(contentsOf(join(root, 'alone/data')), contentsOf(volume));
   const direct = await restic.backup(target, volume, { ...plain, parent: 'a'.repeat(64) });
   assert.ok(direct.addedBytes < 10_000, 'both repositories split files alike');
+  assert.ok(
+    JSON.parse(sh(root, 'cat target/volumes/v/1/keys/*')).N >= 16_384,
+    "a target's password is stretched",
+  );
+});
+
+it('creates repositories that restic accepts, with secrets of their own, and replaces none', async () => {
+  const read = (name: string, file: string) =>
+    JSON.parse(sh(root, `echo ${local.password} | restic -q --no-cache --no-lock -r ./${name} cat ${file}`));
+  const seen = new Set<string>();
+  for (let n = 0; n < 10; n++) {
+    await createRepository({ ...local, directory: join(root, `new${n}`) });
+    const { id, chunker_polynomial } = read(`new${n}`, 'config');
+    seen
+      .add(id)
+      .add(chunker_polynomial)
+      .add(read(`new${n}`, 'masterkey').encrypt);
+  }
+  assert.equal(seen.size, 30);
+  await assert.rejects(createRepository(local), /exists already/);
+  assert.equal(await restic.check(local, [first.snapshot], plain), '');
+  const remains = cloneOf('remains');
+  sh(root, 'rm remains/config');
+  await restic.ensure(remains, { ...creating, like: local });
+  assert.equal(await restic.check(remains, [], plain), '');
+  assert.equal(read('remains', 'config').chunker_polynomial, read('local', 'config').chunker_polynomial);
 });
 
 it('updates an earlier restore, also where size and mtime stayed the same', async () => {

@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { openSync } from 'node:fs';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
 import { loadLibc } from '../../../src/system/libc.ts';
-import { Restic } from '../../../src/worker/volumes/restic/restic.ts';
+import { type Repository, Restic } from '../../../src/worker/volumes/restic/restic.ts';
 
 export const plain = { signal: new AbortController().signal };
 export const creating = { ...plain, mayCreate: true };
@@ -36,6 +37,22 @@ export function unshareMounts(): void {
 
 export function resticIn(directory: string): Restic {
   return new Restic({ directory: join(directory, 'restic'), dockerHost: null, clock: systemClock() });
+}
+
+/** Copies a snapshot, with restic's own listing as the judge of its id, which the first copy must not need. */
+export async function checkCopy(
+  directory: string,
+  from: Repository,
+  to: Repository,
+  snapshot: string,
+): Promise<string> {
+  const restic = resticIn(directory);
+  const listings = mock.method(restic, 'snapshots').mock;
+  const id = await restic.copy(from, to, snapshot, creating);
+  assert.equal(listings.callCount(), 0);
+  assert.equal(await restic.copy(from, to, snapshot, plain), id);
+  assert.equal(listings.callCount(), 1);
+  return id;
 }
 
 export function makeVolume(parent: string, name: string): string {

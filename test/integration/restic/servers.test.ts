@@ -14,7 +14,7 @@ import { Restic } from '../../../src/worker/volumes/restic/restic.ts';
 import { Engine } from '../../e2e/lib/engine.ts';
 import { makeTestBed } from '../../e2e/lib/hosts.ts';
 import { type BackupServer, startS3, startSftp } from '../../support/backup-servers.ts';
-import { contentsOf, creating, enterNetwork, makeVolume, plain, resticIn, sh } from './fixture.ts';
+import { checkCopy, contentsOf, creating, enterNetwork, makeVolume, plain, resticIn, sh } from './fixture.ts';
 
 const bed = await makeTestBed({ hosts: 1 });
 const host = bed.hosts[0] ?? assert.fail();
@@ -39,7 +39,10 @@ async function backUpAndRestore(server: BackupServer, name: string): Promise<voi
   const { snapshot } = await restic.backup(repository, volume, creating);
   await restic.restore(repository, snapshot, join(root, name), plain);
   assert.deepEqual(contentsOf(join(root, name)), contentsOf(volume));
-  assert.equal(await restic.check(repository, [snapshot], plain), '');
+  const local = { directory: join(root, `${name}-local`), password: 'local-password' };
+  const captured = await restic.backup(local, volume, { ...creating, like: repository });
+  const copy = await checkCopy(root, local, repository, captured.snapshot);
+  assert.equal(await restic.check(repository, [snapshot, copy], plain), '');
 }
 
 it('uses SFTP, but only with the pinned host key', async () => {

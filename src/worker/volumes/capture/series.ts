@@ -44,6 +44,8 @@ export class Series {
   readonly #directory: string;
   readonly #context: SeriesContext;
   #parent: Parent | null = null;
+  /** What passes added to earlier snapshots of the node's repository, and so about what they made obsolete. */
+  #replacedBytes = 0;
 
   /** `home` has what the node keeps for the volume. `isDirect`: snapshots go straight to the target, if there is one. */
   constructor(item: CaptureItem, home: string, isDirect: boolean, context: SeriesContext) {
@@ -120,7 +122,7 @@ export class Series {
     if (unneeded.length === 0) return;
     if (hasSucceeded && this.#item.remote !== undefined && unneeded.length <= UNPRUNED_MAX.snapshots) {
       const allBytes = await usedBytes(this.local.directory, signal);
-      if (unneeded.length * this.result.addedBytes < UNPRUNED_MAX.share * allBytes) return;
+      if (unneeded.length * this.#replacedBytes < UNPRUNED_MAX.share * allBytes) return;
     }
     await this.#context.restic.forget(this.local, unneeded, { prunes: true, isWriter: true, signal });
   }
@@ -132,6 +134,7 @@ export class Series {
     const { restic, onProgress } = this.#context;
     const { remote } = this.#item;
     const direct = this.isLocal ? undefined : remote;
+    const isFirst = (await localSnapshots(this.local.directory)).length === 0;
     const { snapshot, sizeBytes, addedBytes } = await restic.backup(direct ?? this.local, directory, {
       ...options,
       ...(this.#parent === null ? { readsAll: true } : { parent: this.#parent.snapshot }),
@@ -141,6 +144,7 @@ export class Series {
       isWriter: true,
       onProgress,
     });
+    if (!isFirst) this.#replacedBytes += addedBytes;
     this.result = { snapshot, sizeBytes, addedBytes: this.result.addedBytes + addedBytes };
   }
 

@@ -17,6 +17,7 @@ import { EXIT_NO_REPOSITORY } from './failures.ts';
 /** A repository of the node, which has no other writer. */
 export interface LocalRepository {
   readonly directory: string;
+  /** Must be random, because it is not stretched. */
   readonly password: string;
 }
 

@@ -1,11 +1,11 @@
 /**
- * The commands of restic that swarmd uses. Each process derives its key for half a second, so a command is tried first,
+ * The commands of restic that swarmd uses. Deriving a target's key takes each half a second, so a command is tried first,
  * and a repository is created or unlocked only if that fails.
  * Invariants: every snapshot holds one directory, `/data`; commands that only read take no lock, so neither a full
  * target nor a stale lock prevents a restore; NOT_FOUND means that the target answered and has no such repository.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, rm } from 'node:fs/promises';
+import { mkdir, readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, hasCode, ignoreMissing, invalidArgument, SwarmdError } from '../../../base/errors.ts';
@@ -13,8 +13,10 @@ import { tryParseJson } from '../../../base/json.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { Captured, StepProgress } from '../../../model/volumes/steps.ts';
 import { SingleFlight } from '../../runtime/single-flight.ts';
+import { runTool } from '../disk.ts';
 import { Caches } from './cache.ts';
 import { type Needs, volumeNeeds } from './confine.ts';
+import { createRepository } from './create.ts';
 import { findRestic, type ProgramOptions } from './program.ts';
 import {
   type Access,
@@ -81,6 +83,9 @@ interface Command {
   readonly isLive?: boolean | undefined;
   readonly activity?: string;
   onMessage?(message: Message): void;
+  onLine?(line: string): void;
+  /** After a success, with a directory that has the snapshot files which restic wrote: the repository, or its cache. */
+  afterwards?(directory: string): Promise<void>;
 }
 
 /** The fields of restic's JSON output that are used. It omits those that are zero. */
@@ -189,11 +194,21 @@ export class Restic {
       `repository ${nameOf(from)} has no snapshot ${snapshot}`,
     );
     if ('directory' in from && !(await localSnapshots(from.directory)).includes(snapshot)) throw missing;
+    // restic prints only the start of the id. The file's name has the rest, which saves opening the target again.
+    let prefix: string | undefined;
+    let saved = '';
+    const onLine = (line: string): void => {
+      prefix ??= /^snapshot ([\da-f]{8}) saved/.exec(line)?.[1];
+    };
+    const afterwards = async (directory: string): Promise<void> => {
+      if (prefix !== undefined) saved = await snapshotNames(directory, prefix, options.signal);
+    };
     await this.#write(
       to,
-      { args, access: 'write', source: from, activity: 'uploading' },
+      { args, access: 'write', source: from, activity: 'uploading', onLine, afterwards },
       { ...options, like: from },
     );
+    if (ID.test(saved)) return saved;
     const copy = (await this.snapshots(to, options)).findLast(({ original }) => original === snapshot);
     if (copy === undefined) throw missing;
     return copy.id;
@@ -292,16 +307,24 @@ export class Restic {
 
   async #init(repository: Repository, options: CreateOptions): Promise<void> {
     const { like: source } = options;
-    // restic refuses what is left of a repository without its config.
-    if ('directory' in repository && !existsSync(join(repository.directory, 'config')))
-      await rm(repository.directory, { recursive: true, force: true });
     const args = source === undefined ? ['init'] : ['init', '--copy-chunker-params'];
     try {
-      await this.#run(repository, { args, access: 'create', source }, options);
+      if ('directory' in repository)
+        await createRepository(repository, source && (await this.#polynomialOf(source, options)));
+      else await this.#run(repository, { args, access: 'create', source }, options);
     } catch (error) {
       if (source === undefined || !hasCode(error, 'NOT_FOUND')) throw error;
       await this.#init(repository, { ...options, like: undefined });
     }
+  }
+
+  async #polynomialOf(repository: Repository, options: CallOptions): Promise<string | undefined> {
+    let polynomial: string | undefined;
+    const onLine = (line: string): void => {
+      polynomial ??= /"chunker_polynomial": *"([\da-f]+)"/.exec(line)?.[1];
+    };
+    await this.#run(repository, { args: ['cat', 'config'], access: 'read', onLine }, options);
+    return polynomial;
   }
 
   async #write(repository: Repository, command: Command, options: CreateOptions): Promise<void> {
@@ -327,6 +350,7 @@ export class Restic {
       ...repositoryNeeds(repository, access),
     ];
     const onLine = (line: string): void => {
+      command.onLine?.(line);
       const messages = [tryParseJson(line) ?? []].flat() as Message[];
       for (const message of messages) command.onMessage?.(message);
       const progress = progressOf(line, messages[0]);
@@ -346,14 +370,24 @@ export class Restic {
           durationMs: Math.round(clock.monotonicMs() - startMs),
         }),
       );
-    if (!isOverNetwork(repository)) return await runWith({ args: ['--no-cache'] });
-    await this.#caches.use(name, (cache) =>
-      runWith({
+    if (!isOverNetwork(repository)) {
+      await runWith({ args: ['--no-cache'] });
+      return await command.afterwards?.(nameOf(repository));
+    }
+    await this.#caches.use(name, async (cache) => {
+      await runWith({
         args: ['--cache-dir=/cache'],
         mounts: [{ source: cache, target: '/cache', options: 'bind' }],
-      }),
-    );
+      });
+      await command.afterwards?.(cache);
+    });
   }
+}
+
+/** The names of the snapshot files with a prefix, joined. A hung file system blocks `find`, and not the daemon. */
+function snapshotNames(directory: string, prefix: string, signal: AbortSignal): Promise<string> {
+  const file = ['-regex', `.*/snapshots/\\(../\\)?${prefix}[0-9a-f]*`, '-printf', '%f'];
+  return runTool(['find', `${directory}/.`, '-name', 'data', '-prune', '-o', ...file], signal, true);
 }
 
 function checkedId(id: string): string {
