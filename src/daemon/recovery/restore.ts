@@ -29,6 +29,7 @@ import { generatePrivateKey } from '../../pki/key-pair.ts';
 import { createSigningRequest } from '../../pki/signing-request.ts';
 import { EMPTY_CONFIG } from '../../raft/core/types.ts';
 import { FORCED_TERM_LEAP } from '../../raft/force-new-cluster.ts';
+import type { RaftStorage } from '../../raft/storage/interface.ts';
 import { LevelStorage } from '../../raft/storage/level-storage.ts';
 import { encodePeerAddresses } from '../../raft/members.ts';
 import { formatAddress } from '../../rpc/address.ts';
@@ -41,7 +42,7 @@ import {
   writeIdentity,
 } from '../identity/identity.ts';
 import { LOG_KEY_BYTES } from '../identity/autolock.ts';
-import { type KeyLock, logKeysOf, UNLOCKED } from '../identity/key-file.ts';
+import { logKeysOf, UNLOCKED } from '../identity/key-file.ts';
 import { lockDataDir } from '../data-dir/lock.ts';
 import { rejectNewerData } from '../data-dir/newer-data.ts';
 import type { SnapshotFile } from './snapshot-file.ts';
@@ -144,29 +145,44 @@ export async function restoreLog(
     manager: { raftId, address },
     attachments: [],
   };
-  const nodes = contents.tables.node.map((node) => formerNode(node, index, nowMs));
-  const records = levelOf(cluster) >= ACCESS_LEVEL ? [restoreRecord(header.index, own)] : [];
-  const tables = {
-    ...contents.tables,
-    cluster: [recovering(cluster)],
-    node: [...nodes, own],
-    audit: [...contents.tables.audit, ...records],
-  };
-  const saved = { ...contents, index, tables };
+  const saved = restoredState(contents, own, header.index);
   const state = adapt?.(saved, own) ?? saved;
   const { unlockKey } = cluster;
   const lock =
     adapt && unlockKey ? { unlockKey, logKeys: [randomBytes(LOG_KEY_BYTES).toString('base64')] } : UNLOCKED;
   const term = header.term + FORCED_TERM_LEAP;
   await writeLog(
-    join(options.dataDir, 'raft'),
+    await LevelStorage.open(join(options.dataDir, 'raft'), logKeysOf(lock)),
     { raftId, nodeId, address, index: state.index, term },
-    encodeCheckpoint(state),
-    lock,
+    state,
   );
   const credentials = { rootPem: cluster.rootCertificatePem, certificatePem: certificate.value, keyPem };
-  const restored = { nodeId, clusterId: cluster.id, advertised: address, index, services: tables.service };
+  const restored = {
+    nodeId,
+    clusterId: cluster.id,
+    advertised: address,
+    index,
+    services: saved.tables.service,
+  };
   return { restored, stored: { identity, credentials, lock } };
+}
+
+/** The saved state, with `own` as its only manager. */
+export function restoredState(
+  contents: StoreContents,
+  own: ClusterNode,
+  snapshotIndex: number,
+): StoreContents {
+  const { version: index, createdAt: nowMs } = own.meta;
+  const { cluster, node, audit } = contents.tables;
+  const isAudited = cluster.some((one) => levelOf(one) >= ACCESS_LEVEL);
+  const tables = {
+    ...contents.tables,
+    cluster: cluster.map((one) => recovering(one)),
+    node: [...node.map((one) => formerNode(one, index, nowMs)), own],
+    audit: isAudited ? [...audit, restoreRecord(snapshotIndex, own)] : audit,
+  };
+  return { ...contents, index, tables };
 }
 
 /** A restore undoes changes and revocations, and drops their records, so the audit log must show it. */
@@ -216,8 +232,9 @@ function formerNode(node: ClusterNode, index: number, nowMs: number): ClusterNod
   };
 }
 
-async function writeLog(
-  directory: string,
+/** Makes an empty log begin with the state, and closes it. */
+export async function writeLog(
+  storage: RaftStorage,
   place: {
     readonly raftId: number;
     readonly nodeId: string;
@@ -225,17 +242,15 @@ async function writeLog(
     readonly index: number;
     readonly term: number;
   },
-  state: Uint8Array,
-  lock: KeyLock,
+  state: StoreContents,
 ): Promise<void> {
   const { raftId, nodeId, address, index, term } = place;
-  const storage = await LevelStorage.open(directory, logKeysOf(lock));
   try {
     await storage.load();
     await storage.initialise(raftId, { hardState: null, entries: [] });
     const data = encodePeerAddresses([{ id: raftId, nodeId, address }]);
     const snapshot = { index, term, config: { ...EMPTY_CONFIG, voters: [raftId] }, data };
-    await storage.installSnapshot(snapshot, state, { term, vote: 0, commit: index });
+    await storage.installSnapshot(snapshot, encodeCheckpoint(state), { term, vote: 0, commit: index });
   } finally {
     await storage.close();
   }
