@@ -31,6 +31,8 @@ export interface VolumeView {
   readonly nodes: number;
   /** For each node on which it has a policy or had an operation, also if only backups are left. */
   readonly managed?: readonly ManagedVolumeView[];
+  /** For an anonymous volume: the nodes that its task has left. */
+  readonly formerNodes?: readonly string[];
   /** It holds data of that volume, which a move, a restore or a failover set aside. */
   readonly keptFrom?: string;
   /** The volumes that hold such data of this one. */

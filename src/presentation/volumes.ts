@@ -63,10 +63,10 @@ export function openOperation({ managed }: NodeVolume): VolumeOperationView | un
 }
 
 export function verifiedText(backup: VolumeBackupView, nowMs: number): string {
-  return isDamaged(backup) ? `damaged: ${backup.verified?.error}` : ageText(backup.verified, nowMs);
+  return isDamaged(backup) ? 'damaged' : ageText(backup.verified, nowMs);
 }
 
-/** Whether only its backups are left. */
+/** Whether only backups or copies are left. */
 export function isDeleted({ volume, nodeId, managed }: NodeVolume): boolean {
   return managed?.isRemoved === true && !volume.nodeIds.includes(nodeId);
 }
@@ -76,8 +76,11 @@ export function statusText(one: NodeVolume): string {
   const { volume, managed } = one;
   const open = openOperation(one);
   return [
-    ...(isDeleted(one) ? ['only backups'] : []),
-    ...(volume.managed?.some(({ formerNodes }) => formerNodes.includes(one.nodeId)) ? ['not current'] : []),
+    ...(isDeleted(one) && managed?.leftovers?.backups[0] ? ['only backups'] : []),
+    ...(managed?.leftovers?.copies[0] ? ['leftover copies'] : []),
+    ...([volume, ...(volume.managed ?? [])].some(({ formerNodes }) => formerNodes?.includes(one.nodeId))
+      ? ['not current']
+      : []),
     ...(volume.keptFrom === undefined ? [] : ['kept data']),
     ...(open === undefined ? [] : [`${open.kind} ${open.phase === 'queued' ? 'queued' : 'running'}`]),
     ...(managed?.failures.some(({ kind }) => kind === 'cleanup') ? ['cleanup failing'] : []),
@@ -113,6 +116,21 @@ export function progressText(operation: VolumeOperationView): string {
   return activityText(operation) + (totalBytes ? `: ${Math.floor((100 * doneBytes) / totalBytes)}%` : '');
 }
 
+/** What outlasts a volume's removal, and how to get rid of it. */
+export function leftoverTexts(name: string, managed: ManagedVolumeView | undefined): string[] {
+  const until = (kind: string): string => `until "swarmd volume rm ${name} --leftovers ${kind}"`;
+  return [
+    ...Array.from(
+      Map.groupBy(managed?.backups ?? [], ({ target }) => target),
+      ([target, { length }]) =>
+        `${length} ${length === 1 ? 'backup' : 'backups'} at ${target}, for "swarmd volume restore ${name}", ${until('backups')}`,
+    ),
+    ...(managed?.leftovers?.copies ?? []).map(
+      (on) => `a copy of abandoned data on ${on}, ${until('copies')}`,
+    ),
+  ];
+}
+
 /** What removing a volume deletes, and what it leaves. The volume must have been read by name. */
 export function removalTexts({ volume, nodeId, hostname, managed }: NodeVolume): {
   goes: string[];
@@ -124,14 +142,12 @@ export function removalTexts({ volume, nodeId, hostname, managed }: NodeVolume):
   return {
     goes: [
       `${isReachable ? '' : 'the record of '}volume ${name} on ${hostname}${isLocal ? '' : ' (its driver decides what becomes of the data)'}`,
-      ...(managed?.copies.map((copy) => `its standby copy on ${copy.hostname}`) ?? []),
+      ...(managed?.isRemoved === false ? managed.copies : []).map(
+        (copy) => `its standby copy on ${copy.hostname}`,
+      ),
     ],
     stays: [
-      ...Array.from(
-        Map.groupBy(managed?.backups ?? [], ({ target }) => target),
-        ([target, { length }]) =>
-          `${length} ${length === 1 ? 'backup' : 'backups'} at ${target}, for "swarmd volume restore ${name}"`,
-      ),
+      ...leftoverTexts(name, managed),
       ...keptAs.map((kept) => `its earlier data, as volume ${kept}`),
       ...(others === 0
         ? []

@@ -79,6 +79,7 @@ test('an idle daemon runs a drill, whose saves are not taken for those of the li
   await drill.start('daemon', ...NODE_FLAGS);
   const { stdout, stderr } = await drill.attempt(...recover);
   assert.match(stdout, /^Cluster recovered/, stderr);
+  assert.match(stdout, /Its state is from .*, at target offsite:/);
   assert.match(stderr, /this one shares its root certificate/);
   await manager.run('config', 'create', 'later', keyFile);
   for (const daemon of [manager, drill]) await daemon.run('backup-target', 'save', name);
@@ -130,4 +131,15 @@ test('a damaged image costs neither the state nor the other images', async ({ si
   );
   assert.deepEqual([String(file.state), images], ['saved', [lastDigest]]);
   assert.match(String(notes), /repository is damaged/);
+});
+
+test('a save finds that damage, and a new repository ends it', async ({ signal }) => {
+  const save = ['backup-target', 'save', name];
+  assert.match((await manager.attempt(...save)).stderr, /it is damaged.*--new-repository/);
+  assert.match((await manager.attempt('doctor')).stdout, /cluster at offsite are damaged/);
+  renameSync(join(url, 'cluster'), join(url, 'damaged'));
+  assert.match((await manager.attempt(...save)).stderr, /does not exist/);
+  await manager.run(...save, '--new-repository');
+  assert.equal((await manager.call('backup-target.list', {}))[0]?.conditions, undefined);
+  assert.deepEqual((await fetchBackup(directory, restic, { url, key, credentials: {} }, signal)).notes, []);
 });

@@ -307,6 +307,12 @@ const blocks: readonly string[] = [
     ['namespaces and `volumes_from` entries that a service shares', count(SHARES_MAX), 'rejected'],
     ['volumes of a service that have a policy', count(volumePolicy.VOLUME_POLICIES_MAX), 'rejected'],
     ['backups that a policy keeps', count(volumePolicy.KEPT_BACKUPS_MAX), 'rejected'],
+    ['backups of a volume at a target without a policy', count(volumePolicy.KEPT_BACKUPS_MAX), 'rejected'],
+    [
+      'backups of all removed volumes',
+      count(volumePolicy.LEFTOVER_BACKUPS_MAX),
+      "the oldest are forgotten, each volume's newest last; their files stay",
+    ],
     ['standby copies of a volume', count(volumePolicy.COPIES_MAX), 'rejected'],
     [
       'the interval of standby copies',

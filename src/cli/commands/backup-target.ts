@@ -90,12 +90,13 @@ function registerCreate(group: SwarmdCommand, run: Run): void {
 }
 
 function savedText(
-  { meta, cluster, clusterBackup, clusterFailure }: Partial<BackupTargetView>,
+  { meta, cluster, clusterBackup, clusterFailure, clusterVerified }: Partial<BackupTargetView>,
   nowMs: number,
 ): string {
   if (cluster === undefined) return meta === undefined ? '' : 'off';
   const age = clusterBackup === undefined ? 'never' : `${humanDuration(nowMs - clusterBackup.at)} ago`;
   if (clusterFailure !== undefined) return `${age}; failing: ${clusterFailure.message}`;
+  if (clusterVerified?.error) return `${age}; verification failed`;
   return clusterBackup?.missingImages ? `${age}, without ${clusterBackup.missingImages.join(', ')}` : age;
 }
 
@@ -156,9 +157,18 @@ function registerKey(group: SwarmdCommand, run: Run): void {
 }
 
 function registerSave(group: SwarmdCommand, run: Run): void {
-  const command = group.sub('save', "save the cluster's state and images now").argument('<name>', 'name');
+  const command = group
+    .sub('save', "save the cluster's state and images now, and verify them")
+    .argument('<name>', 'name')
+    .flag(
+      '--new-repository',
+      "create the cluster's repository if it is gone, as after you renamed a damaged one",
+    );
   runWithApi(command, run, async (api, cli, [name = '']) => {
-    const { clusterBackup, warnings } = await api.call('backup-target.save', { name });
+    const { clusterBackup, warnings } = await api.call('backup-target.save', {
+      name,
+      newRepository: command.opts<{ newRepository?: boolean }>().newRepository === true,
+    });
     printLine(
       cli,
       `Saved the cluster at entry ${clusterBackup?.index} to ${name}. Volumes have their own backups.`,

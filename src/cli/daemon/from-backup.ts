@@ -48,19 +48,24 @@ export async function backupSourceOf(command: SwarmdCommand, cli: CliEnv): Promi
 
 export async function printRecovery(cli: CliEnv, api: ApiConnection): Promise<void> {
   const when = (at: number): string => `${localDateTime(at)} (${humanDuration(cli.clock.nowMs() - at)} ago)`;
-  for (const { recovery } of await api.call('backup-target.list', {})) {
+  for (const { id, recovery } of await api.call('backup-target.list', {})) {
     if (recovery === undefined) continue;
     const { savedAt, objects, volumeCount, volumes, notes } = recovery;
-    printLine(cli, `Its state is from ${when(savedAt)}: ${objects.join(', ')}.`);
+    printLine(cli, `Its state is from ${when(savedAt)}, at target ${id}: ${objects.join(', ')}.`);
     if (volumeCount > 0)
       printLine(
         cli,
         `Restoring ${counted(volumeCount, 'volume')}, each once a node suits it; follow with \`swarmd volume ls\`:`,
       );
-    for (const { name, at } of volumes) printLine(cli, `    ${name}, from ${when(at)}`);
+    for (const { name, at, target } of volumes) printLine(cli, `    ${name}, from ${when(at)}, at ${target}`);
     printWarnings(cli, [
       ...notes,
       'if the former cluster still runs, this one shares its root certificate, tokens, webhooks, ACME account and backup targets, and whatever its services reach. It never removes the backups of that cluster',
+      ...(volumeCount > 0
+        ? [
+            'once the former cluster is gone for good, you may delete the folders below volumes/NAME/ at a target that "swarmd volume backups NAME --format {{.Path}}" no longer lists',
+          ]
+        : []),
     ]);
     printLine(cli, '');
   }

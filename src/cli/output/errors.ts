@@ -1,6 +1,7 @@
 /** How failures are shown: an `Error:` line with a hint for common ones, or one JSON object with `--format json`. */
-import { SwarmdError, errorMessage, type ErrorCode, toSwarmdError } from '../../base/errors.ts';
+import { SwarmdError, errorMessage, type ErrorCode, hasCode, toSwarmdError } from '../../base/errors.ts';
 import { isAuthenticationError } from '../../model/access/token.ts';
+import { isTooOld } from '../../model/unsupported.ts';
 import { UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { printError, printErrorLines } from './format.ts';
@@ -17,6 +18,13 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 const CREDENTIALS_HINT =
   'Credentials come from SWARMD_TOKEN, SWARMD_CERT_PATH or the context. Sign in with `swarmd login`, or have an admin run `swarmd token create`.';
 
+/** An older leader's refusal, which a manager passes on with another code, has its own advice. */
+function upgradeHint(error: unknown): string | undefined {
+  return isTooOld(error) && hasCode(error, 'NOT_FOUND')
+    ? 'The daemon is too old for this command: upgrade the managers. `swarmd version` shows both versions.'
+    : undefined;
+}
+
 /** Prints a failure and returns the exit code. */
 export function reportFailure(cli: CliEnv, error: unknown): number {
   if (error instanceof UsageError) {
@@ -32,7 +40,7 @@ export function reportFailure(cli: CliEnv, error: unknown): number {
   // A daemon that is locked or in no cluster gives its own advice, as does a refused sign-in.
   const hasAdvice = isKnown && (error.details['isMember'] === false || 'signIn' in error.details);
   const ofCode = isKnown && !hasAdvice ? HINTS[error.code] : undefined;
-  const hint = isAuthenticationError(error) ? CREDENTIALS_HINT : ofCode;
+  const hint = isAuthenticationError(error) ? CREDENTIALS_HINT : (ofCode ?? upgradeHint(error));
   // Any other error is a bug, and a bug report needs the stack.
   const needsStack = !isKnown || (error.code === 'INTERNAL' && cli.env['SWARMD_DEBUG'] !== undefined);
   const stack = needsStack && error instanceof Error ? error.stack : undefined;
@@ -48,8 +56,9 @@ export function reportFailure(cli: CliEnv, error: unknown): number {
 
 /** Prints, in one line, the failure of one argument of a command that continues with the others. */
 export function printFailure(cli: CliEnv, error: SwarmdError): void {
-  if (cli.jsonErrors === true) printJson(cli, error);
-  else printError(cli, `Error: ${error.message}`);
+  const hint = upgradeHint(error);
+  if (cli.jsonErrors === true) printJson(cli, error, hint);
+  else printError(cli, `Error: ${error.message}${hint === undefined ? '' : `. ${hint}`}`);
 }
 
 function printJson(

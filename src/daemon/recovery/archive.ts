@@ -51,6 +51,14 @@ async function scratch(path: string): Promise<AsyncDisposable & { readonly path:
   return { path, [Symbol.asyncDispose]: remove };
 }
 
+/** Later saves would share the damaged data. */
+function damaged({ id }: Pick<BackupTarget, 'id'>, damage: string): SwarmdError {
+  return new SwarmdError(
+    'CORRUPT',
+    `${damage}; rename the folder "${CLUSTER_PATH}" at the target, then run "swarmd backup-target save ${id} --new-repository"`,
+  );
+}
+
 export function clusterArchive(
   dataDir: string,
   restic: Restic,
@@ -82,6 +90,11 @@ export function clusterArchive(
       const options = { signal, tags, ignoresInodes: true, clearsStaleLocks: true };
       const { snapshot } = await restic.backup(repository(target), staged.path, options);
       return { snapshot, missing };
+    },
+    async verify(target, signal) {
+      const last = target.clusterBackup ? [target.clusterBackup.snapshot] : [];
+      const damage = await restic.check(repository(target), last, { signal });
+      if (damage !== '') throw damaged(target, damage);
     },
     async prune(target, signal) {
       if (target.cluster === undefined) return;
@@ -118,7 +131,15 @@ export async function fetchBackup(
   if (!chosen.ok) throw failedPrecondition(chosen.reason);
   const { backup, notes } = chosen.value;
   await using staged = await scratch(join(dataDir, STAGING));
-  await restic.restore(repository, backup.id, staged.path, { signal, include: ['state'] });
+  await restic
+    .restore(repository, backup.id, staged.path, { signal, include: ['state'] })
+    .catch((error: unknown) => {
+      if (!hasCode(error, 'CORRUPT')) throw error;
+      throw new SwarmdError(
+        'CORRUPT',
+        `${errorMessage(error)}; try a state before ${new Date(backup.at).toISOString()} with --at`,
+      );
+    });
   const opened = sealerOf(source.key).open(await readFile(join(staged.path, 'state')), 0);
   const file = opened && decodeSnapshotFile(await promisify(gunzip)(opened));
   if (!file?.ok)
@@ -129,7 +150,9 @@ export async function fetchBackup(
   // Every save shares the packs of an image, so one that is damaged must not cost the cluster.
   await restic.restore(repository, backup.id, staged.path, { signal }).catch((error: unknown) => {
     if (!hasCode(error, 'CORRUPT')) throw error;
-    notes.push(`the cluster's repository is damaged, so save to a new target: ${errorMessage(error)}`);
+    notes.push(
+      `the cluster's repository is damaged: ${damaged({ id: tagOf(backup, 'target') }, errorMessage(error)).message}`,
+    );
   });
   const images = await intactImages(new ImageStore(join(staged.path, 'images')));
   await rm(join(dataDir, 'images'), { recursive: true, force: true });

@@ -65,9 +65,21 @@ export function volumeRisks(view: StateView, volume: ManagedVolume, nowMs: numbe
   ];
 }
 
-export function targetRisks({ id, meta, cluster, clusterBackup }: BackupTarget, nowMs: number): Risk[] {
+export function targetRisks(
+  { id, meta, cluster, clusterBackup, clusterVerified }: BackupTarget,
+  nowMs: number,
+): Risk[] {
   if (cluster === undefined) return [];
   const hint = `run "swarmd backup-target save ${id}" to try now and see any error`;
+  if (clusterVerified?.error) {
+    const message = `the backups of the cluster at ${id} are damaged or unreadable`;
+    return [
+      {
+        fromMs: -Infinity,
+        condition: { type: 'BackupOverdue', reason: 'VerificationFailed', message, hint },
+      },
+    ];
+  }
   return [
     {
       fromMs: overdueAt(cluster.schedule, 'UTC', clusterBackup?.at ?? meta.createdAt),

@@ -3,6 +3,7 @@ import { LEVEL_0_3 } from '../../base/feature-level.ts';
 import type { BackupTarget } from '../volumes/objects.ts';
 import { about, onLeader, onManager } from './contract.ts';
 import type { Keyed, Warned } from './views.ts';
+import type { VolumeCondition } from '../status/conditions.ts';
 
 export type BackupTargetView = Omit<BackupTarget, 'key' | 'credentials'> & {
   readonly credentialNames: readonly string[];
@@ -30,14 +31,18 @@ export const backupTargetContracts = about('backupTarget', {
     { locks: 'none', level: [LEVEL_0_3, 'a backup target'] },
   ),
   'backup-target.update': onLeader<Settings, BackupTargetView>('admin', 'change', { locks: 'none' }),
-  'backup-target.save': onLeader<{ name: string }, BackupTargetView & Warned>('admin', 'change', {
-    locks: 'none',
-    audit: 'after',
-  }),
+  'backup-target.save': onLeader<{ name: string; newRepository?: boolean }, BackupTargetView & Warned>(
+    'admin',
+    'change',
+    {
+      locks: 'none',
+      audit: 'after',
+    },
+  ),
   'backup-target.flush': onLeader<Record<never, never>, Warned>('deployer', 'read'),
   'backup-target.list': onManager<
     Record<never, never>,
-    ({ readonly id: string } & Partial<BackupTargetView>)[]
+    ({ readonly id: string; readonly conditions?: readonly VolumeCondition[] } & Partial<BackupTargetView>)[]
   >('deployer', 'read'),
   'backup-target.inspect': onManager<{ name: string }, BackupTargetView>('admin', 'read'),
   'backup-target.key': onLeader<

@@ -38,11 +38,15 @@ export const volumeContracts = {
       isLarge: true,
     }),
     /** Deletes one node's volume and its standby copies. `isRemoved` is false while a former task still has it. */
-    'volume.remove': onLeader<{ stack?: string; name: string; node: string }, { isRemoved: boolean }>(
-      'operator',
-      'change',
-      { locks: 'none', audit: 'before', inDashboard: true, level: [LEVEL_0_3, 'deleting volumes'] },
-    ),
+    'volume.remove': onLeader<
+      { stack?: string; name: string; node: string; leftovers?: 'copies' | 'backups' },
+      { isRemoved: boolean }
+    >('operator', 'change', {
+      locks: 'none',
+      audit: 'before',
+      inDashboard: true,
+      level: [LEVEL_0_3, 'deleting volumes'],
+    }),
     'volume.abandon': onLeader<{ name: string; node: string | null; once?: string }, null>(
       'operator',
       'change',

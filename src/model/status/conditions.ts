@@ -132,7 +132,7 @@ export interface ScalingCondition extends Condition<'ScalingLimited', 'MaxReplic
 export interface VolumeCondition
   extends Condition<
     'BackupOverdue' | 'CopyStale' | 'VolumeLost',
-    'Missing' | 'TooOld' | 'NodeDown' | 'NodeRemoved' | 'Emptied' | 'Recreated'
+    'Missing' | 'TooOld' | 'VerificationFailed' | 'NodeDown' | 'NodeRemoved' | 'Emptied' | 'Recreated'
   > {
   readonly hint: string;
 }

@@ -34,6 +34,8 @@ export interface BackupTarget {
   };
   /** Since the last success. */
   readonly clusterFailure?: Failure;
+  /** When all data of the cluster's repository was last read. `error` is '' if it was intact. */
+  readonly clusterVerified?: { readonly at: number; readonly error: string };
   /** When the cluster came back from a backup. Earlier backups are the former cluster's, which may still run. */
   readonly recoveredAt?: number;
   /** On the target that it came back from: what `init --from-backup` reported. */
@@ -42,7 +44,7 @@ export interface BackupTarget {
     readonly objects: readonly string[];
     readonly volumeCount: number;
     /** With the times of their backups, oldest first; not all of them if there are many. */
-    readonly volumes: readonly { readonly name: string; readonly at: number }[];
+    readonly volumes: readonly { readonly name: string; readonly at: number; readonly target: string }[];
     readonly notes: readonly string[];
   };
   /** The types of its conditions that have had their alert. */

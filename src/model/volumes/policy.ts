@@ -62,6 +62,8 @@ export const PAUSE_MS_MAX = 10 * 60_000;
 export const VOLUME_POLICIES_MAX = 32;
 /** The most backups that one policy keeps. Each is a replicated record. */
 export const KEPT_BACKUPS_MAX = 500;
+/** The most backups of removed volumes that a cluster lists. */
+export const LEFTOVER_BACKUPS_MAX = 5_000;
 
 /** Whether swarmd keeps the volume's data somewhere else too. */
 export function protectsData({ backup, copies }: VolumePolicy): boolean {

@@ -39,6 +39,8 @@ export interface ManagedVolumeView extends Pick<ManagedVolume, 'id' | 'stack' | 
   })[];
   /** All if the volume was asked for by name, otherwise the newest that was not found damaged. */
   readonly backups: readonly VolumeBackupView[];
+  /** Of removed or abandoned data: the host names of its copies, and the repositories of its backups as `PATH at TARGET`. */
+  readonly leftovers?: Readonly<Record<'copies' | 'backups', readonly string[]>>;
   /** The recent ones if the volume was asked for by name, otherwise the one that has not ended. */
   readonly operations: readonly VolumeOperationView[];
 }

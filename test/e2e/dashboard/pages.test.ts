@@ -3,11 +3,13 @@
  * @needs hosts chromium restic
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
+import { waitFor } from '../../support/wait.ts';
 import type { Visitor } from '../lib/browser.ts';
+import { Daemon } from '../lib/daemon.ts';
 import { button, card, confirm, follow, onPage, review, rows, signIn, typeText } from './steps.ts';
 import { Tour, type View, viewsOf } from './tour.ts';
 import { hostile, MARKUP, OTHER, PASSWORD, TwoStacks } from './two-stacks.ts';
@@ -281,7 +283,7 @@ test('every view passes axe-core, fits a phone, and shows hostile text as text',
   await visitor.close();
 });
 
-test('an operator backs a volume up, restores it, and removes the data that was kept', async () => {
+test('an operator backs a volume up, restores it, removes the kept data, moves it, and learns of damage', async () => {
   const { manager, host } = cluster;
   const fileOf = (volume: string): string => join(manager.dataDir, 'volumes', volume, 'orders');
   const target = join(host.directory, 'backups');
@@ -318,6 +320,36 @@ test('an operator backs a volume up, restores it, and removes the data that was 
       await visitor.sees('this cannot be undone');
       await confirm(visitor, 'Remove');
       assert.deepEqual(['shop_data', kept].map(fileOf).map(existsSync), [true, false]);
+
+      const { address } = cluster.host;
+      const worker = new Daemon(cluster.host, 'worker');
+      using _worker = { [Symbol.dispose]: () => worker.destroy() };
+      const tokens = await manager.call('cluster.tokens', { rotate: null });
+      await worker.start(
+        'join',
+        ...['--listen-addr', `${address}:0`, '--advertise-addr', address, '--engine-host', 'none'],
+        ...['--token', tokens.worker, `${address}:2377`],
+      );
+      await waitFor('the worker', async () =>
+        (await manager.call('node.list', {})).every(({ status }) => status.state === 'ready'),
+      );
+      await tour.open('#/volume/shop_data');
+      await button(visitor, 'Move').click();
+      await visitor.page.getByLabel('To node').selectOption({ index: 1 });
+      await confirm(visitor, 'Move');
+      await rows(visitor, 'Move of shop_data', 'done').waitFor();
+      assert.equal(readFileSync(join(worker.dataDir, 'volumes/shop_data/orders'), 'utf8'), 'good');
+
+      const name = 'offsite';
+      await manager.call('backup-target.update', { name, clusterSchedule: '@yearly' });
+      const data = join((await manager.call('backup-target.save', { name })).url, 'cluster/data');
+      const packs = readdirSync(data, { recursive: true, encoding: 'utf8' }).filter((one) =>
+        one.includes('/'),
+      );
+      for (const pack of packs) rmSync(join(data, pack));
+      await assert.rejects(manager.call('backup-target.save', { name }), /--new-repository/);
+      await tour.open('#/');
+      await visitor.sees('The backups of the cluster at offsite are damaged');
     },
   )();
   await visitor.close();

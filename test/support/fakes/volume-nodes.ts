@@ -119,7 +119,7 @@ export class FakeVolumeNodes<T = string> {
             createdAt: `${disk.createdAt} ${disk.activated.get(item.volume.id)?.epoch}`,
           };
         });
-        return { captured, pausedMs: 0, warnings: [] };
+        return { captured, pausedMs: capture.mode === 'pause' ? 40 : 0, warnings: [] };
       },
       upload: async ({ item, snapshot }) => ({ snapshot: save(item, read(disk, item.volume, snapshot)) }),
       pull: async ({ volume, from, snapshot, keep }) => {

@@ -12,6 +12,7 @@ import { printFailure } from '../../output/errors.ts';
 import { printLine } from '../../output/format.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { waitUntilUnreported } from './inventory.ts';
+import { leftoverTexts } from '../../../presentation/volumes.ts';
 
 /** While a worker removes the containers of the stack. */
 const RETRY_MS = 1_000;
@@ -65,6 +66,9 @@ export async function deleteVolumes(
       await deleteVolume(cli, api, volume, stack);
       deleted.push(volume);
       printLine(cli, escapeValue(`Deleted volume ${volume.name} on ${volume.hostname}`));
+      const [listed] = (await api.call('volume.list', { name: volume.name })).volumes;
+      const managed = listed?.managed?.find(({ nodeId }) => nodeId === volume.nodeId);
+      for (const text of leftoverTexts(volume.name, managed)) printLine(cli, escapeValue(`Keeping ${text}`));
     } catch (error) {
       if (!(error instanceof SwarmdError) || !hasCode(error, 'FAILED_PRECONDITION')) throw error;
       printFailure(cli, error);

@@ -2,8 +2,9 @@
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import { isDeleted, type NodeVolume, removalTexts } from '../../../presentation/volumes.ts';
-import type { Run, SwarmdCommand } from '../../command.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { runForEach } from '../../connection/run.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
 import { deleteVolume } from '../project/delete-volumes.ts';
 import { waitUntilUnreported } from '../project/inventory.ts';
@@ -18,20 +19,53 @@ function theOnly(name: string, found: readonly NodeVolume[]): NodeVolume {
     );
   }
   if (one === undefined || one.nodeId === '') throw failedPrecondition(`no node has volume ${name} yet`);
-  if (isDeleted(one))
-    throw failedPrecondition(`volume ${name} is already deleted; its backups stay as long as their target`);
   return one;
+}
+
+async function removeLeftovers(
+  cli: CliEnv,
+  api: ApiConnection,
+  name: string,
+  all: readonly NodeVolume[],
+  leftovers: 'copies' | 'backups',
+): Promise<void> {
+  const left = (one: NodeVolume): readonly string[] => one.managed?.leftovers?.[leftovers] ?? [];
+  const found = all.filter((one) => left(one).length > 0);
+  if (found.length === 0)
+    throw failedPrecondition(`volume ${name} has no ${leftovers} of removed or abandoned data`);
+  const one = theOnly(name, found);
+  await api.call('volume.remove', { name, node: one.nodeId, leftovers });
+  for (const place of left(one))
+    printLine(
+      cli,
+      escapeValue(
+        leftovers === 'copies'
+          ? `Deleted the leftover copy on ${place}`
+          : `Forgot the backups in ${place}; delete that folder to free their space`,
+      ),
+    );
 }
 
 export function registerVolumeRemoval(parent: SwarmdCommand, run: Run): void {
   const remove = parent
     .sub('rm', 'delete unused volumes with their data and standby copies; backups stay')
     .alias('remove')
-    .argument('<volume...>', 'names');
+    .argument('<volume...>', 'names')
+    .value(
+      '--leftovers <kind>',
+      'leave the volume; of its removed or abandoned data, delete the "copies" or forget the "backups"',
+    );
   runForEach(withNodeFlag(remove), run, async (api, cli, name) => {
-    const one = theOnly(name, await findVolumes(cli, api, name, remove.opts()));
-    await deleteVolume(cli, api, { ...one, name });
+    const { leftovers } = remove.opts<{ leftovers?: string }>();
+    if (leftovers !== undefined && leftovers !== 'copies' && leftovers !== 'backups')
+      throw new UsageError('--leftovers must be copies or backups', fullName(remove));
+    const found = await findVolumes(cli, api, name, remove.opts());
+    if (leftovers !== undefined) return await removeLeftovers(cli, api, name, found, leftovers);
+    const one = theOnly(name, found);
     const { goes, stays } = removalTexts(one);
+    if (isDeleted(one))
+      throw failedPrecondition(`volume ${name} is already deleted, except for ${stays.join('; ')}`);
+    await deleteVolume(cli, api, { ...one, name });
     for (const text of goes) printLine(cli, escapeValue(`Deleted ${text}`));
     for (const text of stays) printLine(cli, escapeValue(`Keeping ${text}`));
     await waitUntilUnreported(cli, api, [{ ...one, name }]);

@@ -19,11 +19,13 @@ import { ProposedState } from '../../admission/proposed-state.ts';
 import { reachesName } from '../../admission/volume-access.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedViews } from './views.ts';
+import { keepsRunning } from '../../../model/task-state.ts';
 
 interface Found {
   isLocal: boolean;
   driver: string;
   managed?: ManagedVolumeView[];
+  formerNodes?: string[];
   keptFrom?: string;
   keptAs?: string[];
   readonly services: Set<string>;
@@ -86,6 +88,16 @@ function addKeptData(
   }
 }
 
+/** Those that have the anonymous volume of a slot which runs elsewhere. */
+function nodesLeft(view: StateView, service: Service, name: string, { nodes }: Found): string[] {
+  if (service.spec.mode.kind !== 'replicated') return [];
+  const slot = Number(parseAnonymous(name)?.prefix.split('-').at(-1));
+  const users = [...view.tasksOfService(service.id)].filter(
+    (task) => task.slot === slot && keepsRunning(task),
+  );
+  return users.length === 0 ? [] : [...nodes].filter((id) => users.every(({ nodeId }) => nodeId !== id));
+}
+
 export function listVolumes(
   view: StateView,
   caller: Authority,
@@ -125,9 +137,12 @@ export function listVolumes(
       if (found?.services.size === 0) found.isLocal = false;
     }
   }
-  for (const [name, { services }] of all) {
+  for (const [name, found] of all) {
     const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
-    if (isOwn(service)) services.add(service.id);
+    if (!isOwn(service)) continue;
+    found.services.add(service.id);
+    const former = nodesLeft(view, service, name, found);
+    if (former.length > 0) found.formerNodes = former;
   }
   addKeptData(view, caller, entry, all);
   const volumes = [...all].slice(0, LISTED_VOLUMES_MAX).map(([name, { services, nodes, ...storage }]) => ({

@@ -16,14 +16,15 @@ import { ProposedState } from '../../admission/proposed-state.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { findNode } from '../../calls/lookup.ts';
-import { put, withNodes } from '../../controllers/volumes/core/records.ts';
+import { put, remove, withNodes } from '../../controllers/volumes/core/records.ts';
 import { planFailure } from '../../controllers/volumes/core/outcomes.ts';
 import { holderOf } from '../../planning/scheduler/volume-data.ts';
 import type { Action } from '../../state/actions.ts';
-import { isRoutine, managedVolumesNamed, openOperationOf } from '../../state/managed-volumes.ts';
+import { backupsOf, isRoutine, managedVolumesNamed, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
+import { isBeingRead } from '../../controllers/volumes/core/retention.ts';
 
 /** An engine takes long to delete many files. */
 const REMOVAL_TIMEOUT_MS = 10 * 60_000;
@@ -94,9 +95,24 @@ function markRemoved(volume: ManagedVolume): Action {
   return put('managedVolume', { ...volume, removed: true, copies: [], failures: {}, scratchNodes });
 }
 
+/** The files of backups stay: the cluster from which this one was recovered may need them. */
+function dropLeftovers(view: StateView, name: string, nodeId: NodeId, kind: 'copies' | 'backups'): Action[] {
+  const gone = managedVolumesNamed(view, name).filter((one) => one.nodeId === nodeId && one.removed === true);
+  if (gone.some((one) => isBeingRead(view, one)))
+    throw failedPrecondition(`an operation is reading what is left of volume ${name}; wait for it`);
+  return gone.flatMap((one) =>
+    kind === 'copies'
+      ? markRemoved(one)
+      : [
+          put('managedVolume', one),
+          ...backupsOf(view, one.id).map((backup) => remove('volumeBackup', backup)),
+        ],
+  );
+}
+
 export async function removeVolume(
   context: FollowContext,
-  { stack, name, node: ref }: ApiParams<'volume.remove'>,
+  { stack, name, node: ref, leftovers }: ApiParams<'volume.remove'>,
   signal: AbortSignal,
 ): Promise<ApiResult<'volume.remove'>> {
   const { view } = context;
@@ -108,6 +124,10 @@ export async function removeVolume(
     lost === undefined ? findNode(view, ref) : { id: lost.nodeId, description: lost };
   const refusal = (reason: string): SwarmdError =>
     failedPrecondition(`cannot delete volume ${name} on ${description.hostname}: ${reason}`);
+  if (leftovers !== undefined) {
+    await commitLatest(context, () => dropLeftovers(view, name, nodeId, leftovers), signal);
+    return { isRemoved: true };
+  }
   // As failures, they are not repeated at once, on data that is being deleted.
   const endRoutines = (): Action[] => {
     const obstacle = obstacleOf(view, name, nodeId, stack === undefined);

@@ -15,6 +15,7 @@ import type { CallerScope } from '../../access/caller-scope.ts';
 import { backupsOf, lastGoodBackup, openOperationOf, policyOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { volumeConditions } from '../../state/volume-conditions.ts';
+import { hostnameOf } from '../../controllers/volumes/core/records.ts';
 
 export function operationView(view: StateView, operation: VolumeOperation): VolumeOperationView {
   const { id, kind, cause, phase, phaseSince, error, notes, volumes } = operation;
@@ -55,6 +56,15 @@ export function seesOperation(
   );
 }
 
+function leftoversOf(view: StateView, all: readonly ManagedVolume[]): Pick<ManagedVolumeView, 'leftovers'> {
+  const gone = all.filter(({ removed }) => removed === true);
+  const copies = gone.flatMap((one) => one.copies).map(({ nodeId }) => hostnameOf(view, nodeId));
+  const backups = gone
+    .flatMap(({ id }) => backupsOf(view, id))
+    .map(({ path, target }) => `${path} at ${target}`);
+  return gone.length === 0 ? {} : { leftovers: { copies, backups: [...new Set(backups)] } };
+}
+
 /** One for each name and node: the backups of deleted data are listed with the volume that took its place. */
 export function managedViews(
   view: StateView,
@@ -65,7 +75,7 @@ export function managedViews(
   const state = new ProposedState(view);
   const visible = [...view.all('managedVolume')]
     .filter((one) => (only ?? one.name) === one.name && reachingStack(state, caller, one) !== undefined)
-    .filter((one) => one.removed !== true || backupsOf(view, one.id).length > 0);
+    .filter((one) => one.removed !== true || one.copies.length + backupsOf(view, one.id).length > 0);
   const operationsOf = ({ id }: ManagedVolume): VolumeOperation[] =>
     only === null
       ? [openOperationOf(view, id) ?? []].flat()
@@ -77,7 +87,7 @@ export function managedViews(
     const copies = volume.copies
       .map(({ nodeId: on, at, sizeBytes }) => ({
         nodeId: on,
-        hostname: view.get('node', on)?.description.hostname ?? on,
+        hostname: hostnameOf(view, on),
         at,
         sizeBytes,
       }))
@@ -111,6 +121,7 @@ export function managedViews(
         copies,
         backups,
         operations,
+        ...leftoversOf(view, all),
       },
     ];
   });

@@ -11,6 +11,8 @@ export interface ClusterArchive {
     content: { readonly state: SnapshotInPieces; readonly at: number; readonly images: readonly string[] },
     signal: AbortSignal,
   ): Promise<{ readonly snapshot: string; readonly missing: readonly string[] }>;
+  /** Reads all data. It rejects if the repository is damaged, or cannot be read. */
+  verify(target: BackupTarget, signal: AbortSignal): Promise<void>;
   /** Applies the target's retention to the backups that this cluster wrote. */
   prune(target: BackupTarget, signal: AbortSignal): Promise<void>;
 }

@@ -31,6 +31,7 @@ import {
 import type { StateView } from '../../state/view.ts';
 import type { ClusterSaver } from './saver.ts';
 import { unsavedSince } from './schedule.ts';
+import { targetConditions } from '../../state/volume-conditions.ts';
 
 export interface TargetContext extends ApiContext {
   /** Only on the leader. */
@@ -209,9 +210,15 @@ async function saveCluster(
   params: ApiParams<'backup-target.save'>,
   signal: AbortSignal,
 ): Promise<ApiResult<'backup-target.save'>> {
-  const { id } = findTarget(context.view, params.name);
-  await abortable(signal, () => saverOf(context).save(id)).catch(targetFailed);
+  const [stored, saver] = [findTarget(context.view, params.name), saverOf(context)];
+  // Only on request: a disk that is not mounted has no repository either.
+  if (params.newRepository === true) await saver.archive.open(stored, signal).catch(targetFailed);
+  await abortable(signal, () => saver.save(stored.id, { verifies: true })).catch(targetFailed);
   const target = inspectTarget(context, params);
+  if (target.clusterVerified?.error)
+    throw failedPrecondition(
+      `the cluster was saved, but the verification failed: ${target.clusterVerified.error}`,
+    );
   const missing = target.clusterBackup?.missingImages ?? [];
   return { ...target, warnings: missing.map((name) => `image ${name} was left out: no node provided it`) };
 }
@@ -250,9 +257,11 @@ async function flush(
 }
 
 function listTargets(context: ApiContext): ApiResult<'backup-target.list'> {
-  return Array.from(context.view.all('backupTarget'), ({ id }) =>
-    context.caller.role === 'admin' ? inspectTarget(context, { name: id }) : { id },
-  );
+  return Array.from(context.view.all('backupTarget'), (target) => {
+    const [{ id }, conditions] = [target, targetConditions(target, context.nowMs())];
+    const shown = context.caller.role === 'admin' ? inspectTarget(context, { name: id }) : { id };
+    return { ...shown, ...(conditions.length > 0 && { conditions }) };
+  });
 }
 
 export const backupTargetHandlers = {

@@ -243,7 +243,9 @@ function recoveredTarget(view: StateView, target: BackupTarget, origin: Origin, 
   } = origin;
   const volumes = [...view.all('managedVolume')].flatMap(({ id, name, awaitsRecovery }) => {
     const newest = lastGoodBackup(view, id) ?? backupsOf(view, id)[0];
-    return newest !== undefined && awaitsRecovery === true ? { name, at: newest.at } : [];
+    return newest !== undefined && awaitsRecovery === true
+      ? { name, at: newest.at, target: newest.target }
+      : [];
   });
   const tables = ['stack', 'service', 'secret', 'config', 'certificate'] as const;
   const more =
@@ -260,5 +262,7 @@ function recoveredTarget(view: StateView, target: BackupTarget, origin: Origin, 
     volumes: volumes.sort((a, b) => a.at - b.at).slice(0, REPORT_LINES_MAX),
     notes: [...notes.slice(0, REPORT_LINES_MAX), ...more],
   };
-  return { ...inherited, url, credentials, clusterBackup: { ...backup, index: view.index }, recovery };
+  // It may be about an earlier repository.
+  const { clusterVerified: _outdated, ...unverified } = inherited;
+  return { ...unverified, url, credentials, clusterBackup: { ...backup, index: view.index }, recovery };
 }

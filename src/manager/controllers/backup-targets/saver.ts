@@ -3,7 +3,7 @@
  * Invariants: a target has one save at a time, and at most one waiting; without a target there is no timer.
  */
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { SnapshotInPieces } from '../../../model/api.ts';
 import type { BackupTarget } from '../../../model/volumes/objects.ts';
@@ -11,7 +11,7 @@ import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Action, Change } from '../../state/actions.ts';
 import type { ClusterArchive } from './archive.ts';
-import { saveDueAt } from './schedule.ts';
+import { isVerificationDue, saveDueAt } from './schedule.ts';
 
 export interface SaverDependencies {
   readonly archive: ClusterArchive;
@@ -36,6 +36,8 @@ export class ClusterSaver {
   readonly #busy = new Map<string, Promise<void>>();
   readonly #waiting = new Map<string, Promise<void>>();
   readonly #prunedAt = new Map<string, number>();
+  /** The targets whose waiting save ends with a verification. */
+  readonly #toVerify = new Set<string>();
   #timer: Timer | null = null;
 
   constructor(context: ApiContext, dependencies: SaverDependencies) {
@@ -56,13 +58,17 @@ export class ClusterSaver {
   }
 
   /** Resolves once the target has a state that is no older than this call. */
-  save(name: string): Promise<void> {
+  save(name: string, { verifies = false } = {}): Promise<void> {
+    if (verifies) this.#toVerify.add(name);
     return this.#waiting.getOrInsertComputed(name, () => {
-      const saved = Promise.resolve(this.#busy.get(name)).then(() => {
+      const saved = Promise.resolve(this.#busy.get(name)).then(async () => {
         this.#waiting.delete(name);
-        return this.#save(name);
+        const isAsked = this.#toVerify.delete(name);
+        await this.#save(name);
+        if (isAsked) await this.#verify(name, true);
       });
       const ended = saved
+        .then(() => this.#verify(name, false))
         .then(() => this.#prune(name))
         .catch((error: unknown) => {
           if (this.#abort.signal.aborted) return;
@@ -115,8 +121,12 @@ export class ClusterSaver {
       await this.#record(target, { clusterBackup });
     } catch (error) {
       signal.throwIfAborted();
+      // Damage can fail a save once, and then go unnoticed. Retries do not read everything again.
+      const isSuspect = hasCode(error, 'RUNTIME', 'CORRUPT');
+      if (isSuspect) await this.#verify(name, target.clusterFailure === undefined);
+      const damage = isSuspect && view.get('backupTarget', name)?.clusterVerified?.error;
       await this.#record(target, { clusterFailure: { at: nowMs(), message: errorMessage(error) } });
-      throw error;
+      throw damage ? failedPrecondition(damage) : error;
     }
   }
 
@@ -125,16 +135,27 @@ export class ClusterSaver {
       const current = this.#context.view.get('backupTarget', id);
       if (current?.meta.createdAt !== meta.createdAt) return [];
       const { clusterFailure: _earlier, ...rest } = current;
-      const object = { ...rest, ...outcome };
+      const object = { ...(outcome.clusterBackup ? rest : current), ...outcome };
       return [{ kind: 'update', table: 'backupTarget', object, expect: current.meta.version }];
     };
     return commitLatest(this.#context, build, this.#abort.signal);
+  }
+
+  async #verify(name: string, isAsked: boolean): Promise<void> {
+    const [{ view, nowMs }, { signal }] = [this.#context, this.#abort];
+    const target = view.get('backupTarget', name);
+    if (target === undefined || !(isAsked || isVerificationDue(target, nowMs()))) return;
+    const error = await this.archive.verify(target, signal).then(() => '', errorMessage);
+    signal.throwIfAborted();
+    await this.#record(target, { clusterVerified: { at: nowMs(), error } });
   }
 
   async #prune(name: string): Promise<void> {
     const target = this.#context.view.get('backupTarget', name);
     const nowMs = this.#dependencies.clock.monotonicMs();
     if (target === undefined || nowMs < (this.#prunedAt.get(name) ?? -Infinity) + PRUNE_INTERVAL_MS) return;
+    // An old state may be the only intact one.
+    if (target.clusterVerified?.error) return;
     this.#prunedAt.set(name, nowMs);
     await this.archive.prune(target, this.#abort.signal);
   }

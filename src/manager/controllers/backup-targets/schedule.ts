@@ -6,6 +6,12 @@ import type { StateView } from '../../state/view.ts';
 /** The backups of volumes that end within this time share one save. */
 export const COALESCE_MS = 15_000;
 export const RETRY_MS = 60_000;
+const DAY_MS = 86_400_000;
+
+/** It downloads every image, so it follows a save only weekly, or daily while it fails. */
+export function isVerificationDue({ clusterVerified: last }: BackupTarget, nowMs: number): boolean {
+  return last === undefined || Math.abs(nowMs - last.at) >= (last.error === '' ? 7 : 1) * DAY_MS;
+}
 
 /** The time of the oldest record of a volume's backup that the target's saved state lacks; Infinity if it has all. */
 export function unsavedSince(view: StateView, { clusterBackup }: BackupTarget): number {

@@ -29,6 +29,7 @@ import { obstacle, planFailure, planPruning } from './core/outcomes.ts';
 import { mayBegin } from './core/queue.ts';
 import { MESSAGE_LENGTH_MAX, put, refOf, withFailure } from './core/records.ts';
 import { planRequest } from './core/requests.ts';
+import { planForgetting } from './core/retention.ts';
 import { type Chore, choresOf, planChoreEnd, planUpkeep } from './core/upkeep.ts';
 import { Job, laterEpoch, type VolumeDependencies } from './job.ts';
 import { Run } from './run.ts';
@@ -141,6 +142,7 @@ export class VolumeController {
       await this.#writeVolume(id, (volume) => planUpkeep(view, volume));
     await this.#write(() => planAdoptions(view, clock.nowMs(), random));
     await this.#write(() => planPruning(view, clock.nowMs()));
+    await this.#write(() => planForgetting(view));
     await this.#request(
       () => drainMoves(view).map((one) => ({ ...one, kind: 'move', cause: 'drain' }) as const)[0],
     );

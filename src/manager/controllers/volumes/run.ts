@@ -120,12 +120,13 @@ export class Run extends Job {
   async capture(mode: CapturePolicy['mode'], item = itemOf, runsHooks = false): Promise<Taken[]> {
     const { id: operationId, fromNode, capture } = this.#first;
     const [volumes, at] = [this.volumes, this.dependencies.nowMs()];
-    const { captured, warnings } = await this.step(fromNode, 'capture', {
+    const { captured, pausedMs, warnings } = await this.step(fromNode, 'capture', {
       items: volumes.map(item),
       capture: { ...capture, mode },
       runsHooks,
     });
     this.note(...warnings);
+    if (pausedMs > 0) this.note(`the writers were paused for ${pausedMs} ms`);
     const taken = volumes.map((volume, index): Taken => {
       const one = captured[index];
       if (one === undefined) throw new SwarmdError('CORRUPT', `volume ${volume.name} was not captured`);

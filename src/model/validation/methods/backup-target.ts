@@ -31,12 +31,21 @@ export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
     summary: 'Changes the given settings. New credentials are tried first.',
     parameters: settings,
   },
-  'backup-target.save': { summary: "Saves the cluster's state and images now.", parameters: { name } },
+  'backup-target.save': {
+    summary: "Saves the cluster's state and images now, and verifies their repository.",
+    parameters: {
+      name,
+      newRepository: z.boolean().exactOptional().describe('Creates the repository if it is gone.'),
+    },
+  },
   'backup-target.flush': {
     summary: 'Waits until the saved states of the cluster name every backup of a volume, or warns.',
     parameters: {},
   },
-  'backup-target.list': { summary: 'Lists backup targets. Only admins get more than names.', parameters: {} },
+  'backup-target.list': {
+    summary: 'Lists backup targets. Only admins get more than names and conditions.',
+    parameters: {},
+  },
   'backup-target.inspect': { summary: 'Returns a backup target without its secrets.', parameters: { name } },
   'backup-target.key': {
     summary: "Returns a target's key, or the repositories and passwords of one volume.",

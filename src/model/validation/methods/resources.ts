@@ -91,6 +91,12 @@ export const resourceShapes = (once: z.ZodType<string | null>) => ({
     summary: "Deletes one node's volume with its data and standby copies, unless it is in use. Backups stay.",
     parameters: {
       stack: stack.exactOptional().describe("Deletes only an engine's volume that belongs to this stack."),
+      leftovers: z
+        .enum(['copies', 'backups'])
+        .exactOptional()
+        .describe(
+          'Leaves the volume. Of its removed or abandoned data, it deletes the standby copies, or forgets the backups.',
+        ),
       name: volumeName.describe('The name of the volume.'),
       node: z.string().describe('Host name or id of the node.'),
     },

@@ -11,6 +11,7 @@ import { CallerScope } from '../../../../src/manager/access/caller-scope.ts';
 import { operationView, redactedOperation } from '../../../../src/manager/api/volumes/views.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { NEW_META, STACK_LABEL } from '../../../../src/model/meta.ts';
+import { unknownMethodError } from '../../../../src/model/unsupported.ts';
 import { progressText } from '../../../../src/presentation/volumes.ts';
 import { reportVolumes } from '../../../../src/worker/runtime/process/volumes.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
@@ -124,13 +125,11 @@ test('lists show users, ages and kept data, and no key', async (t) => {
   assert.equal(await run(0, 'volume ls -q -f node=far'), '');
   patch('volumeBackup', 'shop3', { verified: { at: 1, error: 'pack 12 is short' } });
   assert.equal(await run(0, 'volume ls -f service=shop_db --format {{.LastBackup}}'), '9 hours ago\n');
-  assert.match(
-    await run(0, 'volume backups shop_data'),
-    /shop3 .* 2KiB +offsite +damaged: pack 12 is short\nshop9/,
-  );
+  assert.match(await run(0, 'volume backups shop_data'), /shop3 .* 2KiB +offsite +damaged\nshop9/);
   const text = await run(0, 'volume inspect shop_data');
   const [{ keptAs, usedBy, copies }] = JSON.parse(text);
   assert.deepEqual([keptAs, usedBy, copies[0].hostname], [[KEPT], ['shop_db'], 'far']);
+  assert.match(text, /pack 12 is short/);
   assert.doesNotMatch(text, /secret-key/);
   assert.match(await run(1, 'volume inspect shop_dta'), /not found.*shop_data/s);
 });
@@ -165,7 +164,7 @@ test('rm refuses what is in use, says what stays, and leaves backups restorable'
   assert.deepEqual((await run(0, 'volume rm shop_data')).trim().split('\n'), [
     'Deleted volume shop_data on vm',
     'Deleted its standby copy on far',
-    'Keeping 2 backups at offsite, for "swarmd volume restore shop_data"',
+    'Keeping 2 backups at offsite, for "swarmd volume restore shop_data", until "swarmd volume rm shop_data --leftovers backups"',
     `Keeping its earlier data, as volume ${KEPT}`,
   ]);
   assert.deepEqual(['shop_data', 'bank_data', KEPT].map(pathOf).map(existsSync), [false, true, true]);
@@ -390,4 +389,45 @@ test('a lost volume is listed with the failure of its restore', async (t) => {
   assert.doesNotMatch(await run(0, 'volume ls'), /restore failed/);
   patch('managedVolume', 'shop', { nodeId: 'removed' });
   assert.match(await run(0, 'volume ls'), /shop_data .*restore failed/);
+});
+
+test('what abandoned data leaves is listed, and goes without touching its successor', async (t) => {
+  const { run, mount, patch, store, pathOf, nodeId } = await site(t);
+  const remove = 'volume rm shop_data --leftovers';
+  await mount('shop_db', ['shop_data']);
+  assert.match(await run(1, `${remove} backups`), /no backups of removed/);
+  patch('managedVolume', 'bank', { name: 'shop_data', stack: 'shop', removed: true });
+  await run(0, 'volume restore -d shop_data --backup bank3');
+  assert.match(await run(1, `${remove} backups`), /an operation is reading/);
+  await run(0, 'volume cancel shop_data');
+  const live = store.get('managedVolume', 'shop');
+  assert.match(await run(0, `${remove} backups`), /Forgot the backups in p at offsite/);
+  assert.deepEqual(
+    store
+      .all('volumeBackup')
+      .map(({ id }) => id)
+      .sort(),
+    ['shop3', 'shop9'],
+  );
+  assert.match(await run(0, 'volume ls'), /shop_data .*leftover copies/);
+  assert.equal(await run(0, `${remove} copies`), 'Deleted the leftover copy on far\n');
+  assert.doesNotMatch(await run(0, 'volume ls'), /leftover/);
+  assert.deepEqual(store.get('managedVolume', 'bank').scratchNodes, [nodeId, 'far']);
+  assert.deepEqual([store.get('managedVolume', 'shop'), existsSync(pathOf('shop_data'))], [live, true]);
+});
+
+test('an anonymous volume is not current where its slot no longer runs', async (t) => {
+  const { run, mount, store, describe, nodeId } = await site(t);
+  await mount('shop_db', ['shop_data'], ` --constraint node.id==${nodeId}`);
+  const local = [`swarmd-anonymous-${store.all('service')[0].id}-1-0123456789ab`];
+  for (const id of [nodeId, 'far']) describe(id, { volumes: { engineId: id, local, other: [] } });
+  assert.match(await run(0, `volume ls -f name=${local[0]}`), /far +shop_db +not current\n.* vm +shop_db\n/);
+});
+
+test('an older daemon is named as the cause', async (t) => {
+  const { cli, run } = await site(t);
+  for (const verb of ['backup', 'cancel'] as const) {
+    cli.interceptors.set(`volume.${verb}`, () => Promise.reject(unknownMethodError(`volume.${verb}`)));
+    assert.match(await run(1, `volume ${verb} shop_data`), /too old .* upgrade the managers/);
+  }
 });

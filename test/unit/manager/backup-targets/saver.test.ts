@@ -18,7 +18,7 @@ const { signal } = new AbortController();
 async function leader() {
   const { store } = new FakeCluster();
   const clock = new ManualClock(Date.UTC(2030, 0, 1, 23));
-  const target = { saves: 0, isFull: false };
+  const target = { saves: 0, isFull: false, isDamaged: false, verifications: 0, prunings: 0 };
   const propose = async (actions: readonly Action[]) => {
     const { result, changes } = store.apply(store.index + 1, { at: clock.nowMs(), actions });
     assert.ok(result.ok);
@@ -38,7 +38,11 @@ async function leader() {
     checkpoint: () => ({ clusterId: 'c', index: store.index, term: 1, members: [], state: [] }),
     archive: {
       open: async () => true,
-      prune: async () => {},
+      prune: async () => void target.prunings++,
+      async verify() {
+        target.verifications++;
+        if (target.isDamaged) throw new Error('damaged');
+      },
       async save() {
         if (target.isFull) throw new Error('full');
         return { snapshot: String(++target.saves), missing: [] };
@@ -107,4 +111,18 @@ test("a successor's state is chosen, but neither a drill's nor a stranger's", ()
   assert.equal(chosen([saved(40, 1), saved(30, 20)]), 40);
   assert.equal(chosen([saved(10, 1), saved(30, 20, 'other')]), null);
   assert.equal(chosen([saved(10, 1)], 9), null);
+});
+
+test('the repository is verified weekly, and damage is a condition that suspends pruning', async () => {
+  const { context, target, savesAfter } = await leader();
+  const after = async (days: number) => {
+    await savesAfter(days * 86_400_000);
+    const [listed] = backupTargetHandlers['backup-target.list'].run(context);
+    return [target.verifications, target.prunings, listed?.conditions?.[0]?.reason];
+  };
+  target.isDamaged = true;
+  assert.deepEqual(await after(6), [1, 2, undefined]);
+  assert.deepEqual(await after(1), [2, 2, 'VerificationFailed']);
+  target.isDamaged = false;
+  assert.deepEqual(await after(1), [3, 3, undefined]);
 });

@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
-import { retained } from '../../../../src/manager/controllers/volumes/core/retention.ts';
+import { planForgetting, retained } from '../../../../src/manager/controllers/volumes/core/retention.ts';
 import { planAbandonment } from '../../../../src/manager/planning/scheduler/volume-abandon.ts';
 import { backupsOf } from '../../../../src/manager/state/managed-volumes.ts';
 import { utcText } from '../../../../src/model/cron.ts';
 import type { BackupTarget } from '../../../../src/model/volumes/objects.ts';
-import type { Retention } from '../../../../src/model/volumes/policy.ts';
+import { NEW_META } from '../../../../src/model/meta.ts';
+import { KEPT_BACKUPS_MAX, type Retention } from '../../../../src/model/volumes/policy.ts';
 import { N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
 import { current, DAY_MS, place, removeNode } from '../../../support/fixtures/volumes.ts';
 
@@ -261,3 +262,45 @@ test('a drain moves the volumes of its node', async () => {
   await rig.pass(5_000);
   assert.equal(rig.seen(), 'n2 one one');
 });
+
+test('backups that no policy rules say so, and their records are bounded', async () => {
+  const rig = await VolumeRig.start();
+  const request = { kind: 'backup', name, target: 'offsite' } as const;
+  assert.match((await rig.run(request)).notes.join(), /data at offsite never expire.*paused for 40 ms/);
+  const first = rig.backups()[0] ?? assert.fail();
+  rig.cluster.apply(
+    Array.from({ length: KEPT_BACKUPS_MAX - 1 }, (_, n) =>
+      put('volumeBackup', { ...first, id: `b${n}`, meta: NEW_META, at: first.at + n + 1 }),
+    ),
+  );
+  assert.match(rig.refusal(request), /limit of 500/);
+  assert.deepEqual(planForgetting(rig.view, 1), []);
+  rig.cluster.apply(
+    ['data', 'wal'].map((one) => put('managedVolume', { ...rig.volume(one), removed: true })),
+  );
+  assert.deepEqual(
+    planForgetting(rig.view, KEPT_BACKUPS_MAX - 1).map((one) => 'id' in one && one.id),
+    ['b0', first.id],
+  );
+});
+
+for (const [newer, seen] of [
+  ['data', 'n2 two one'],
+  ['wal', 'n2 one two'],
+])
+  test(`a recovery gives each volume its newest backup, without a failure (later: ${newer})`, async () => {
+    const rig = await VolumeRig.start({ backup: { to: 'offsite' } });
+    await rig.run({ kind: 'backup', name });
+    rig.write('two');
+    await rig.run({ kind: 'backup', name });
+    const { id } = rig.backups(newer === 'data' ? 'wal' : 'data')[0] ?? assert.fail();
+    rig.cluster.apply([{ kind: 'delete', table: 'volumeBackup', id, expect: null }]);
+    rig.setState(N1, 'down');
+    removeNode(rig.cluster, N1);
+    const all = () => rig.view.all('managedVolume');
+    rig.cluster.apply(all().map((one) => put('managedVolume', { ...one, awaitsRecovery: true })));
+    const failures: unknown[] = [];
+    rig.beforeWrite = () => void failures.push(...all().flatMap((one) => one.failures.restore ?? []));
+    await rig.pass(2 * MINUTE_MS);
+    assert.deepEqual([rig.seen(), failures], [seen, []]);
+  });

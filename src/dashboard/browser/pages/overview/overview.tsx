@@ -2,14 +2,16 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { counted } from '../../../../base/counted.ts';
+import { useQuery } from '../../api/query.ts';
+import { useMay } from '../../api/session.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
-import { href, useAt } from '../../app/location.ts';
+import { href, useAt, useNow } from '../../app/location.ts';
 import { Command } from '../../ui/command.tsx';
 import { useMayChange } from '../../ui/dialog.tsx';
-import { bytesText, cpusText, momentText, numberText } from '../../ui/format.ts';
+import { bytesText, cpusText, momentText, numberText, sentence } from '../../ui/format.ts';
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
-import { Empty, Loaded } from '../../ui/states.tsx';
+import { Empty, Loaded, Notice } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { RecentEvents } from '../history/recent.tsx';
@@ -34,8 +36,13 @@ function Overview(cluster: Cluster): JSX.Element {
   const nodes = useMemo(() => [...cluster.nodes.values()], [cluster.nodes]);
   const services = useMemo(() => [...cluster.services.values()], [cluster.services]);
   const stacks = useMemo(() => stackRows(services, [], []), [services]);
-  const { severity, text } = headline(nodes, services);
   const { at } = useAt();
+  const seesTargets = useMay('backup-target.list') && at === undefined;
+  const targets = useQuery('backup-target.list', seesTargets ? {} : null, [
+    Math.floor(useNow(60_000) / 60_000),
+  ]);
+  const overdue = targets.data?.flatMap(({ conditions = [] }) => conditions) ?? [];
+  const { severity, text } = headline(nodes, services, overdue.length > 0);
   const mayDeploy = useMayChange('service.create');
   const deploy = (
     <a class="button primary" href={href(['deploy'])}>
@@ -50,6 +57,11 @@ function Overview(cluster: Cluster): JSX.Element {
       actions={mayDeploy ? deploy : undefined}
     >
       <Findings nodes={nodes} services={services} isCluster />
+      {overdue.map(({ message, hint }) => (
+        <Notice key={message} severity="troubled" title={sentence(message)}>
+          {sentence(hint)}
+        </Notice>
+      ))}
       {services.length === 0 && at === undefined && <FirstSteps mayDeploy={mayDeploy} />}
       <Updates services={services} />
       <KeyStats

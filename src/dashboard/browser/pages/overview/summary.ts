@@ -20,7 +20,11 @@ export interface Headline {
 }
 
 /** How the cluster is, in one sentence. */
-export function headline(nodes: readonly NodeSummary[], services: readonly ServiceSummary[]): Headline {
+export function headline(
+  nodes: readonly NodeSummary[],
+  services: readonly ServiceSummary[],
+  isBackupAtRisk = false,
+): Headline {
   const clause = (rows: readonly Rated[], severity: Severity, noun: string, state: string): string[] => {
     const count = rows.filter((row) => row.severity === severity).length;
     return count === 0 ? [] : [`${counted(count, noun)} ${count === 1 ? 'is' : 'are'} ${state}`];
@@ -33,6 +37,7 @@ export function headline(nodes: readonly NodeSummary[], services: readonly Servi
   const clauses = [
     ...broken,
     ...(isQuorumAtRisk ? ['the quorum is at risk'] : []),
+    ...(isBackupAtRisk ? ["the cluster's backup needs attention"] : []),
     ...clause(nodes, 'troubled', 'node', 'degraded'),
     ...clause(services, 'troubled', 'service', 'degraded'),
   ];

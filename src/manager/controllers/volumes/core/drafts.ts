@@ -16,6 +16,7 @@ import { chooseDestination, destinationRefusal } from '../../../planning/volumes
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import {
   backupsOf,
+  lastGoodBackup,
   managedVolume,
   managedVolumesNamed,
   managedVolumesOn,
@@ -227,7 +228,9 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
     const match = [one, ...predecessorsOf(view, one)]
       .flatMap(({ id }) => backupsOf(view, id))
       .find(({ operationId }) => operationId === backup.operationId);
-    if (match !== undefined && one !== volume) backupIds.set(one.id, match.id);
+    // A recovery gives each volume its newest backup, as its report says.
+    const hasNewer = cause === 'recovery' && (lastGoodBackup(view, one.id) ?? match) !== match;
+    if (match !== undefined && one !== volume && !hasNewer) backupIds.set(one.id, match.id);
     return backupIds.has(one.id);
   });
   const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);

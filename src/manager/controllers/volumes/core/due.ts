@@ -7,7 +7,7 @@ import type { BackupPolicy, CopiesPolicy } from '../../../../model/volumes/polic
 import { isDue, surelyDueAt } from '../../../planning/orchestrator/deadline.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { recordsOn, volumeGroup } from '../../../planning/volumes/group.ts';
-import { lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
+import { lastGoodBackup, openOperations, policyOf } from '../../../state/managed-volumes.ts';
 import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
 import { usableCopies } from '../../../state/volume-conditions.ts';
@@ -66,8 +66,12 @@ export function needsRecovery(
 }
 
 /** A node that suits it may join at any time. */
-function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due {
+function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due | null {
   const { id, name, nodeId, failures } = volume;
+  // Volumes that tasks use together take turns, so the later ones follow to the same node.
+  const { names } = volumeGroup(view, [name], nodeId);
+  const busy = openOperations(view).flatMap(({ fromNode, volumes }) => (fromNode === nodeId ? volumes : []));
+  if (busy.some((one) => names.includes(one.name))) return null;
   const hasNewNode = [...view.all('node')].some(({ meta }) => meta.updatedAt > (failures.restore?.at ?? 0));
   return {
     at: retryAt(view, volume, 'restore', nowMs, hasNewNode ? RETRY_MIN_MS : 60_000),

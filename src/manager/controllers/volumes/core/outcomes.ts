@@ -160,7 +160,7 @@ export function planSuccess(view: StateView, operation: VolumeOperation, nowMs: 
   const [first] = volumesOf(view, operation);
   const isLeft = operation.fromNode !== operation.toNode && operation.cause !== 'recovery' && !first?.removed;
   const notes = isLeft
-    ? [`what node ${first?.hostname} has is set aside under another name, until you remove it`]
+    ? [`any data that node ${first?.hostname} has is set aside under another name, until you remove it`]
     : [];
   return [put('volumeOperation', withNotes(done, notes)), ...switched, ...giveUpAnonymous(view, operation)];
 }

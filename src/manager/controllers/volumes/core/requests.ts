@@ -9,7 +9,7 @@ import { ok, refuse, type Result } from '../../../../base/result.ts';
 import { newId, type NodeId } from '../../../../model/ids.ts';
 import { NEW_META } from '../../../../model/meta.ts';
 import { holdsTasks, type ManagedVolume, type VolumeOperation } from '../../../../model/volumes/objects.ts';
-import { type CapturePolicy, DEFAULT_CAPTURE } from '../../../../model/volumes/policy.ts';
+import { type CapturePolicy, DEFAULT_CAPTURE, KEPT_BACKUPS_MAX } from '../../../../model/volumes/policy.ts';
 import { unfencedNotes } from '../../../planning/volumes/hold.ts';
 import type { Action } from '../../../state/actions.ts';
 import { requireLevel } from '../../../state/feature-levels.ts';
@@ -194,7 +194,16 @@ function draftBackup(drafting: Drafting, named: string | undefined): Draft {
   for (const target of volumes.map((one) => named ?? stated(one) ?? ''))
     if (view.get('backupTarget', target) === undefined)
       throw new SwarmdError('NOT_FOUND', `backup target not found: ${target}`);
-  return named === undefined ? { volumes } : { volumes, target: named };
+  if (named === undefined) return { volumes };
+  const notes = volumes
+    .filter((one) => stated(one) !== named)
+    .map(({ id, name }) => {
+      const note = `backups of ${name} at ${named} never expire; to delete old ones, give it x-backup with that target and "keep"`;
+      if (backupsOf(view, id).filter(({ target }) => target === named).length >= KEPT_BACKUPS_MAX)
+        throw new SwarmdError('RESOURCE_EXHAUSTED', `the limit of ${KEPT_BACKUPS_MAX} is reached: ${note}`);
+      return note;
+    });
+  return { volumes, target: named, notes };
 }
 
 /** The safest mode and the shortest pause that any of the volumes asks for. One without a policy is not read live. */

@@ -1,9 +1,9 @@
 /** Which backups go. Periods count only if they have a backup, so time alone never removes one. */
 import { utcText } from '../../../../model/cron.ts';
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
-import { DEFAULT_RETENTION, type Retention } from '../../../../model/volumes/policy.ts';
+import { DEFAULT_RETENTION, LEFTOVER_BACKUPS_MAX, type Retention } from '../../../../model/volumes/policy.ts';
 import type { Action } from '../../../state/actions.ts';
-import { backupsOf, openOperations, policyOf } from '../../../state/managed-volumes.ts';
+import { backupsOf, lastGoodBackup, openOperations, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { changeVolume, remove } from './records.ts';
 
@@ -80,4 +80,25 @@ export function planRetention(view: StateView, volumes: readonly ManagedVolume[]
       ...changeVolume(volume, { expired: [...waiting, ...added] }),
     ];
   });
+}
+
+/** Whether an operation uses the volume, or restores another from its backups. */
+export function isBeingRead(view: StateView, volume: ManagedVolume): boolean {
+  return openOperations(view)
+    .flatMap(({ volumes }) => volumes)
+    .some(({ id, backupId = '' }) => [id, view.get('volumeBackup', backupId)?.volumeId].includes(volume.id));
+}
+
+/** Bounds the records of removed volumes. Their files stay, and each volume's last good backup goes last. */
+export function planForgetting(view: StateView, limit = LEFTOVER_BACKUPS_MAX): Action[] {
+  if (view.count('volumeBackup') <= limit) return [];
+  const gone = [...view.all('managedVolume')].filter(
+    (one) => one.removed === true && !isBeingRead(view, one),
+  );
+  const last = new Set(gone.map(({ id }) => lastGoodBackup(view, id)));
+  return gone
+    .flatMap(({ id }) => backupsOf(view, id))
+    .sort((a, b) => Number(last.has(b)) - Number(last.has(a)) || b.at - a.at)
+    .slice(limit, limit + EXPIRED_MAX)
+    .map((one) => remove('volumeBackup', one));
 }
