@@ -326,6 +326,7 @@ export class DockerRuntime implements Runtime {
     }
     await this.#gates.pass(taskId, signal);
     await this.#files.require(taskId, found.id, signal);
+    using _starting = await this.#storage.admit(found.id, signal);
     await this.#storage.beforeStart(taskId, found.id, signal);
     if (this.#fence.guards(taskId)) this.#fence.beforeStart(taskId, await this.#required(taskId, signal));
     await this.#containers.start(taskId, found.id, signal);

@@ -57,6 +57,8 @@ import { canKeepReplaced, keepingReplaced } from './replaced-files.ts';
 const MEMORY_LABEL = 'swarmd.memory';
 const NEEDS_MOUNTS =
   "swarmd must run as root in the engine's mount namespace, and the engine must not remap users";
+const STRANGER_TEXT =
+  'a container that is no task mounted it during the update, and may have lost a write to an updated file';
 
 type Volume = Pick<Dockerode.VolumeInspectInfo, 'Name' | 'Driver' | 'Mountpoint'> & {
   readonly Options?: Readonly<Record<string, string>> | null;
@@ -91,6 +93,10 @@ export class TaskStorage {
   readonly #memory = new Map<TaskId, Set<string>>();
   /** Tasks share the volumes of bundles, and a bundle is unpacked in memory. */
   readonly #unpacking = new Semaphore(1);
+  /** The volume whose files are being overwritten, so that no container may start on it. */
+  #overwritten: string | null = null;
+  /** The ids of the containers that are about to start, perhaps again. */
+  readonly #starting = new Set<string>();
 
   constructor(engine: DockerEngine, nodeId: string) {
     this.#engine = engine;
@@ -145,6 +151,17 @@ export class TaskStorage {
       warnings,
       fill: mounts.some(setsOwner) ? fill : null,
     };
+  }
+
+  /** Waits until no update overwrites the container's files. None begins to while the result is held. */
+  async admit(containerId: string, signal: AbortSignal): Promise<Disposable> {
+    using held = new DisposableStack();
+    this.#starting.add(containerId);
+    held.defer(() => this.#starting.delete(containerId));
+    const info = this.#overwritten === null ? null : await this.#containers.inspect(containerId, signal);
+    if (info?.Mounts?.some(({ Name }) => Name === this.#overwritten))
+      await this.#unpacking.run(signal, () => Promise.resolve());
+    return held.move();
   }
 
   /** Makes the subpaths of a container that is about to start. Init containers may have written them until now. */
@@ -278,7 +295,8 @@ export class TaskStorage {
     const lasting = { ...job, signal: new AbortController().signal };
     const isLocal = this.#engine.host.startsWith('unix:');
     const canKeep = isLocal && (await canKeepReplaced(Mountpoint));
-    const writers = (): Promise<string[]> => this.#writersOf(Name, lasting.signal);
+    const writers = async (): Promise<string[]> =>
+      (await this.#writersOf(Name, lasting.signal)).map(({ Id }) => Id);
     return await withHelper(lasting, volumeMounts([Name]), (helper) => {
       const volume: BundleVolume = {
         read: (path) => {
@@ -291,12 +309,36 @@ export class TaskStorage {
       const unpack = (into: BundleVolume): Promise<string[]> => unpackBundle(into, entries, mounted);
       return canKeep
         ? keepingReplaced(volume, Mountpoint, writers, unpack)
-        : unpack({ ...volume, isBusy: async () => (await writers()).length > 0 });
+        : this.#overwrite(Name, lasting.signal, (isBusy) => unpack({ ...volume, isBusy }));
     });
   }
 
-  /** The ids of the containers, tasks or not, that can write to the volume now or once they start. */
-  async #writersOf(volume: string, signal: AbortSignal): Promise<string[]> {
+  /** Runs an update that cannot keep what it replaces. Only this daemon's own containers can be held back meanwhile. */
+  async #overwrite(
+    volume: string,
+    signal: AbortSignal,
+    update: (isBusy: () => Promise<boolean>) => Promise<string[]>,
+  ): Promise<string[]> {
+    this.#overwritten = volume;
+    try {
+      // A writer may end between the comparison of a file and its replacement.
+      const hadWriter = (await this.#writersOf(volume, signal)).length > 0;
+      const hasStranger = async (): Promise<boolean> =>
+        (await this.#writersOf(volume, signal)).some(({ Labels }) => Labels[NODE_LABEL] !== this.#nodeId);
+      let isChanged = false;
+      const warnings = await update(async () => {
+        isChanged = !hadWriter && !(await hasStranger());
+        return !isChanged;
+      });
+      return isChanged && (await hasStranger()) ? [...warnings, STRANGER_TEXT] : warnings;
+    } finally {
+      this.#overwritten = null;
+    }
+  }
+
+  /** The containers, tasks or not, that can write to the volume now or once they start. */
+  async #writersOf(volume: string, signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
+    const starting = new Set(this.#starting);
     const query = new URLSearchParams({ all: '1', filters: JSON.stringify({ volume: [volume] }) });
     const found = await this.#engine.json<Dockerode.ContainerInfo[]>(
       'GET',
@@ -304,14 +346,16 @@ export class TaskStorage {
       signal,
     );
     return found
-      .filter(({ State, Labels }) => State !== 'exited' && !(State === 'created' && OWNER_LABEL in Labels))
+      .filter(
+        ({ Id, State, Labels }) =>
+          starting.has(Id) || (State !== 'exited' && !(State === 'created' && OWNER_LABEL in Labels)),
+      )
       .filter(({ Mounts }) =>
         // A masked mount stands for a subpath that is bound, perhaps for writing.
         Mounts.some(
           ({ Name, RW, Destination }) => Name === volume && (RW || Destination.startsWith(MASKED_VOLUMES)),
         ),
-      )
-      .map(({ Id }) => Id);
+      );
   }
 
   /** It follows the container's creation, in which the engine gives an empty volume the owner of the image's directory. */
