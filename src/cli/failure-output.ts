@@ -12,6 +12,7 @@ import { secretIdsOf } from '../model/file-references.ts';
 import type { Task } from '../model/objects.ts';
 import { containersOf } from '../model/pod.ts';
 import type { ContainerSpec } from '../model/spec.ts';
+import { checkOutputIn } from '../model/status/texts.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import type { LogRecord } from '../model/task-io.ts';
 import { hasEnded } from '../model/task-state.ts';
@@ -23,6 +24,7 @@ import type { ApiConnection, CliEnv } from './context.ts';
 const LINES_MAX = 15;
 const LINE_CHARACTERS_MAX = 400;
 const READ_MS = 5_000;
+const CAUTION = 'note: only recognized credentials are hidden; check this output before you share it';
 
 /** Follows one service across the polls of a wait. */
 export class FailureOutput {
@@ -63,12 +65,14 @@ export class FailureOutput {
     const task = this.#task;
     if (task === null) return [];
     const kept = (await this.#kept) ?? [];
-    try {
-      const lines = await this.#read(task);
-      return lines.length > 0 ? lines : kept;
-    } catch (error) {
-      return kept.length > 0 ? kept : [`No output of ${titleOf(task)}: ${errorMessage(error)}`];
-    }
+    let problem: string[] = [];
+    const read = await this.#read(task).catch((error: unknown) => {
+      problem = [`No output of ${titleOf(task)}: ${errorMessage(error)}`];
+      return [];
+    });
+    const lines = read.length > 0 ? read : kept;
+    if (lines.length > 0) return [...lines, CAUTION];
+    return checkOutputIn(task.status.error) === '' ? problem : [...problem, CAUTION];
   }
 
   async #read(task: Task): Promise<string[]> {

@@ -28,7 +28,7 @@ import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/l
 import { type StoredRouting, tablesOf } from './core/routing-journal.ts';
 import { acknowledge, forget, isUrgent, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
-import { concealedEvent, concealedText } from './core/variables/messages.ts';
+import { concealedEvent, concealedHookFailure } from './core/variables/messages.ts';
 import { announcesVolumes, compareTaskStates } from '../model/task-state.ts';
 import { reattachNetworks } from './tasks/detached-networks.ts';
 import { ManagerLink } from './connection/manager-link.ts';
@@ -151,7 +151,7 @@ export class Agent {
     const runtime = runtimes.find(({ kind }) => kind === task?.spec.runtime);
     if (task === null || runtime === undefined) return [];
     const failures = await runBackupHooks(task, hook, { runtime, taskId: task.id, clock, signal });
-    return failures.map((text) => concealedText(text, task.spec, this.#assignments.tables));
+    return failures.map((text) => concealedHookFailure(text, task.spec, this.#assignments.tables));
   };
 
   /** Asks the leader to start services that are scaled to zero. Does nothing without a session. */

@@ -9,7 +9,6 @@ import { hiddenValuesOf, isCommonWord, maskTaskSpec, maskUrl } from '../../model
 import {
   gramsOf,
   indexValues,
-  MASK,
   type ValueIndex,
   withoutFragments,
   withoutValues,
@@ -17,10 +16,15 @@ import {
 import { configIdsOf, quotableSecretIdsOf } from '../../model/file-references.ts';
 import { type Service, STACK_LABEL, type Task, type TaskStatus } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
-import { AWAITS_PORT_MESSAGE, EXIT_UNCONFIRMED, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
+import {
+  AWAITS_PORT_MESSAGE,
+  checkOutputIn,
+  EXIT_UNCONFIRMED,
+  UNHEALTHY_ERROR,
+} from '../../model/status/texts.ts';
 import { taskStateOwner } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
-import { bundledCredentials } from './sent-credentials.ts';
+import { sentWordsMask } from './sent-credentials.ts';
 
 /** Conditions are derived from these words of a status, so they stay whatever a value is. */
 const PARSED_WORDS = [
@@ -35,8 +39,6 @@ const PARSED_WORDS = [
 /** Ordinary errors consist of these, and so do many paths and options. They are masked only as whole values. */
 const ERROR_WORD =
   /^(?:address|command|config|connect|connection|container|create|denied|device|directory|docker|driver|engine|exec|executable|exist|failed|file|found|health|host|image|invalid|manifest|memory|mount|name|network|node|open|password|path|permission|port|probe|process|read|refused|repository|secret|server|service|size|start|status|such|time|timeout|unknown|user|value|volume|write)$/i;
-
-const CHECK_OUTPUT = new RegExp(`(?<=(?:${UNHEALTHY_ERROR}|probe failed)[^:]{0,64}: ).+`, 's');
 
 interface Index extends ValueIndex {
   readonly grams: ReadonlySet<string>;
@@ -87,12 +89,7 @@ function leavesOf(value: unknown): unknown[] {
 type Cleaner = (message: string) => string;
 
 /** A word that viewers read in the specs or `names` stays: a gap in an image's name would tell the value. */
-function cleanerOf(
-  view: StateView,
-  specs: readonly TaskSpec[],
-  names: readonly string[],
-  more: readonly ValueIndex[] = [],
-): Cleaner {
+function cleanerOf(view: StateView, specs: readonly TaskSpec[], names: readonly string[]): Cleaner {
   const all = [...new Set(specs.flatMap((spec) => indexesOf(view, spec)))];
   const shownText = (spec: TaskSpec): string =>
     shownTexts.getOrInsertComputed(spec, () => leavesOf(maskTaskSpec(spec)).join('\n'));
@@ -102,7 +99,7 @@ function cleanerOf(
   const grams = all.map((index) => index.grams);
   const isOrdinary = (words: string): boolean => ERROR_WORD.test(words) || isKnown(words);
   return (message) => {
-    const rest = withoutValues(message, [...all, ...more], { mayBeCut: true, isKnown });
+    const rest = withoutValues(message, all, { mayBeCut: true, isKnown });
     return withoutFragments(rest, grams, isOrdinary).replace(/\bhttps?:\/\/[^\s"<]+/gi, (url) =>
       maskUrl(url),
     );
@@ -113,10 +110,12 @@ function cleanerOf(
 export function cleanStatus(view: StateView, task: Task, status: TaskStatus): TaskStatus {
   // Most statuses are one word.
   if (status.error === '' && !status.message.includes(' ')) return status;
-  const mayQuote = status.error !== '' || CHECK_OUTPUT.test(status.message);
-  const bundled = mayQuote ? bundledCredentials(task.spec, (id) => view.get('secret', id)?.spec) : undefined;
-  const clean = cleanerOf(view, [task.spec], [task.serviceAnnotations.name], bundled ? [bundled] : []);
-  const shown = (text: string): string => clean(bundled === null ? text.replace(CHECK_OUTPUT, MASK) : text);
+  const clean = cleanerOf(view, [task.spec], [task.serviceAnnotations.name]);
+  const shown = (text: string): string => {
+    const output = checkOutputIn(text);
+    const mask = output === '' ? null : sentWordsMask(task.spec, (id) => view.get('secret', id)?.spec);
+    return mask === null ? clean(text) : clean(text.slice(0, -output.length)) + mask(clean(output));
+  };
   return { ...status, message: shown(status.message), error: shown(status.error) };
 }
 

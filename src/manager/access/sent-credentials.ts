@@ -4,7 +4,8 @@ import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { gunzip, gunzipSync } from 'node:zlib';
 import { failedPrecondition } from '../../base/errors.ts';
-import { indexValues, type ValueIndex } from '../../model/access/value-search.ts';
+import { indexValues, MASK, type ValueIndex } from '../../model/access/value-search.ts';
+import { quotableSecretIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { Mount, SecretSpec, TaskSpec } from '../../model/spec.ts';
 import { BUNDLE_BYTES_MAX, BUNDLE_ROOT, bundleOf } from '../../model/stack/bundle.ts';
@@ -15,7 +16,7 @@ import { fileCredentials } from '../../stacks/plan/file-credentials.ts';
 /** Of each file. With the next limit, it bounds how long a manager does nothing else. */
 const SEARCHED_BYTES_MAX = 256 * 1024;
 const FOUND_CHARACTERS_MAX = 2 ** 20;
-/** Of a task's unpacked bundles, where the search cannot pause. */
+/** Of a task's unpacked files, where the search cannot pause. */
 const AT_ONCE_BYTES_MAX = 2 * 2 ** 20;
 
 export const isSent = ({ labels }: SecretSpec): boolean => Object.hasOwn(labels, SENT_LABEL);
@@ -29,9 +30,16 @@ interface Bundle {
 
 const dataOf = ({ data }: SecretSpec): Buffer => Buffer.from(data, 'base64');
 
-/** By the first part, then by all parts and their mounts: the tasks of a service share one search. */
-const bundleIndexes = new WeakMap<SecretSpec, Map<string, ValueIndex | null>>();
+const WORD = /[\p{L}\p{N}]+/gu;
+/** A word is recognized by this much of either end, so also where it was cut. */
+const WORD_END_LENGTH = 6;
+/** A shorter word is not looked for inside others. */
+const INNER_LENGTH_MIN = 4;
 
+/** By the first secret, then by the ids of all: the tasks of a service share one search. */
+const wordIndexes = new WeakMap<SecretSpec, Map<string, ReadonlySet<string> | null>>();
+
+/** For log lines, whose reader may also read them unmasked. It is a guess. */
 export async function sentCredentials(spec: TaskSpec, specOf: SpecOf): Promise<ValueIndex> {
   const values = new Set<string>();
   let size = 0;
@@ -46,30 +54,55 @@ export async function sentCredentials(spec: TaskSpec, specOf: SpecOf): Promise<V
   return indexValues([...values]);
 }
 
-/** Those in bundles, for a status, which must not wait. Null if the bundles are too large or cannot be read. */
-export function bundledCredentials(
+/**
+ * For a status, which reaches alerts too, so nothing is guessed: hides each word that a sent file has, and all text
+ * if the files cannot be searched at once. Null if none was sent.
+ */
+export function sentWordsMask(
   spec: TaskSpec,
   find: (secretId: string) => SecretSpec | undefined,
-): ValueIndex | null {
-  const bundles = bundlesOf(spec);
-  if (bundles.length === 0) return indexValues([]);
-  const first = find(bundles[0]?.parts[0] ?? '');
-  if (first === undefined) return null;
-  return bundleIndexes.getOrInsert(first, new Map()).getOrInsertComputed(JSON.stringify(bundles), () => {
-    let left = AT_ONCE_BYTES_MAX;
-    try {
-      const values = bundles.flatMap(({ parts, mounts }) => {
-        const packed = Buffer.concat(parts.flatMap((id) => find(id) ?? []).map(dataOf));
-        const bytes = gunzipSync(packed, { maxOutputLength: left });
-        left -= bytes.length;
-        return [...credentialsInBundle(bytes, mounts)].flat();
-      });
-      const size = values.reduce((sum, { length }) => sum + length, 0);
-      return size > FOUND_CHARACTERS_MAX ? null : indexValues(values);
-    } catch {
-      return null;
+): ((text: string) => string) | null {
+  if (secretIdsOf(spec).some((id) => find(id) === undefined)) return () => MASK;
+  const specOf = find as SpecOf;
+  const files = quotableSecretIdsOf(spec).filter((id) => isSent(specOf(id)));
+  const bundles = bundlesOf(spec).map(({ parts }) => parts);
+  const ids = [...files, ...bundles.flat()];
+  if (ids[0] === undefined) return null;
+  const ends = wordIndexes.getOrInsert(specOf(ids[0]), new Map()).getOrInsertComputed(ids.join(), () =>
+    wordEnds(
+      files.map(specOf),
+      bundles.map((parts) => parts.map(specOf)),
+    ),
+  );
+  if (ends === null) return () => MASK;
+  const isFound = (word: string): boolean => {
+    for (let length = INNER_LENGTH_MIN; length <= WORD_END_LENGTH; length++)
+      for (let at = 0; at + length <= word.length; at++)
+        if (ends.has(word.slice(at, at + length))) return true;
+    return ends.has(word);
+  };
+  return (text) =>
+    text.replace(/\S+/g, (token) => (token.toLowerCase().match(WORD)?.some(isFound) ? MASK : token));
+}
+
+/** Null if the files are too large or cannot be read. */
+function wordEnds(files: readonly SecretSpec[], bundles: readonly SecretSpec[][]): Set<string> | null {
+  const contents = files.map(dataOf);
+  let left = contents.reduce((rest, { length }) => rest - length, AT_ONCE_BYTES_MAX);
+  if (left < 0) return null;
+  try {
+    for (const parts of bundles) {
+      const bytes = gunzipSync(Buffer.concat(parts.map(dataOf)), { maxOutputLength: left });
+      left -= bytes.length;
+      for (const { data } of bundleEntries(bytes.toString())) contents.push(Buffer.from(data, 'latin1'));
     }
-  });
+  } catch {
+    return null;
+  }
+  const ends = new Set<string>();
+  for (const [word] of contents.join('\n').toLowerCase().matchAll(WORD))
+    ends.add(word.slice(0, WORD_END_LENGTH)).add(word.slice(-WORD_END_LENGTH));
+  return ends;
 }
 
 function bundlesOf(spec: TaskSpec): Bundle[] {

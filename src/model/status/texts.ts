@@ -269,3 +269,13 @@ export function isRejectionText(message: string): boolean {
 
 /** Begins the error of a task whose health check fails. */
 export const UNHEALTHY_ERROR = 'unhealthy container';
+
+const CHECK_OUTPUT = new RegExp(
+  `(?:${UNHEALTHY_ERROR}|probe failed|hook failed|not ready)[^:]{0,64}: (.+)`,
+  's',
+);
+
+/** The end of a task's status that quotes a health check, a probe or a hook; '' if there is none. */
+export function checkOutputIn(text: string): string {
+  return CHECK_OUTPUT.exec(text)?.[1] ?? '';
+}

@@ -66,6 +66,7 @@ for (const atomic of [false, true])
       'x'.repeat(500),
     ];
     const printed = await failedDeploy(atomic, () => log);
+    assert.match(printed, /…\nnote: only recognized credentials are hidden/);
     assert.match(printed, /Error: .*\nLast output of shop_w \(task \w+\):\n/);
     assert.deepEqual(printed.match(/(?<=^ {2}\| ).*/gm), [
       `postgres refused ${MASK}`,

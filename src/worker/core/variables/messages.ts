@@ -1,13 +1,14 @@
 /** Removes the values of variables from secrets and configs from what a node logs and stores of its tasks. */
 import { Buffer } from 'node:buffer';
 import type { TaskId } from '../../../model/ids.ts';
+import { hiddenValuesOf } from '../../../model/access/masks.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { indexValues, MASK, withoutValues } from '../../../model/access/value-search.ts';
 import type { AssignmentTables } from '../assignments.ts';
 import type { Observation, WorkerEvent, WorkerState } from '../local-task.ts';
 
-export function concealedText(
+function concealedText(
   text: string,
   spec: TaskSpec | undefined,
   tables: Pick<AssignmentTables, 'secret' | 'config'>,
@@ -23,6 +24,21 @@ export function concealedText(
   if (payloads.includes(undefined)) return text.replace(/: .*/s, `: ${MASK}`);
   const values = payloads.map((data = '') => Buffer.from(data, 'base64').toString());
   return withoutValues(text, [indexValues(values)]);
+}
+
+/** The leader stores a backup hook's failure as it is. Mounted secrets and sent files are not searched, so the output goes. */
+export function concealedHookFailure(
+  text: string,
+  spec: TaskSpec,
+  tables: Pick<AssignmentTables, 'secret' | 'config'>,
+): string {
+  const hasFiles = containersOf(spec).some(({ secrets }) =>
+    secrets.some(({ variable }) => variable !== true),
+  );
+  const shown = text.replace(/(?<=exit code -?\d+, ).+/s, (output) =>
+    hasFiles ? MASK : withoutValues(output, [indexValues(hiddenValuesOf(spec))]),
+  );
+  return concealedText(shown, spec, tables);
 }
 
 /** Engines quote a command that they cannot run, and probes and hooks quote a program's output. */

@@ -507,25 +507,31 @@ test('a service cannot lose a part of its bundle', async (t) => {
   assert.deepEqual(spec('web').task.container.secrets, secrets);
 });
 
-for (const [size, shown] of [
-  [1, `bad ${MASK} on 6379`],
-  [3 * 2 ** 20, MASK],
+for (const [access, size] of [
+  ['ro', 1],
+  ['rw', 1],
+  ['ro', 2 ** 19],
+  ['rw', 3 * 2 ** 20],
 ] as const)
-  test(`a health check's output hides the credentials of a bundle with ${size} more bytes`, async (t) => {
+  test(`a status hides each word of a sent file (${access}) after ${size} bytes`, async (t) => {
     const { cli, store, up } = await project(t, {
-      'etc/redis.conf': 'port 6379\nrequirepass swordfish\n',
-      'etc/filler': ' '.repeat(size),
+      'etc/a.conf': `${' '.repeat(size)}motto swordfish\nx=ü!7\n`,
     });
-    await up({ web: ['./etc:/c'] });
+    await up({ web: [`./etc:/c:${access}`] });
     cli.node.plan();
     const [task] = store.all('task');
     assert.ok(task);
-    const error = 'unhealthy container: bad swordfish on 6379';
-    assert.equal(
-      cleanStatus(store, task, { ...task.status, message: error }).message,
-      `unhealthy container: ${shown}`,
-    );
-    assert.equal(cleanStatus(store, task, { ...task.status, error }).error, `unhealthy container: ${shown}`);
+    const shown = size > 2 ** 21 ? MASK : 'bad # # # # on 6379'.replaceAll('#', MASK);
+    for (const lead of [
+      'unhealthy container',
+      'startup probe failed',
+      'post-start hook failed',
+      'sidecar a: not ready',
+    ]) {
+      const text = `${lead}: bad swordfish -pSwordfish swordf... ü!7 on 6379`;
+      const { message, error } = cleanStatus(store, task, { ...task.status, message: text, error: text });
+      assert.deepEqual([message, error], [`${lead}: ${shown}`, `${lead}: ${shown}`]);
+    }
   });
 
 for (const access of ['ro', 'rw'])

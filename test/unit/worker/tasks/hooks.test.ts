@@ -10,6 +10,8 @@ import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import type { Observation } from '../../../../src/worker/core/local-task.ts';
 import { type ContainerHealth, withHealth } from '../../../../src/worker/core/pod-checks.ts';
+import { concealedHookFailure } from '../../../../src/worker/core/variables/messages.ts';
+import { MASK } from '../../../../src/model/access/masks.ts';
 import { checkGrpcHealth } from '../../../../src/worker/tasks/grpc-health.ts';
 import { GRACE_AFTER_HOOK_MIN_MS, StopHooks } from '../../../../src/worker/tasks/hooks.ts';
 import { NodePorts } from '../../../../src/worker/tasks/node-ports.ts';
@@ -144,4 +146,14 @@ test('a chosen port stays with a task that exists, and one that was taken meanwh
   t.after(() => other.close());
   await once(other, 'listening');
   await assert.rejects(restarted.start(runtime, task, signal), { code: 'CONFLICT' });
+});
+
+test("a backup hook's failure has no variable's value, and no output if that could quote a secret file", () => {
+  const shown = (container: object): string =>
+    concealedHookFailure('dump: exit code 1, bad swordfish', makeTask({ container }).spec, {
+      secret: new Map(),
+      config: new Map(),
+    });
+  assert.equal(shown({ env: ['A=swordfish'] }), `dump: exit code 1, bad ${MASK}`);
+  assert.equal(shown({ secrets: [{ id: 's' }] }), `dump: exit code 1, ${MASK}`);
 });
