@@ -5,7 +5,7 @@ import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
 import type { ClusterNode, Task, UpdateStatus } from '../model/objects.ts';
 import { isJob } from '../model/workload/service-mode.ts';
-import { waitingFor } from '../model/status/conditions.ts';
+import { conditionsOf, waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { printError, printLine, printRaw, styled } from './output/format.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
@@ -15,7 +15,7 @@ import { humanDuration } from '../presentation/format.ts';
 import { dueText } from '../presentation/schedule.ts';
 import { promotionHint } from '../presentation/canary.ts';
 import { FailureOutput } from './failure-output.ts';
-import { hasEnded } from '../model/task-state.ts';
+import { hasEnded, isLive } from '../model/task-state.ts';
 
 export const POLL_MS = 200;
 const FAST_POLL_MS = 50;
@@ -380,10 +380,17 @@ function convergedText({ view, service, tasks }: PollResult): string {
   return tasks.some(({ status }) => status.state === 'running') ? 'running' : 'completed';
 }
 
+/** What the service waits for, if that may take long: a dependency or a volume. */
+function longWait({ service, tasks }: PollResult): string | undefined {
+  const held = tasks
+    .filter(isLive)
+    .flatMap(conditionsOf)
+    .find(({ reason }) => reason === 'AwaitingVolume' || reason === 'Claimed');
+  return (service.dependencyStatus?.wait ?? held)?.message;
+}
+
 /** One line on a service that is not done yet. */
-function pendingText({ view, service, tasks }: PollResult): string {
-  const wait = service.dependencyStatus?.wait;
-  if (wait !== undefined) return wait.message;
+function pendingText({ view, tasks }: PollResult): string {
   const reason = tasks.map(waitingFor).find((text) => text !== '') ?? view.errors.at(-1)?.message;
   const detail = view.state === 'converged' ? 'verifying' : reason;
   return `${view.done} out of ${view.desired} tasks${detail === undefined ? '' : `; ${detail}`}`;
@@ -408,10 +415,9 @@ export async function waitForServices(
       const options = optionsOf(ref);
       let converged = '';
       const onPoll = (result: PollResult): void => {
-        const { service } = result;
+        const wait = longWait(result);
         converged = convergedText(result);
-        if (!options.quiet)
-          progress.update(ref, pendingText(result), service.dependencyStatus?.wait !== undefined);
+        if (!options.quiet) progress.update(ref, wait ?? pendingText(result), wait !== undefined);
       };
       try {
         const outcome = await waitForService(cli, api, ref, {

@@ -5,7 +5,8 @@ import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../model/spec.ts';
 import { bundleOf } from '../../../model/stack/bundle.ts';
-import type { NodeInventory } from '../../../model/stack/project.ts';
+import { INVENTORY_NAMES_MAX, type NodeInventory } from '../../../model/stack/project.ts';
+import { isTemplate } from '../../../model/task-template.ts';
 import { pinsOf } from '../../../stacks/plan/project/members.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -48,7 +49,7 @@ export function projectOptionsOf(cli: CliEnv, command: SwarmdCommand): DeployOpt
     if (unknown.length > 0)
       printError(
         cli,
-        `warning: cannot tell which version of ${unknown.join(', ')} last ran on the existing volumes; taking the registry's, which may be newer`,
+        `warning: cannot tell which version of ${unknown.join(', ')} last ran on the existing volumes or binds; taking the registry's, which may be newer`,
       );
     if (!keeps) return services;
     const held = written.flatMap((spec) => {
@@ -93,9 +94,40 @@ function volumesOf({ mounts, secrets }: ContainerSpec): string[] {
   );
 }
 
+/** Whether a mount's source may stand for `name`. Placeholders match anything. */
+function mayMean(source: string, name: string): boolean {
+  if (!isTemplate(source)) return source === name;
+  const [start = '', end = ''] = source.split(/\{\{.*\}\}/s);
+  return name.startsWith(start) && name.endsWith(end);
+}
+
+/** Whether the node has one of the container's volumes, or a bound path that the project may have written. */
+function holdsData({ volumes, boundPaths = [] }: NodeInventory, container: ContainerSpec): boolean {
+  const overlaps = (a: string, b: string): boolean =>
+    mayMean(a, b) || a.startsWith(`${b}/`) || b.startsWith(`${a}/`);
+  return (
+    volumesOf(container).some((source) => volumes.some(({ name }) => mayMean(source, name))) ||
+    container.mounts.some(
+      ({ type, source = '' }) => type === 'bind' && boundPaths.some((path) => overlaps(source, path)),
+    )
+  );
+}
+
+/** The names to ask for. A template stands for the matching volumes that the nodes have reported. */
+async function volumeNames(api: ApiConnection, sources: readonly string[]): Promise<string[]> {
+  const nodes = sources.some(isTemplate) ? await api.call('node.list', {}) : [];
+  const reported = nodes
+    .flatMap(({ description: { volumes } }) => [...(volumes?.local ?? []), ...(volumes?.other ?? [])])
+    .filter((name) => sources.some((source) => mayMean(source, name)));
+  return [...new Set([...sources.filter((one) => !isTemplate(one)), ...reported])].slice(
+    0,
+    INVENTORY_NAMES_MAX,
+  );
+}
+
 /**
  * `moved`: by service, the other image that its tag has meant: for itself, for a sibling, or else on the nodes.
- * `unknown`: the tags that start on existing volumes whose nodes tell of no earlier image.
+ * `unknown`: the tags that start on existing data whose nodes tell of no earlier image.
  */
 async function movedTags(
   api: ApiConnection,
@@ -123,14 +155,13 @@ async function movedTags(
     .filter(({ image, pullPolicy }) => image !== '' && !image.includes('@') && pullPolicy === undefined);
   const stack = services[0]?.labels[STACK_LABEL];
   if (stack === undefined || open.length + sidecars.length === 0) return { moved, unknown: [] };
-  const volumes = [
-    ...new Set([...open.map(({ spec }) => spec.task.container), ...sidecars].flatMap(volumesOf)),
-  ];
+  const containers = [...open.map(({ spec }) => spec.task.container), ...sidecars];
+  const volumes = await volumeNames(api, containers.flatMap(volumesOf));
   const images = [...new Set(open.flatMap(({ spec }) => [imageOf(spec), tagOf(spec)]))];
   const { nodes } = await takeInventory(api, { stack, volumes, images }, await clusterLevel(api));
   const pulled = new Set(nodes.flatMap((node) => node.images.map(({ name }) => name)));
   const holdersOf = (container: ContainerSpec): NodeInventory[] =>
-    nodes.filter((node) => node.volumes.some(({ name }) => volumesOf(container).includes(name)));
+    nodes.filter((node) => holdsData(node, container));
   const unknown = new Set(sidecars.filter((one) => holdersOf(one).length > 0).map(({ image }) => image));
   for (const { spec, old } of open) {
     const isPulled = pulled.has(imageOf(spec));

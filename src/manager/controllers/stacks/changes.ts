@@ -5,7 +5,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ObjectChange, StackTarget } from '../../../model/stack/api.ts';
-import { keepsRunning } from '../../../model/task-state.ts';
+import { isLive } from '../../../model/task-state.ts';
 import { payloadFields, serviceFields } from '../../../stacks/plan/fields.ts';
 import { fileIdsOf, fileKinds, type StackFile } from '../../../stacks/plan/file-versions.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
@@ -43,7 +43,7 @@ export function describeChanges(
     const { id, spec } = change.existing;
     const again = retried.get(name);
     const own = again && { restarts: restartsOf(view, change.existing, again) };
-    const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, keepsRunning) } : own;
+    const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, mayRun) } : own;
     if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [], ...all };
     const fields = serviceFields(namedSpec(view, spec), withNamesOf(named.get(name), change.spec));
     return {
@@ -101,23 +101,28 @@ function prerequisiteChanges(plan: DeploymentPlan): ObjectChange[] {
 
 export function serviceRemoval(view: StateView, service: Service): ObjectChange {
   const { id, spec } = service;
-  const restarts = taskNames(view, service, keepsRunning);
+  const restarts = taskNames(view, service, mayRun);
   return { kind: 'service', name: spec.name, action: 'remove', id, fields: [], restarts };
+}
+
+/** A task on a node may have started, whatever its last status says. */
+function mayRun(task: Task): boolean {
+  return isLive(task) && task.nodeId !== '';
 }
 
 /** The tasks that an update replaces, including those that had ended and now run again, such as a migration. */
 function restartsOf(view: StateView, before: Service, after: Service): string[] {
   if (isJob(after.spec)) {
     if (after.jobIteration === before.jobIteration) return [];
-    return taskNames(view, before, (task) => keepsRunning(task) || task.jobIteration === before.jobIteration);
+    return taskNames(view, before, (task) => mayRun(task) || task.jobIteration === before.jobIteration);
   }
   const [wasDirty, isDirty] = [dirtyCheck(view, before), dirtyCheck(view, after)];
   // No old task restarts before the promotion.
   if (awaitsPromotion(after))
-    return taskNames(view, before, (task) => keepsRunning(task) && isCanary(after, task) && isDirty(task));
+    return taskNames(view, before, (task) => mayRun(task) && isCanary(after, task) && isDirty(task));
   const hasEnded = (task: Task): boolean =>
     task.finished === true && task.desiredState !== 'remove' && !wasDirty(task);
-  return taskNames(view, before, (task) => (keepsRunning(task) || hasEnded(task)) && isDirty(task));
+  return taskNames(view, before, (task) => (mayRun(task) || hasEnded(task)) && isDirty(task));
 }
 
 function taskNames(view: StateView, { id, spec }: Service, isAffected: (task: Task) => boolean): string[] {

@@ -12,7 +12,7 @@ import { automaticRollback } from '../../../../src/manager/planning/update/start
 import { mayOverlap } from '../../../../src/manager/planning/replacement/replace.ts';
 import { OFFER_METHOD, SYNC_METHOD } from '../../../../src/model/images/messages.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
-import { INVENTORY_METHOD, isOfProject } from '../../../../src/model/stack/project.ts';
+import { INVENTORY_METHOD, isOfProject, reportedInventory } from '../../../../src/model/stack/project.ts';
 import { isDesired } from '../../../../src/model/task-state.ts';
 import { pinsOf } from '../../../../src/stacks/plan/project/members.ts';
 import {
@@ -783,6 +783,44 @@ test("up warns when a sidecar's tag starts on an existing volume", async (t) => 
   far.volumes.set('shop_data', OWN);
   assert.match(await run(0, 'compose', 'up', '--no-wait'), /cannot tell which version of y last ran/);
   assert.doesNotMatch(await run(0, 'compose', 'up', '--no-wait'), /cannot tell which version/);
+});
+
+test('up warns when an unknown version starts on a used bind or a templated volume', async (t) => {
+  const { cli, far, write, run } = await site(t);
+  const body = { Descriptor: { digest: `sha256:${'3'.repeat(64)}` } };
+  cli.askEngine = (path) => ({ status: path.startsWith('/distribution/') ? 200 : 404, body });
+  const warns = async (source: string): Promise<boolean> => {
+    write({ db: { volumes: [`${source}:/data`] } }, { data: { name: 'db-{{.Task.Slot}}' } });
+    return (await run(0, 'compose', 'up', '--dry-run')).includes('cannot tell which version of x');
+  };
+  far.volumes.set('other-1', OWN);
+  assert.equal(await warns('data'), false);
+  far.volumes.set('db-1', OWN);
+  assert.equal(await warns('data'), true);
+  far.answers.set(INVENTORY_METHOD, { ...reportedInventory(aNode('far'), []), boundPaths: ['/srv/db'] });
+  assert.deepEqual(
+    [await warns('/srv/db'), await warns('/srv/db/a'), await warns('/srv/db2')],
+    [true, true, false],
+  );
+});
+
+test('up says once that a task waits for an operation on its volume', async (t) => {
+  const { cli, store, write, up, run } = await site(t);
+  write({ db: {} });
+  await up();
+  cli.node.plan();
+  const message = 'waiting for its volume: the move of shop_data is in progress';
+  const tasks = Array.from(store.all('task'), (one) => ({
+    ...one,
+    status: { ...one.status, state: 'pending', message },
+  }));
+  const list = (): Promise<unknown> => {
+    cli.interceptors.set('task.list', list);
+    return Promise.resolve(tasks);
+  };
+  cli.interceptors.set('task.list', list);
+  const output = await run(1, 'up', '--resolve-image', 'never', '--timeout', '100ms');
+  assert.deepEqual(output.match(/^shop_db: waiting.*/gm), [`shop_db: ${message}`], output);
 });
 
 test("the container of an ended task goes with a volume, and a stranger's protects it", async () => {
