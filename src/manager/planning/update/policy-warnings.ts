@@ -1,7 +1,7 @@
 /** What a command says when its change takes a protection from a volume, or asks for one in vain. */
 import type { Service } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
-import type { VolumePolicy } from '../../../model/volumes/policy.ts';
+import { DEFAULT_RETENTION, type Retention, type VolumePolicy } from '../../../model/volumes/policy.ts';
 import { servicesWithPolicies } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -17,6 +17,22 @@ const PROTECTIONS: readonly (readonly [text: string, of: (policy: VolumePolicy) 
   ],
   [['is no longer limited to a single writer', ({ singleWriter }) => singleWriter]],
 ];
+
+function weakenings(before: VolumePolicy, after: VolumePolicy): string[] {
+  const texts: string[] = [];
+  // Retention applies only at the policy's target.
+  if (before.backup !== undefined && before.backup.to === after.backup?.to) {
+    const [was, is] = [before.backup.keep ?? DEFAULT_RETENTION, after.backup.keep ?? DEFAULT_RETENTION];
+    const lowered = (Object.keys(was) as (keyof Retention)[])
+      .filter((rule) => (is[rule] ?? 0) < (was[rule] ?? 0))
+      .map((rule) => `${rule} from ${was[rule]} to ${is[rule] ?? 0}`);
+    if (lowered.length > 0)
+      texts.push(`keeps fewer backups (${lowered.join(', ')}); its next backup deletes the others`);
+  }
+  if (after.capture?.mode === 'live' && before.capture?.mode !== 'live')
+    texts.push('is now captured while its writers run, so its files may disagree');
+  return texts;
+}
 
 /** For services that are about to be stored or removed. */
 export function policyWarnings(
@@ -34,10 +50,12 @@ export function policyWarnings(
   );
   const warnings = before.flatMap((policy) => {
     const left = after.filter(({ source }) => source === policy.source);
-    return PROTECTIONS.flatMap((list) => {
-      const lost = list.find(([, of]) => of(policy) !== undefined && !left.some(of));
-      return lost === undefined ? [] : `volume ${policy.source} ${lost[0]}`;
-    });
+    const ended = PROTECTIONS.flatMap(
+      (list) => list.find(([, of]) => of(policy) !== undefined && !left.some(of))?.[0] ?? [],
+    );
+    return [...ended, ...left.flatMap((one) => weakenings(policy, one))].map(
+      (text) => `volume ${policy.source} ${text}`,
+    );
   });
   return [...new Set(warnings)];
 }

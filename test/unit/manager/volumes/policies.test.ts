@@ -38,6 +38,18 @@ test('adding, changing and dropping a backup restarts no task, and the diff name
   assert.deepEqual(tasks(), before);
 });
 
+test('a change or rollback that will delete backups, or end their consistency, says so', async () => {
+  const cluster = await running(BACKUP);
+  const longer = BACKUP.replace(' }', ', keep: { last: 10, daily: 30, weekly: 4, monthly: 6, yearly: 5 } }');
+  assert.deepEqual((await cluster.apply(withVolume(longer))).warnings, []);
+  assert.deepEqual((await cluster.rollBack(1)).warnings, [
+    'volume shop_data keeps fewer backups (daily from 30 to 7, yearly from 5 to 0); its next backup deletes the others',
+  ]);
+  assert.deepEqual((await cluster.apply(withVolume(`${BACKUP}, x-capture: { mode: live }`))).warnings, [
+    'volume shop_data is now captured while its writers run, so its files may disagree',
+  ]);
+});
+
 test('a rollback of the service and pruning say what they end, unless another service has the policy', async () => {
   const cluster = await running(BACKUP);
   await cluster.apply(withVolume(`${BACKUP}, x-copies: {}`));
