@@ -8,10 +8,11 @@ import {
   composeBinds,
   engineInventory,
   type EngineRequest,
+  hasEngineVolume,
   removeEngineVolume,
 } from '../worker/runtime/docker/inventory.ts';
 import { usedImages } from '../worker/runtime/docker/used-images.ts';
-import { removeVolume } from '../worker/runtime/process/volumes.ts';
+import { hasVolume, removeVolume } from '../worker/runtime/process/volumes.ts';
 
 /** Adds the methods to the handlers of a node's connection to the leader. */
 export function withInventoryCalls(
@@ -35,10 +36,16 @@ export function withInventoryCalls(
     },
     [REMOVE_VOLUME_METHOD]: async (params, { signal }) => {
       const volume = params as { stack: string | null; name: string };
-      if (volume.stack !== null) return await removeEngineVolume(engine(signal), nodeId, volume);
-      const isRemoved = engineHost === null || (await removeEngineVolume(engine(signal), nodeId, volume));
-      if (isRemoved) await removeVolume(dataDir, volume.name);
-      return isRemoved;
+      const { stack, name } = volume;
+      if (stack !== null || (engineHost !== null && !(await hasVolume(dataDir, name))))
+        return await removeEngineVolume(engine(signal), nodeId, volume);
+      // Lists show the two as one, so a person may know of only one.
+      if (engineHost !== null && (await hasEngineVolume(engine(signal), name)))
+        throw failedPrecondition(
+          `containers and process tasks each have their own data of this name; on that node, run "docker volume rm ${name}" or delete volumes/${name} in the data directory`,
+        );
+      await removeVolume(dataDir, name);
+      return true;
     },
   };
   return { ...handlers, calls: { ...handlers.calls, ...calls } };

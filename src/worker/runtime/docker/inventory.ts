@@ -157,6 +157,10 @@ function anonymousVolumes(
   return services;
 }
 
+export async function hasEngineVolume(request: EngineRequest, name: string): Promise<boolean> {
+  return (await find(request, `/volumes/${encodeURIComponent(name)}`)) !== null;
+}
+
 /**
  * Resolves to false while a task's container, which the worker is about to remove, still has the volume.
  * With a `stack`, the volume and such tasks must belong to it. Without one their service may stay, and with it the
