@@ -62,3 +62,5 @@ export function stopTimeMs(spec: TaskSpec): number {
   const sequentialMs = earlySidecars(spec).reduce((sum, one) => sum + graceOf(one), 0);
   return graceOf(spec) + Math.max(0, ...together.map(graceOf)) + sequentialMs;
 }
+
+export const hookKinds = ['postStart', 'preStop', 'preBackup', 'postBackup'] as const;

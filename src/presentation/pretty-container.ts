@@ -1,5 +1,6 @@
 /** Formats the settings of a task's main container for `service inspect --pretty`. */
 import { maskUrl } from '../model/access/masks.ts';
+import { hookKinds } from '../model/pod.ts';
 import type { ContainerSpec, Mount, HealthCheck, HookAction, Probe } from '../model/spec.ts';
 import { defaultContainerSpec } from '../model/defaults.ts';
 import { formatBytes, formatDuration } from '../model/quantities.ts';
@@ -105,7 +106,7 @@ export function containerLines(container: ContainerSpec): Line[] {
     line(containerSettings.dns.parts.search, dns?.search.join(', ')),
     line(containerSettings.dns.parts.options, dns?.options.join(', ')),
     line(containerSettings.healthCheck, healthText(container.healthCheck)),
-    ...(['postStart', 'preStop', 'preBackup', 'postBackup'] as const).map((kind) =>
+    ...hookKinds.map((kind) =>
       line(containerSettings.hooks.parts[kind], container.hooks?.[kind] && actionText(container.hooks[kind])),
     ),
     line(containerSettings.probes.parts.startup, probeText(probes?.startup)),

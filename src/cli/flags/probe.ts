@@ -4,6 +4,7 @@
  * Options precede the action, so that a command may contain commas: `interval=5s,http:8080/health`, `tcp:5432`,
  * `timeout=3s,exec:pg_isready -U app`. `off` removes a probe.
  */
+import { hookKinds } from '../../model/pod.ts';
 import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../../model/spec.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
 import { splitShellWords } from '../../stacks/compose/service/shell-words.ts';
@@ -36,12 +37,8 @@ export function probesOf(flags: FlagReader, before: Probes | undefined): Probes 
 /** Applies the hook flags to `before`; undefined if no hook remains. */
 export function hooksOf(flags: FlagReader, before: Hooks | undefined): Hooks | undefined {
   const hooks: Partial<Record<keyof Hooks, HookAction>> = { ...before };
-  for (const [kind, flag] of [
-    ['postStart', 'post-start'],
-    ['preStop', 'pre-stop'],
-    ['preBackup', 'pre-backup'],
-    ['postBackup', 'post-backup'],
-  ] as const) {
+  for (const kind of hookKinds) {
+    const flag = kind.replace(/[A-Z]/, '-$&').toLowerCase();
     const value = flags.text(flag);
     if (value === 'off') delete hooks[kind];
     else if (value !== undefined) hooks[kind] = parseHook(flag, value);

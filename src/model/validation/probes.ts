@@ -1,4 +1,5 @@
 /** Validation rules for probes and hooks. */
+import { hookKinds } from '../pod.ts';
 import type { Problems } from './schema.ts';
 import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../spec.ts';
 
@@ -28,7 +29,7 @@ function checkProbe(probe: Probe, path: string, problems: Problems): void {
 
 /** Checks a container's hooks. */
 export function checkHooks(hooks: Hooks, path: string, problems: Problems): void {
-  for (const kind of ['postStart', 'preStop', 'preBackup', 'postBackup'] as const) {
+  for (const kind of hookKinds) {
     const action = hooks[kind];
     if (action !== undefined) checkAction(action, `${path}.${kind}`, problems);
   }

@@ -2,9 +2,10 @@
 import * as z from 'zod';
 import type { Result } from '../../base/result.ts';
 import type { StepName, StepRequest, Steps } from '../volumes/steps.ts';
+import { SAFE_VOLUME_NAME } from '../workload/volumes.ts';
 import { integer, list, nonEmptyText, number, parse, record, text } from './schema.ts';
 
-const name = z.string().regex(/^[A-Za-z0-9][\w.-]{0,254}$/, 'is not a valid name');
+const name = z.string().max(255).regex(SAFE_VOLUME_NAME, 'is not a valid name');
 const snapshot = z.string().regex(/^\w[\w-]*$/, 'is not the id of a snapshot');
 const snapshots = list(snapshot);
 const volume = z.object({

@@ -18,7 +18,7 @@ interface User {
 }
 
 /** The slots whose volumes' names are compared. */
-export const COMPARED_SLOTS_MAX = 1_000;
+const COMPARED_SLOTS_MAX = 1_000;
 
 export function mountsOfVolume({ task }: ServiceSpec, source: string): Mount[] {
   return containersOf(task).flatMap(({ mounts }) =>
@@ -26,7 +26,7 @@ export function mountsOfVolume({ task }: ServiceSpec, source: string): Mount[] {
   );
 }
 
-export function writesVolume({ task }: ServiceSpec, source: string): boolean {
+export function writesSource({ task }: ServiceSpec, source: string): boolean {
   return writtenSources(task).some(({ name }) => name === source);
 }
 
@@ -41,13 +41,13 @@ export function withImpliedSettings(spec: ServiceSpec): ServiceSpec {
   let { task } = spec;
   if (volumePolicies.some(protectsData))
     task = { ...task, placement: { volumeAffinity: 'required', ...task.placement } };
-  if (volumePolicies.some((one) => needsFence(one) && writesVolume(spec, one.source)))
+  if (volumePolicies.some((one) => needsFence(one) && writesSource(spec, one.source)))
     task = { whenCutOff: 'stop', ...task };
   return task === spec.task ? spec : { ...spec, task };
 }
 
 /** The most slots that the service has without a new spec. */
-export function slotsMax({ mode, autoscale }: ServiceSpec): number {
+function slotsMax({ mode, autoscale }: ServiceSpec): number {
   if (mode.kind === 'replicated-job') return mode.totalCompletions;
   return mode.kind === 'replicated' ? Math.max(1, mode.replicas, autoscale?.max ?? 1) : 1;
 }

@@ -4,6 +4,9 @@ import type { Artifact, Mount, TaskSpec } from '../spec.ts';
 
 type VolumeOptions = NonNullable<Mount['volume']>;
 
+/** Such a name is safe as a part of a path. */
+export const SAFE_VOLUME_NAME = /^[a-zA-Z0-9][\w.-]*$/;
+
 /** The mode of a task volume that sets none: any user of any container can write. */
 export const TASK_VOLUME_MODE = 0o777;
 

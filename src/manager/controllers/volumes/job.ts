@@ -29,7 +29,7 @@ export interface VolumeDependencies extends ApiContext {
 /** A step fails if its node says nothing for this long. */
 export const SILENCE_MAX_MS = 120_000;
 /** While others wait, it also fails if it reports the same progress for this long. */
-export const STALL_MAX_MS = 15 * 60_000;
+const STALL_MAX_MS = 15 * 60_000;
 /** How long a step waits for its node to connect, as after an election. */
 const CONNECT_MAX_MS = 30_000;
 /** What no change of the state announces, such as a connection, is noticed within this time. */

@@ -25,7 +25,7 @@ import {
   mountsOfVolume,
   needsFence,
   secondWriterProblem,
-  writesVolume,
+  writesSource,
 } from '../../volumes/policy-rules.ts';
 import { isFenced } from '../../workload/exclusivity.ts';
 import { timeZoneProblem } from '../schedule.ts';
@@ -143,7 +143,7 @@ export function withCheckedVolumePolicies(spec: ServiceSpec, problems: Problems)
       problems.push(
         `task.placement.volumeAffinity: must be required, because volume ${source} has backups or copies`,
       );
-    if (needsFence(policy) && writesVolume(spec, source) && !isFenced(spec.task))
+    if (needsFence(policy) && writesSource(spec, source) && !isFenced(spec.task))
       problems.push(`task.whenCutOff: the service writes volume ${source}, and ${fenceDemand(policy)}`);
   }
   return policies.length === 0 ? rest : spec;

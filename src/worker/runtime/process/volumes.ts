@@ -8,7 +8,7 @@ import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { NodeVolumes } from '../../../model/objects.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
 import type { Mount } from '../../../model/spec.ts';
-import { isTaskVolume, TASK_VOLUME_MODE } from '../../../model/workload/volumes.ts';
+import { isTaskVolume, SAFE_VOLUME_NAME, TASK_VOLUME_MODE } from '../../../model/workload/volumes.ts';
 import { createDirectories, pathBelow } from './files.ts';
 import type { ProcessUser } from './sandbox/user.ts';
 
@@ -24,7 +24,7 @@ export interface VolumeContext {
 }
 
 function requireVolumeName(name: string): void {
-  if (!/^[A-Za-z0-9][\w.-]*$/.test(name)) throw invalidArgument(`invalid volume name '${name}'`);
+  if (!SAFE_VOLUME_NAME.test(name)) throw invalidArgument(`invalid volume name '${name}'`);
 }
 
 /** Creates the volume of a mount, and returns a bind mount of it. Other mounts stay as they are. */

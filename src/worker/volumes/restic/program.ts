@@ -9,7 +9,7 @@ import { errorMessage, failedPrecondition } from '../../../base/errors.ts';
 import { readImageFile } from '../../images/engine.ts';
 import { receiveFile } from '../../verified-files.ts';
 
-export const RESTIC_IMAGE =
+const RESTIC_IMAGE =
   'restic/restic:0.18.1@sha256:39d9072fb5651c80d75c7a811612eb60b4c06b32ffe87c2e9f3c7222e1797e76';
 /** The first whose exit code tells a wrong password. */
 export const VERSION_MIN = '0.17.1';

@@ -5,7 +5,7 @@ import { isStale } from '../../../state/volume-holds.ts';
 import { obstacle } from './outcomes.ts';
 
 /** Backups and copies at once on a node. As many moves, restores and failovers run beside them. */
-export const OPERATIONS_PER_NODE_MAX = 2;
+const OPERATIONS_PER_NODE_MAX = 2;
 
 /** With the volumes whose backups it reads, since retention locks their repositories. */
 function volumeIds(view: StateView, { volumes }: VolumeOperation): string[] {
