@@ -195,6 +195,9 @@ export interface ClusterNode {
   readonly spec: NodeSpec;
   readonly description: NodeDescription;
   readonly status: NodeStatus;
+  /** The log's next index when it joined, and when it entered its state. Absent before feature level 8. */
+  readonly joinIndex?: number;
+  readonly stateIndex?: number;
   /** The host:port of the node's RPC server, as reported by the node. */
   readonly rpcAddress?: string;
   /** Set on managers: their Raft member id and the address peers reach. */
@@ -432,7 +435,7 @@ export interface VolumeLocation {
   /** Host name of the node, once it was removed from the cluster or the data was abandoned. */
   readonly removedFrom?: string;
   /** Identifies the removed node's machine if it joins again, which it can only after `lostAt`. */
-  readonly machine?: { readonly engineId: string; readonly lostAt?: number };
+  readonly machine?: { readonly engineId: string; readonly lostAt?: number; readonly lostIndex?: number };
   /** A person gave the data up. */
   readonly abandoned?: true;
 }

@@ -10,7 +10,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { failedPrecondition, SwarmdError } from '../../base/errors.ts';
-import { SUPPORTED_FEATURE_LEVEL, ACCESS_LEVEL } from '../../base/feature-level.ts';
+import { SUPPORTED_FEATURE_LEVEL, ACCESS_LEVEL, LEVEL_0_3 } from '../../base/feature-level.ts';
 import type { Random } from '../../base/random.ts';
 import { storedRecord } from '../../manager/records/audit/records.ts';
 import { unknownDescription } from '../../manager/cluster/membership/join.ts';
@@ -175,11 +175,15 @@ export function restoredState(
 ): StoreContents {
   const { version: index, createdAt: nowMs } = own.meta;
   const { cluster, node, audit } = contents.tables;
+  const isOrdered = cluster.some((one) => levelOf(one) >= LEVEL_0_3);
   const isAudited = cluster.some((one) => levelOf(one) >= ACCESS_LEVEL);
   const tables = {
     ...contents.tables,
     cluster: cluster.map((one) => recovering(one)),
-    node: [...node.map((one) => formerNode(one, index, nowMs)), own],
+    node: [
+      ...node.map((one) => ({ ...formerNode(one, index, nowMs), ...(isOrdered && { stateIndex: index }) })),
+      isOrdered ? { ...own, joinIndex: index } : own,
+    ],
     audit: isAudited ? [...audit, restoreRecord(snapshotIndex, own)] : audit,
   };
   return { ...contents, index, tables };

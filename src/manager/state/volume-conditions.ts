@@ -13,6 +13,7 @@ import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/
 import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
+import { doubtOf, doubtText } from './volume-doubts.ts';
 
 /** A backup or copy may be late by one period, within these limits. */
 const GRACE_MS_MIN = 60_000;
@@ -54,6 +55,9 @@ export function serviceVolumeConditions(view: StateView, service: Service, nowMs
 export function volumeRisks(view: StateView, volume: ManagedVolume, nowMs: number): Risk[] {
   if (volume.removed === true) return [];
   const node = view.get('node', volume.nodeId);
+  const doubt = doubtOf(view, volume);
+  if (doubt?.reason === 'Moved' || (doubt?.reason === 'Unconfirmed' && node?.status.state === 'ready'))
+    return [{ fromMs: -Infinity, condition: { ...doubt, type: 'VolumeLost', reason: doubt.reason } }];
   if (node === undefined || node.status.state === 'down')
     return isWanted(view, volume) ? [lossOf(view, volume, nowMs)] : [];
   const condition = contentLoss(view, volume);
@@ -192,24 +196,42 @@ export function contentLoss(view: StateView, volume: ManagedVolume): VolumeCondi
   const { id, name, hostname, content } = volume;
   const policy = content?.loss && policyOf(view, volume);
   if (content?.loss === undefined || policy === undefined || !protectsData(policy)) return undefined;
-  const what = content.loss === 'Emptied' ? 'found empty' : 'deleted and created again';
+  const what = {
+    Emptied: 'found empty',
+    Recreated: 'deleted and created again',
+    Refilled: 'found with none of its earlier files',
+  }[content.loss];
+  const isRefilled = content.loss === 'Refilled';
+  const backup = isRefilled ? view.get('volumeBackup', volume.keptBackup ?? '') : lastGoodBackup(view, id);
+  const restore = isRefilled
+    ? ` --backup ${backup?.id}" for the backup before that`
+    : '" for its last backup';
   const ways = [
     ...(copiesOf(view, volume).length > 0 ? [`"swarmd volume failover ${name}" for its last copy`] : []),
-    ...(lastGoodBackup(view, id) ? [`"swarmd volume restore ${name}" for its last backup`] : []),
+    ...(backup ? [`"swarmd volume restore ${name}${restore}`] : []),
     `"swarmd volume accept ${name}" to go on with what it has now`,
   ];
   return {
     type: 'VolumeLost',
     reason: content.loss,
-    message: `volume ${name} on ${hostname} was ${what}, so its backups and copies are suspended`,
+    message: `volume ${name} on ${hostname} was ${what}, so its ${isRefilled ? 'moves' : 'backups'} and copies are suspended`,
     hint: `run ${ways.join(', or ')}`,
   };
 }
 
 /** Why the volumes must not be backed up, copied or moved; null if they may. */
-export function captureRefusal(view: StateView, volumes: readonly ManagedVolume[]): string | null {
-  const [loss] = volumes.flatMap((one) => contentLoss(view, one) ?? []);
-  return loss === undefined ? null : `${loss.message}; ${loss.hint}`;
+export function captureRefusal(
+  view: StateView,
+  volumes: readonly ManagedVolume[],
+  kind = 'move',
+): string | null {
+  const loss = volumes
+    .flatMap((one) => [doubtOf(view, one), contentLoss(view, one)])
+    .flatMap((one) => one ?? [])
+    .find(({ reason }) =>
+      reason === 'Refilled' ? kind !== 'backup' : reason !== 'Pending' && reason !== 'Unconfirmed',
+    );
+  return loss === undefined ? null : doubtText(loss);
 }
 
 function lossOf(view: StateView, volume: ManagedVolume, nowMs: number): Risk {

@@ -11,6 +11,7 @@ import { liveVolumes, openOperationOf, volumesByKey } from './managed-volumes.ts
 import { sharerIndex } from './sharer-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
+import { doubtOf, doubtText, pendingDoubt, seemsMoved } from './volume-doubts.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -62,6 +63,8 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
       return `node ${view.get('node', operation.toNode)?.description.hostname ?? operation.toNode} may have newer data of ${volume.name}, from a ${operation.kind} before the cluster's recovery; to go on without that, run "swarmd volume cancel ${volume.name}"`;
     if (operation !== undefined && closes(operation, volume, nodeId))
       return `the ${operation.kind} of ${volume.name} is in progress`;
+    const doubt = doubtOf(view, volume);
+    if (doubt !== null) return doubtText(doubt);
 
     // No record keeps a global service from starting empty on the node that its data is going to.
     const isAwaited = volume.awaitsRecovery === true && view.get('node', volume.nodeId) === undefined;
@@ -71,6 +74,10 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
       !liveVolumes(view, volume.name).some((one) => one.nodeId === nodeId)
     )
       return `${volume.name} has yet to be restored`;
+  }
+  for (const { id, name } of localVolumes(task)) {
+    const record = view.get('volume', id);
+    if (record !== undefined && seemsMoved(view, record)) return doubtText(pendingDoubt(name));
   }
   // Also that of a removed volume, which would be set aside later, with what the task wrote.
   const named =

@@ -10,16 +10,12 @@ import {
   localVolumes,
   volumeName,
 } from '../../model/placement/local-volumes.ts';
-import {
-  type ClusterNode,
-  isNodeUp,
-  stateSince,
-  type Task,
-  type VolumeLocation,
-} from '../../model/objects.ts';
+import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
 import { parseAnonymous } from '../../model/stack/project.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
+import { compareJoins, joinedSince, type Loss, nodeLoss } from './join-order.ts';
+import { compact } from '../../base/compact.ts';
 
 /** Values by volume name and key. */
 class ByName<K, V> {
@@ -169,7 +165,7 @@ export function latestHolder(view: StateView, node: ClusterNode, name: string): 
     .derived(volumeIndex)
     .reporters.get(name)
     .filter((other) => isSameMachine(node, other));
-  return successors.toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0] ?? node;
+  return successors.toSorted((a, b) => compareJoins(b, a))[0] ?? node;
 }
 
 /** The machine of a removed node, if it has joined again with the record's volume. */
@@ -178,7 +174,7 @@ export function rejoinedHolder(view: StateView, record: VolumeLocation): Cluster
     .derived(volumeIndex)
     .reporters.get(volumeName(record))
     .filter((node) => isRejoined(record, node))
-    .toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0];
+    .toSorted((a, b) => compareJoins(b, a))[0];
 }
 
 /** The node that has the engine of node `id`, whose machine has rejoined. A removed one is known only by its volumes. */
@@ -201,18 +197,19 @@ export function engineSuccessor(view: StateView, id: string): ClusterNode | unde
 }
 
 /** When the node's machine left it; undefined if it has not. It may have rejoined before the leader noticed. */
-export function leftAt(view: StateView, node: ClusterNode): number | undefined {
-  const times = [...view.all('node')]
+export function leftAt(view: StateView, node: ClusterNode): Loss | undefined {
+  const [first] = [...view.all('node')]
     .filter((other) => other.status.address === node.status.address && isSameMachine(node, other))
-    .map(({ meta }) => meta.createdAt);
-  if (!isNodeUp(node)) times.push(stateSince(node));
-  return times.length === 0 ? undefined : Math.min(...times);
+    .sort(compareJoins);
+  const loss = isNodeUp(node) ? undefined : nodeLoss(node);
+  if (first === undefined || (loss !== undefined && joinedSince(first, loss))) return loss;
+  return { lostAt: first.meta.createdAt, ...compact({ lostIndex: first.joinIndex }) };
 }
 
 /** Whether the node is the machine of the record's removed node. */
 export function isRejoined(record: VolumeLocation, node: ClusterNode): boolean {
   const { engineId = '', lostAt = record.meta.createdAt } = record.machine ?? {};
-  return node.meta.createdAt >= lostAt && isKnownAs(node, record.removedFrom, engineId);
+  return joinedSince(node, { ...record.machine, lostAt }) && isKnownAs(node, record.removedFrom, engineId);
 }
 
 export function isKnownAs(
@@ -228,9 +225,8 @@ export function isKnownAs(
  * volume of the same name, so the two must also not have been members at the same time.
  */
 function isSameMachine(former: ClusterNode, later: ClusterNode): boolean {
-  if (later.meta.createdAt <= former.meta.createdAt) return false;
+  if (compareJoins(later, former) <= 0) return false;
   if (!isKnownAs(later, former.description.hostname, former.description.volumes?.engineId)) return false;
   // A machine can join again before the leader notices that it left.
-  const lostAt = stateSince(former);
-  return later.status.address === former.status.address || later.meta.createdAt >= lostAt;
+  return later.status.address === former.status.address || joinedSince(later, nodeLoss(former));
 }

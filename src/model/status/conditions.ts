@@ -132,7 +132,16 @@ export interface ScalingCondition extends Condition<'ScalingLimited', 'MaxReplic
 export interface VolumeCondition
   extends Condition<
     'BackupOverdue' | 'CopyStale' | 'VolumeLost',
-    'Missing' | 'TooOld' | 'VerificationFailed' | 'NodeDown' | 'NodeRemoved' | 'Emptied' | 'Recreated'
+    | 'Missing'
+    | 'TooOld'
+    | 'VerificationFailed'
+    | 'NodeDown'
+    | 'NodeRemoved'
+    | 'Emptied'
+    | 'Recreated'
+    | 'Refilled'
+    | 'Moved'
+    | 'Unconfirmed'
   > {
   readonly hint: string;
 }

@@ -8,6 +8,8 @@ export interface Failure {
   readonly message: string;
   /** Failures in a row. Absent: 1. */
   readonly count?: number;
+  /** The operation failed before it stopped any task. */
+  readonly isEarly?: true;
 }
 
 /** A place for restic repositories. Only `backupTarget.key` returns `key`, and no method returns `credentials`. */
@@ -67,11 +69,19 @@ export interface StandbyCopy extends Capture {
   readonly epoch: number;
 }
 
+/** The range of the birth times of a volume's files, by its node's clock. */
+export interface FileAges {
+  readonly count: number;
+  readonly oldestAt: number;
+  readonly newestAt: number;
+}
+
 export interface FormerMachine {
   readonly hostname: string;
   readonly engineId: string;
   /** It can join again only after this. */
   readonly lostAt: number;
+  readonly lostIndex?: number;
 }
 
 /** The data of one local volume, once it has a policy or had an operation. It outlives its service and its node. */
@@ -112,9 +122,19 @@ export interface ManagedVolume {
   readonly content?: {
     readonly createdAt: string;
     readonly hasData: boolean;
-    /** A later capture found this instead, and was not recorded. A person decides how it goes on. */
-    readonly loss?: 'Emptied' | 'Recreated';
+    /** What a later capture found instead. Until a person decides, only a `Refilled` one is backed up. */
+    readonly loss?: 'Emptied' | 'Recreated' | 'Refilled';
+    /** `haveLasted`: whether the capture before had any of them. */
+    readonly files?: Omit<FileAges, 'oldestAt'> & { readonly haveLasted?: boolean };
   };
+  /** The id of the last backup before all its files were replaced. Retention keeps it. */
+  readonly keptBackup?: string;
+  /** A person has accepted that all its files get replaced. */
+  readonly isRewritten?: true;
+  /** When its node was asked to delete it. */
+  readonly removingSince?: number;
+  /** The cluster was recovered, and does not know yet whether the data is still on this node. */
+  readonly isUnconfirmed?: true;
   /** The cluster came back from a backup, and this data has yet to. */
   readonly awaitsRecovery?: true;
   /** Its earlier owners, and when the last task before the last change of its data was created. */
@@ -166,6 +186,8 @@ export interface VolumeOperation {
   readonly epoch?: number;
   /** For a restore: it creates its volume, under a new name. */
   readonly isNew?: true;
+  /** For a failover: the destination has the data already, as a person has confirmed after a recovery. */
+  readonly isInPlace?: true;
   /** The cluster was recovered from a state in which it had not ended. This outlasts the recovery's own record. */
   readonly isStale?: true;
   /** For a backup: overrides the policies' targets. */

@@ -4,7 +4,7 @@
  * refuses an epoch below that of data which it has activated or mirrored; no step deletes what a task wrote.
  */
 import type { Labels } from '../meta.ts';
-import type { ManagedVolume } from './objects.ts';
+import type { FileAges, ManagedVolume } from './objects.ts';
 import type { CapturePolicy } from './policy.ts';
 
 /** A stream from the leader to a node, opened with a {@link StepRequest}. It carries {@link StepMessage}s back. */
@@ -40,6 +40,8 @@ export interface Captured {
   readonly addedBytes: number;
   /** The birth time of the volume's directory, as text to compare; '' if the file system keeps none. */
   readonly createdAt: string;
+  /** Absent without files or birth times. */
+  readonly files?: FileAges;
   /** Those that the volume has now. */
   readonly labels: Labels;
 }

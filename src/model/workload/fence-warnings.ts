@@ -19,6 +19,6 @@ export function recoveryWarnings(
   const exclusive = names.length === 0 ? 'a service that you create again' : names.sort().join(', ');
   return [
     `tasks that started after ${state} are unknown, so ${exclusive} could run twice. Make sure that no former manager runs, and turn off the nodes that cannot reconnect. Their new tasks wait until the former leases have ended, and some until those nodes are removed`,
-    `required volumes that were created after ${state} are unknown, so their tasks can start empty on another node. Constrain those services to the nodes with their data before you deploy or scale them again`,
+    `required volumes that were created after ${state} are unknown, so their tasks can start empty on another node. Constrain those services to the nodes with their data before you deploy or scale them again. If a volume has gone to another node since, and its former node has not been connected after that, leave that node off until you have run "swarmd volume accept NAME --node NODE"`,
   ];
 }

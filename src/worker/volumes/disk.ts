@@ -4,6 +4,7 @@ import { lstat, opendir, statfs } from 'node:fs/promises';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { ignoreMissing, SwarmdError } from '../../base/errors.ts';
 import { formatBytes } from '../../model/quantities.ts';
+import type { FileAges } from '../../model/volumes/objects.ts';
 import { RESERVED_BYTES } from '../verified-files.ts';
 
 export const TOOLS_PATH = '/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin:/run/current-system/sw/bin';
@@ -52,6 +53,14 @@ export async function syncFileSystem(path: string, signal: AbortSignal): Promise
 /** Files may vanish meanwhile, and a missing directory has no bytes. */
 export async function usedBytes(path: string, signal: AbortSignal): Promise<number> {
   return (Number.parseInt(await runTool(['du', '-skx', path], signal, true), 10) || 0) * 1_024;
+}
+
+/** Of the files in the top three levels, where databases keep those that they never replace. */
+export async function fileAges(path: string, signal: AbortSignal): Promise<{ files?: FileAges }> {
+  const script = `find "$1" -xdev -maxdepth 3 -type f -exec stat -c %.3W {} + | sort -n | sed -n '1p;$p;$='`;
+  const lines = await runTool(['sh', '-c', script, 'sh', path], signal, true);
+  const [oldestAt = 0, newestAt = 0, count = 0] = lines.replaceAll('.', '').split('\n').map(Number);
+  return oldestAt > 0 && count > 0 ? { files: { count, oldestAt, newestAt } } : {};
 }
 
 /** The free bytes, less a reserve for the tasks, which is a tenth of a small file system. */

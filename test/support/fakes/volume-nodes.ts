@@ -22,6 +22,8 @@ export class FakeDisk<T> {
   readonly epochs = new Map<string, number>();
   /** Of every volume's directory. */
   createdAt = '1';
+  /** Of every volume. */
+  files = { count: 100, oldestAt: 1, newestAt: 1 };
   freeBytes = 1e12;
 }
 
@@ -116,6 +118,7 @@ export class FakeVolumeNodes<T = string> {
             sizeBytes,
             addedBytes: sizeBytes,
             labels,
+            files: disk.files,
             createdAt: `${disk.createdAt} ${disk.activated.get(item.volume.id)?.epoch}`,
           };
         });

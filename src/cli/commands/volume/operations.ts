@@ -89,7 +89,7 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
     (api, choice, { to }) => api.call('volume.failover', { ...choice, ...compact({ to }) }),
   );
   runOperation(
-    sub('accept', 'resume the backups and copies of a volume that was emptied or created again'),
+    sub('accept', 'go on with what a volume has now, after it was emptied or the cluster was recovered'),
     run,
     (api, choice) => api.call('volume.accept', choice),
   );

@@ -1,5 +1,5 @@
 /** The API method `volume.remove`. The records go only after the data has, so a failure never leaves data unprotected. */
-import { errorMessage, failedPrecondition, type SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, type SwarmdError, hasCode } from '../../../base/errors.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
@@ -16,7 +16,13 @@ import { ProposedState } from '../../admission/proposed-state.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { findNode } from '../../calls/lookup.ts';
-import { put, remove, withNodes } from '../../controllers/volumes/core/records.ts';
+import {
+  put,
+  remove,
+  withNodes,
+  changeVolume,
+  REMOVAL_TIMEOUT_MS,
+} from '../../controllers/volumes/core/records.ts';
 import { planFailure } from '../../controllers/volumes/core/outcomes.ts';
 import { holderOf } from '../../planning/scheduler/volume-data.ts';
 import type { Action } from '../../state/actions.ts';
@@ -25,9 +31,6 @@ import type { StateView } from '../../state/view.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
 import { isBeingRead } from '../../controllers/volumes/core/retention.ts';
-
-/** An engine takes long to delete many files. */
-const REMOVAL_TIMEOUT_MS = 10 * 60_000;
 
 /** The pattern of `data-{{.Task.Slot}}` would also fit the names of its kept data. */
 function fits(pattern: string, name: string): boolean {
@@ -87,7 +90,7 @@ function obstacleOf(view: StateView, name: string, nodeId: NodeId, isChosen: boo
 }
 
 /** The controller then clears the nodes, and drops the record once no backup needs it. */
-function markRemoved(volume: ManagedVolume): Action {
+function markRemoved({ removingSince: _ended, ...volume }: ManagedVolume): Action {
   const scratchNodes = withNodes(
     volume.scratchNodes,
     ...[volume, ...volume.copies].map(({ nodeId }) => nodeId),
@@ -128,7 +131,6 @@ export async function removeVolume(
     await commitLatest(context, () => dropLeftovers(view, name, nodeId, leftovers), signal);
     return { isRemoved: true };
   }
-  // As failures, they are not repeated at once, on data that is being deleted.
   const endRoutines = (): Action[] => {
     const obstacle = obstacleOf(view, name, nodeId, stack === undefined);
     if (obstacle !== null) throw refusal(obstacle);
@@ -150,12 +152,27 @@ export async function removeVolume(
       (task) => task.spec.runtime === 'process' && !hasEnded(task) && mayMount(task, name),
     );
     if (isInUse) return { isRemoved: false };
+    const current = (): ManagedVolume[] => managed.flatMap(({ id }) => view.get('managedVolume', id) ?? []);
+    // A backup of half-deleted data would become the volume's last one.
+    const close = (): Action[] => {
+      if (endRoutines().length > 0) throw refusal('a backup or copy has just begun; try again');
+      return current().flatMap((one) => changeVolume(one, { removingSince: context.nowMs() }));
+    };
+    const reopen = (): Action[] =>
+      current().map(({ removingSince: _ended, ...one }) => put('managedVolume', one));
+    await commitLatest(context, close, signal);
     const answer = await connection
       .call(REMOVE_VOLUME_METHOD, { stack: stack ?? null, name }, { signal, timeoutMs: REMOVAL_TIMEOUT_MS })
-      .catch((error: unknown) => {
+      .catch(async (error: unknown) => {
+        // Without an answer, the node may still be deleting.
+        if (!signal.aborted && !hasCode(error, 'UNAVAILABLE', 'TIMEOUT'))
+          await commitLatest(context, reopen, signal);
         throw refusal(errorMessage(error));
       });
-    if (answer !== true) return { isRemoved: false };
+    if (answer !== true) {
+      await commitLatest(context, reopen, signal);
+      return { isRemoved: false };
+    }
   }
   const forget = (): Action[] => [
     ...records

@@ -5,6 +5,8 @@ import type { ClusterNode } from '../../../model/objects.ts';
 import type { Action, Proposer } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { removed } from './responses.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 
 /** Limit on attempts after version conflicts. */
 const ATTEMPTS_MAX = 20;
@@ -50,7 +52,9 @@ export class NodeWrites {
       if (node === undefined) throw removed(nodeId);
       const next = change(node);
       if (next === null) return;
-      const action: Action = { kind: 'update', table: 'node', object: next, expect: node.meta.version };
+      const isOrdered = next.status.state !== node.status.state && clusterLevel(this.#view) >= LEVEL_0_3;
+      const object = isOrdered ? { ...next, stateIndex: this.#view.index + 1 } : next;
+      const action: Action = { kind: 'update', table: 'node', object, expect: node.meta.version };
       const result = await this.#proposer.propose([action], signal);
       if (result.kind === 'applied') return;
       if (result.kind !== 'refused') {

@@ -1,7 +1,7 @@
 /** Admits new nodes by exchanging a join token for a certificate, and renews certificates. */
 import { createHmac } from 'node:crypto';
 import { failedPrecondition, invalidArgument, SwarmdError } from '../../../base/errors.ts';
-import { BASE_FEATURE_LEVEL } from '../../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL, LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { clusterCaller } from '../../../model/access/caller.ts';
 import { newId, type NodeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
@@ -25,6 +25,7 @@ import { findJoinToken, hashOfJoinToken, JOIN_TOKENS_LOCK, spendJoinToken } from
 import { newRaftId } from './raft-id.ts';
 import { signingAuthority, trustedRoots } from './root-trust.ts';
 import { theCluster } from '../../calls/lookup.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 
 /** A description of a node that has not connected yet. */
 export function unknownDescription(hostname: string, featureLevel = BASE_FEATURE_LEVEL): NodeDescription {
@@ -143,7 +144,11 @@ async function addNode(
 ): Promise<ClusterNode> {
   const call = { key, used: false };
   const add = async (): Promise<ClusterNode> => {
-    const build = (): Action[] => [{ kind: 'create', table: 'node', object: node }, ...spend()];
+    const { view } = context;
+    const build = (): Action[] => {
+      const object = clusterLevel(view) < LEVEL_0_3 ? node : { ...node, joinIndex: view.index + 1 };
+      return [{ kind: 'create', table: 'node', object }, ...spend()];
+    };
     await commitLatest({ ...context, call }, build, signal);
     return node;
   };

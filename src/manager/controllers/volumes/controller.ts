@@ -35,6 +35,7 @@ import { Job, laterEpoch, type VolumeDependencies } from './job.ts';
 import { Run } from './run.ts';
 import { backUp, copy, verify } from './saving.ts';
 import { failOver, move, resolveDoubt, restore } from './switching.ts';
+import { isRecovering } from '../../state/volume-doubts.ts';
 
 const flows: Readonly<Record<OperationKind, (run: Run) => Promise<void>>> = {
   backup: backUp,
@@ -112,6 +113,7 @@ export class VolumeController {
     const isUsed =
       view.count('managedVolume') + view.count('volumeOperation') > 0 ||
       servicesWithPolicies(view).length > 0 ||
+      isRecovering(view) ||
       hasMovingNodes(view);
     if (!isUsed || this.#abort.signal.aborted) return;
     const atMs = clock.monotonicMs() + delayMs;

@@ -3,9 +3,9 @@
  * Invariant: its guards are checked after every change of the state and before every write, and abort it for good.
  */
 import { abortable, onAbort } from '../../../base/abort.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { type Clock, sleep } from '../../../base/clock.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { failedPrecondition, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
+import { failedPrecondition, SwarmdError, toSwarmdError, hasCode } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { formatDuration } from '../../../model/quantities.ts';
@@ -34,6 +34,9 @@ const STALL_MAX_MS = 15 * 60_000;
 const CONNECT_MAX_MS = 30_000;
 /** What no change of the state announces, such as a connection, is noticed within this time. */
 const POLL_MS = 250;
+
+/** The delays before a step is repeated whose link was cut. */
+const RETRY_DELAYS_MS = [1_000, 3_000, 9_000];
 
 /** Says what is wrong, or null. */
 type Check = () => string | null;
@@ -103,6 +106,26 @@ export class Job {
 
   /** An error names the node, and has its id in `details.nodeId`. */
   async step<N extends StepName>(
+    nodeId: NodeId,
+    step: N,
+    params: Steps[N]['params'],
+  ): Promise<Steps[N]['result']> {
+    const { dependencies } = this;
+    for (const delayMs of RETRY_DELAYS_MS) {
+      const connection = dependencies.connectionOf(nodeId);
+      try {
+        return await this.#attempt(nodeId, step, params);
+      } catch (error) {
+        if (!hasCode(error, 'UNAVAILABLE')) throw error;
+        await sleep(dependencies.clock, delayMs, this.signal);
+        // Otherwise a target or an engine is away, and a capture would pause the tasks again in vain.
+        if (step !== 'pull' && dependencies.connectionOf(nodeId) === connection) throw error;
+      }
+    }
+    return await this.#attempt(nodeId, step, params);
+  }
+
+  async #attempt<N extends StepName>(
     nodeId: NodeId,
     step: N,
     params: Steps[N]['params'],

@@ -20,10 +20,11 @@ import {
 } from '../../planning/volumes/hold.ts';
 import type { StateView } from '../../state/view.ts';
 import { captureRefusal } from '../../state/volume-conditions.ts';
-import { contentAfter } from './core/content.ts';
+import { afterCapture } from './core/content.ts';
 import { planSuccess, withNotes } from './core/outcomes.ts';
 import { changeVolume, put, refOf, volumesOf } from './core/records.ts';
 import { Job, type VolumeDependencies } from './job.ts';
+import { compact } from '../../../base/compact.ts';
 
 /** How long an operation waits for a job, an image or a disruption budget. Its tasks run meanwhile. */
 export const OBSTACLE_MAX_MS = 10 * 60_000;
@@ -132,15 +133,20 @@ export class Run extends Job {
       if (one === undefined) throw new SwarmdError('CORRUPT', `volume ${volume.name} was not captured`);
       const { labels, snapshot, sizeBytes } = one;
       return {
-        volume: { ...volume, labels, content: contentAfter(this.view, volume, one) },
+        volume: { ...volume, labels, ...afterCapture(this.view, volume, one) },
         capture: { snapshot, sizeBytes, at, operationId },
       };
     });
     await this.change((stored) => {
-      const { labels, content } = taken.find(({ volume }) => volume.id === stored.id)?.volume ?? stored;
-      return { ...(content?.loss === undefined && { labels }), ...(content && { content }) };
+      const { labels, content, keptBackup } =
+        taken.find(({ volume }) => volume.id === stored.id)?.volume ?? stored;
+      if (keptBackup !== stored.keptBackup)
+        this.note(
+          `every file of ${stored.name} is new since its last capture, so backup ${keptBackup} is kept`,
+        );
+      return { ...(content?.loss === undefined && { labels }), ...compact({ content, keptBackup }) };
     });
-    const refusal = captureRefusal(this.view, this.volumes);
+    const refusal = captureRefusal(this.view, this.volumes, this.#first.kind);
     if (refusal === null) return taken;
     // A restore with restic alone would take them for the latest backups.
     for (const one of taken) {

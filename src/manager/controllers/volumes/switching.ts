@@ -100,6 +100,10 @@ export async function restore(run: Run): Promise<void> {
 export async function failOver(run: Run): Promise<void> {
   const { view, operation } = run;
   const { fromNode, toNode } = operation;
+  if (operation.isInPlace) {
+    using _stopped = await run.hold();
+    return await run.succeed();
+  }
   const isOwnerLost = (): boolean => isLost(view.get('node', fromNode));
   const back = `node ${hostnameOf(view, fromNode)} is back, and its data is newer than the copy`;
   if (isOwnerLost() || operation.cause === 'policy') run.guard(() => (isOwnerLost() ? null : back));

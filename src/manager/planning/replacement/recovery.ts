@@ -8,7 +8,7 @@ import { type Cluster, type ClusterNode, stateSince, type Task } from '../../../
 import { stopTimeMs } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import type { TaskCondition } from '../../../model/status/conditions.ts';
-import { compareTaskStates, isReleased } from '../../../model/task-state.ts';
+import { compareTaskStates, isReleased, isDesired } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { surelyDueAt } from '../orchestrator/deadline.ts';
 import { enforcesFence, fenceMs } from '../orchestrator/fencing.ts';
@@ -17,6 +17,7 @@ import { emptyPlan, type Plan, type PlanContext, type PlanTime } from '../../sta
 import type { StateView } from '../../state/view.ts';
 import { isExclusive, reachableVolume } from './claims.ts';
 import { displaceTasks } from './replace.ts';
+import { managedFor } from '../../state/volume-holds.ts';
 
 /** The cluster at the start of a recovery. The level needs no check: the only manager runs this version. */
 export function recovering(cluster: Cluster): Cluster {
@@ -45,9 +46,16 @@ export function planRecovery(view: StateView, context: PlanContext): Plan {
     // The former cluster may have started them elsewhere, or replaced them. Their successors wait.
     const starting = [...view.all('task')].filter(
       (task) =>
-        isReleased(task) && isExclusive(view, task) && compareTaskStates(task.status.state, 'running') < 0,
+        ((isReleased(task) && isExclusive(view, task)) ||
+          (task.nodeId !== '' && isDesired(task) && managedFor(view, task).length > 0)) &&
+        compareTaskStates(task.status.state, 'running') < 0,
     );
     displaceTasks(builder, view, new Map(starting.map((task) => [task, { cause: 'recovery' }])));
+    for (const volume of view.all('managedVolume')) {
+      if (volume.removed || volume.awaitsRecovery) continue;
+      const object = { ...volume, isUnconfirmed: true } as const;
+      builder.actions.push({ kind: 'update', table: 'managedVolume', object, expect: volume.meta.version });
+    }
     return write({ ...cluster, recovery: { since: context.nowMs } });
   }
   const slowest = slowestToStop(view);

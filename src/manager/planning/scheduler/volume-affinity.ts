@@ -35,6 +35,7 @@ import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import { holdsTasks } from '../../../model/volumes/objects.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
+import { doubtOf, doubtText } from '../../state/volume-doubts.ts';
 
 /** The nodes that a task is currently restricted to. */
 export interface VolumeBinding {
@@ -124,13 +125,16 @@ interface Search {
  * after a restore under a new name.
  */
 function bindToManaged({ view, task }: Search, required: readonly VolumeLocation[]): VolumeBinding | null {
-  for (const { id, name, nodeId, hostname, awaitsRecovery } of managedFor(view, task)) {
+  for (const volume of managedFor(view, task)) {
+    const { id, name, nodeId, hostname, awaitsRecovery } = volume;
+    const doubt = doubtOf(view, volume);
     const info = view.derived(clusterUsage).get(nodeId);
     const operation = openOperationOf(view, id);
     const mounted = localVolumes(task).find((one) => one.name === name);
     const records = view.derived(volumeIndex).records(name);
     const own = mounted && (view.get('volume', mounted.id) ?? view.get('volume', removedId(mounted.id)));
     const isBusy =
+      doubt !== null ||
       (operation !== undefined && (operation.epoch !== undefined || holdsTasks(operation))) ||
       (awaitsRecovery === true && info === undefined && own?.abandoned !== true);
     const isAllowed = info === undefined || constraintsHold(requiredOf(task), info.node);
@@ -145,6 +149,7 @@ function bindToManaged({ view, task }: Search, required: readonly VolumeLocation
     const nodes = new Set(apart.length === 0 ? holders : []);
     const binding = { names: [name, ...apart.map(volumeName)], holders, nodes, untilMs: null };
     if (!isBusy) return binding;
+    if (doubt !== null && operation?.epoch === undefined) return { ...binding, reason: doubtText(doubt) };
     return {
       ...binding,
       reason: `waiting for the ${operation?.kind ?? 'restore'} of volume ${name} of node ${hostname}`,

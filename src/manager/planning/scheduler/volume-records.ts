@@ -51,6 +51,8 @@ import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { requiredOf } from './filters.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 
 export function writeRecord(before: VolumeLocation | undefined, object: VolumeLocation): Action {
   return before === undefined
@@ -313,8 +315,8 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
   const actions: Action[] = [];
   const left: VolumeLocation[] = [];
   const { hostname, volumes } = node.description;
-  const lostAt = leftAt(view, node);
-  const machine = { engineId: volumes?.engineId ?? '', ...(lostAt !== undefined && { lostAt }) };
+  const loss = leftAt(view, node) ?? (clusterLevel(view) >= LEVEL_0_3 && { lostIndex: view.index + 1 });
+  const machine = { engineId: volumes?.engineId ?? '', ...loss };
   for (const record of view.all('volume')) {
     if (record.nodeId !== node.id || record.removedFrom !== undefined) continue;
     const holder = currentHolder(view, node, volumeName(record));

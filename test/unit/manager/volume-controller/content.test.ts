@@ -1,8 +1,11 @@
 /** Volumes that were emptied, or deleted and created again, behind the cluster's back. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Action, ProposeResult } from '../../../../src/manager/state/actions.ts';
 import { volumeConditions } from '../../../../src/manager/state/volume-conditions.ts';
 import { N1, N2, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
+import { removeVolume } from '../../../../src/manager/api/volumes/remove.ts';
+import { OWN_CALLER } from '../../../../src/model/access/caller.ts';
 
 const name = 'data';
 const POLICIES = {
@@ -58,4 +61,71 @@ test('a volume that never had data is backed up', async () => {
     await rig.run({ kind: 'backup', name });
     assert.equal(rig.backups().length, count);
   }
+});
+
+async function refill(rig: VolumeRig, content: string): Promise<void> {
+  const disk = rig.nodes.disk(N1);
+  disk.files = { ...disk.files, oldestAt: rig.cluster.nowMs, newestAt: rig.cluster.nowMs };
+  rig.write(content);
+  await rig.pass(300_000, 10_000);
+}
+
+async function settled(count: number): Promise<VolumeRig> {
+  const rig = await VolumeRig.start({ ...POLICIES.restore, ...POLICIES.failover });
+  rig.nodes.disk(N1).files = { count, oldestAt: 1, newestAt: 1 };
+  await rig.pass(180_000, 10_000);
+  return rig;
+}
+
+for (const kind of ['restore', 'failover'] as const)
+  test(`a refilled volume is backed up, and a ${kind} still brings its earlier data back`, async () => {
+    const rig = await settled(100);
+    await refill(rig, 'fresh');
+    assert.deepEqual([saved(rig), reasons(rig)], ['one,fresh', ['Refilled']]);
+    const backupId = /--backup (\w+)/.exec(rig.refusal({ kind: 'copy', name }))?.[1];
+    await rig.run({ kind, name, backupId });
+    assert.equal(rig.seen().slice(3), 'one one');
+  });
+
+test('a volume whose files are all rewritten needs one acceptance, and none if they are few', async () => {
+  for (const count of [1, 100]) {
+    const rig = await settled(count);
+    await refill(rig, 'two');
+    if (count > 1) await rig.run({ kind: 'accept', name });
+    await rig.pass(180_000, 10_000);
+    await refill(rig, 'three');
+    assert.deepEqual([saved(rig), reasons(rig)], ['two,three', []]);
+  }
+});
+
+test('no backup begins while a volume is being deleted, and they resume if it stays', async () => {
+  const rig = await VolumeRig.start(POLICIES.restore, ['data-{{.Task.Slot}}']);
+  rig.cluster.scale(2);
+  await rig.pass(90_000, 10_000);
+  rig.cluster.scale(1);
+  await rig.pass(10_000);
+  const answer = Promise.withResolvers<boolean>();
+  const propose = async (actions: Action[]): Promise<ProposeResult> => {
+    rig.cluster.apply(actions);
+    return { kind: 'applied', index: rig.view.index };
+  };
+  const context = {
+    view: rig.view,
+    caller: OWN_CALLER,
+    nowMs: () => rig.cluster.nowMs,
+    proposer: { propose },
+    connectionOf: () => ({ call: () => answer.promise }),
+  };
+  const before = rig.backups('data-2');
+  const removal = removeVolume(
+    context as never,
+    { name: 'data-2', node: rig.volume('data-2').nodeId },
+    new AbortController().signal,
+  );
+  await rig.pass(180_000, 10_000);
+  assert.deepEqual(rig.backups('data-2'), before);
+  answer.resolve(false);
+  await removal;
+  await rig.pass(300_000, 10_000);
+  assert.notDeepEqual(rig.backups('data-2'), before);
 });

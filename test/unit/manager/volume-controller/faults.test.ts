@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { VolumeRequest } from '../../../../src/manager/controllers/volumes/core/requests.ts';
 import { hasEnded } from '../../../../src/model/volumes/objects.ts';
 import { N1, N2, N3, type Policy, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
+import { SwarmdError } from '../../../../src/base/errors.ts';
 
 const name = 'data';
 const POLICY: Policy = {
@@ -42,6 +43,8 @@ const flows: Record<string, Flow> = {
 const faults: Record<string, (rig: VolumeRig, nodeId?: string) => Promise<void> | void> = {
   'an error': (_rig, nodeId) =>
     nodeId === undefined ? undefined : Promise.reject(new Error('disk failure')),
+  'a cut link': (_rig, nodeId) =>
+    nodeId === undefined ? undefined : Promise.reject(new SwarmdError('UNAVAILABLE', 'cut')),
   silence: (_rig, nodeId) => (nodeId === undefined ? undefined : new Promise(() => {})),
   'a new leader': (rig) => rig.changeLeader(),
   'a cancellation': (rig) =>
@@ -131,4 +134,17 @@ test('a slow move catches up while the task runs, at most twice, and keeps the s
     assert.equal((await rig.run(id)).error, '');
     assert.equal(captures.join(' '), expected);
   }
+});
+
+test('a scheduled backup that fails before it stops its tasks is repeated soon', async () => {
+  const rig = await VolumeRig.start({
+    backup: { to: 'offsite', schedule: '* * * * *' },
+    capture: { mode: 'stop', maxPauseMs: 1 },
+  });
+  rig.nodes.before = () => assert.fail('no link');
+  await rig.pass(70_000);
+  assert.match(rig.volume().failures.backup?.message ?? '', /no link/);
+  rig.nodes.before = () => {};
+  await rig.pass(120_000);
+  assert.equal(rig.volume().failures.backup, undefined);
 });

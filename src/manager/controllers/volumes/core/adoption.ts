@@ -22,6 +22,7 @@ import {
 import type { StateView } from '../../../state/view.ts';
 import { currentHolder, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
 import { put } from './records.ts';
+import { isRecovering, seemsMoved } from '../../../state/volume-doubts.ts';
 
 /** 256 bits. */
 const KEY_LENGTH = 50;
@@ -119,9 +120,17 @@ export function newVolume(
   };
 }
 
-/** Manages the volumes that have a policy and data. */
+/** Manages the volumes that have a policy and data, or that may have moved before a recovery. */
 export function planAdoptions(view: StateView, nowMs: number, random: Random): Action[] {
   const actions = new Map<string, Action>();
+  for (const record of isRecovering(view) ? view.all('volume') : []) {
+    const node = view.get('node', record.nodeId);
+    if (node === undefined || actions.size >= ADOPTIONS_MAX || !seemsMoved(view, record)) continue;
+    const volume = newVolume(view, volumeName(record), node, nowMs, random);
+    actions.set(`${volume.name} ${node.id}`, put('managedVolume', { ...volume, isUnconfirmed: true }));
+    actions.set(node.id, put('node', node));
+  }
+  if (actions.size > 0) return [...actions.values()];
   for (const { spec } of servicesWithPolicies(view)) {
     for (const record of view.derived(volumeIndex).ofService.get(spec.name)) {
       const node = holderOf(view, record);

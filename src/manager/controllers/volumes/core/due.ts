@@ -36,7 +36,7 @@ function retryAt(
   const failure = volume.failures[kind];
   if (failure === undefined) return -Infinity;
   const isOutage = (kind === 'backup' || kind === 'copy') && policyOf(view, volume)?.capture?.mode === 'stop';
-  const firstMs = isOutage ? RETRY_MAX_MS : RETRY_MIN_MS;
+  const firstMs = isOutage && !failure.isEarly ? RETRY_MAX_MS : RETRY_MIN_MS;
   const delayMs = Math.min(firstMs * 2 ** ((failure.count ?? 1) - 1), Math.max(maxMs, RETRY_MIN_MS));
   return isDue(failure.at, delayMs, nowMs) ? -Infinity : failure.at + delayMs;
 }
@@ -125,6 +125,7 @@ function failoverDue(
   const owner = view.get('node', volume.nodeId);
   const [cluster] = view.all('cluster');
   // A recovered cluster knows neither when the node was lost nor whether it still owned the volume.
+  if (volume.isUnconfirmed) return null;
   const { recovery } = cluster ?? {};
   if (owner?.status.reason === 'Restored' || (recovery && recovery.absent?.includes(volume.nodeId) !== false))
     return null;

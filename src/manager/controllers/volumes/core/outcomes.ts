@@ -1,5 +1,4 @@
 /** When an operation cannot go on, and the one write that ends it. */
-import { stateSince } from '../../../../model/objects.ts';
 import {
   hasEnded,
   holdsTasks,
@@ -26,6 +25,9 @@ import {
   withFailure,
   withNodes,
 } from './records.ts';
+import { nodeLoss } from '../../../state/join-order.ts';
+import { confirmed } from '../../../state/volume-doubts.ts';
+import { compact } from '../../../../base/compact.ts';
 
 const NOTES_MAX = 32;
 
@@ -112,13 +114,15 @@ export function planFailure(
   const message = (fault.message.slice(0, MESSAGE_LENGTH_MAX - advice.length) || 'unknown error') + advice;
   // The destination obeys only a later epoch. After a recovery it may have the live data, and must go on refusing.
   const isOvertaken = mayHaveActivated(view, operation) && !fault.isUntouched && !isStale(view, operation);
+  const isEarly =
+    operation.capture.mode === 'stop' && operation.heldSince === undefined && !fault.isCancelled;
   const changes = volumesOf(view, operation).flatMap((before) => {
     // Upkeep deletes it once its node is tidy.
     if (operation.isNew === true) return changeVolume(before, { removed: true });
     let volume =
       fault.isCancelled && operation.cause === 'user'
         ? before
-        : withFailure(before, operation.kind, message, nowMs);
+        : withFailure(before, operation.kind, message, nowMs, isEarly);
     if (isOvertaken) volume = atEpoch(volume, (operation.epoch ?? volume.epoch) + 1);
     if (fault.isUntouched)
       volume = { ...volume, formerNodes: volume.formerNodes.filter((id) => id !== operation.toNode) };
@@ -127,8 +131,15 @@ export function planFailure(
         ...volume,
         epoch: fault.ownerEpoch ?? 0,
         formerNodes: [],
-        ...(volume.content && { content: { ...volume.content, createdAt: '' } }),
+        ...(volume.content && {
+          content: {
+            ...compact({ loss: volume.content.loss }),
+            hasData: volume.content.hasData,
+            createdAt: '',
+          },
+        }),
       };
+    if (fault.isCancelled && isInDoubt(view, operation)) return put('managedVolume', confirmed(volume));
     return changeVolume(before, volume);
   });
   return [put('volumeOperation', ended(operation, message, nowMs)), ...changes];
@@ -194,7 +205,9 @@ function settled(
   const machine = {
     hostname: before.hostname,
     engineId: (former?.description.volumes ?? known)?.engineId ?? '',
-    lostAt: former !== undefined && isLost(former) ? stateSince(former) : (known?.lostAt ?? nowMs),
+    ...(former !== undefined && isLost(former)
+      ? nodeLoss(former)
+      : { lostAt: nowMs, ...(known ?? { lostIndex: view.index + 1 }) }),
   };
   // A copy that is later than the one of a failover has writes that the volume never had.
   const used =
@@ -204,10 +217,16 @@ function settled(
   );
   const source =
     used ?? view.get('volumeBackup', operation.volumes.find(({ id }) => id === after.id)?.backupId ?? '');
+  const isChosen = operation.kind !== 'move' && operation.cause === 'user' && !isStale(view, operation);
   return {
-    ...volume,
+    ...(isChosen ? confirmed(volume) : volume),
     copies,
-    content: { createdAt: '', hasData: source ? source.sizeBytes > 0 : before.content?.hasData === true },
+    content: {
+      createdAt: '',
+      hasData: source ? source.sizeBytes > 0 : before.content?.hasData === true,
+      // Its files were born before now. A node whose clock is ahead only keeps one backup more.
+      files: { count: 0, newestAt: nowMs },
+    },
     failures,
     displacedTasks: displacedTasks(view, [before, after]),
     scratchNodes: withNodes(after.scratchNodes, ...before.copies.map(({ nodeId }) => nodeId)),

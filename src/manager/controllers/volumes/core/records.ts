@@ -64,6 +64,9 @@ export function nodeRefusal(
     : null;
 }
 
+/** An engine takes long to delete many files. */
+export const REMOVAL_TIMEOUT_MS = 10 * 60_000;
+
 /** A node's text goes into the log of every manager. */
 export const MESSAGE_LENGTH_MAX = 1_000;
 
@@ -72,8 +75,12 @@ export function withFailure(
   kind: FailureKind,
   message: string,
   at: number,
+  isEarly = false,
 ): ManagedVolume {
   const before = volume.failures[kind];
   const count = before === undefined ? 1 : (before.count ?? 1) + 1;
-  return { ...volume, failures: { ...volume.failures, [kind]: { at, message, count } } };
+  return {
+    ...volume,
+    failures: { ...volume.failures, [kind]: { at, message, count, ...(isEarly && { isEarly }) } },
+  };
 }

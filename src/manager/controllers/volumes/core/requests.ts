@@ -31,7 +31,8 @@ import {
 } from './drafts.ts';
 import { findVolume, type VolumeChoice } from './lookup.ts';
 import { ended, planFailure, withNotes } from './outcomes.ts';
-import { put, withNodes } from './records.ts';
+import { put, withNodes, REMOVAL_TIMEOUT_MS } from './records.ts';
+import { draftConfirmation, findUnconfirmed } from './confirmation.ts';
 
 export type VolumeRequest = VolumeChoice & { readonly cause?: VolumeOperation['cause'] } & (
     | { readonly kind: 'backup'; readonly target?: string | undefined }
@@ -55,7 +56,9 @@ export function planRequest(
 ): Result<PlannedRequest, { readonly code: ErrorCode; readonly message: string }> {
   try {
     requireLevel(view, LEVEL_0_3, 'operations on volumes');
-    const volume = findVolume(view, request, nowMs, random);
+    const volume =
+      (request.kind === 'accept' ? findUnconfirmed(view, request) : undefined) ??
+      findVolume(view, request, nowMs, random);
     return ok(plan({ view, volume, cause: request.cause ?? 'user', nowMs, random }, request));
   } catch (error) {
     if (error instanceof SwarmdError) return refuse({ code: error.code, message: error.message });
@@ -66,12 +69,17 @@ export function planRequest(
 function plan(drafting: Drafting, request: VolumeRequest): PlannedRequest {
   if (request.kind === 'cancel') return cancel(drafting);
   const { view, volume, cause, nowMs, random } = drafting;
-  const kind = request.kind === 'accept' ? routineOf(drafting) : request.kind;
+  const acceptsBy = volume.isUnconfirmed ? 'failover' : routineOf(drafting);
+  const kind = request.kind === 'accept' ? acceptsBy : request.kind;
   // An operation under way explains more than the refusals that it causes.
   if (request.kind !== 'restore' || request.as === undefined) yielding(drafting, [volume]);
   const { volumes, backupIds, toNode, ...details } = draft(drafting, request);
-  const refusal = ['backup', 'copy', 'move'].includes(kind) ? captureRefusal(view, volumes) : null;
+  const refusal = ['backup', 'copy', 'move'].includes(kind) ? captureRefusal(view, volumes, kind) : null;
   if (refusal !== null) throw failedPrecondition(refusal);
+  const deleted = volumes.find(
+    ({ removingSince = -Infinity }) => Math.abs(nowMs - removingSince) < REMOVAL_TIMEOUT_MS,
+  );
+  if (deleted !== undefined) throw failedPrecondition(`volume ${deleted.name} is being deleted`);
   const fromNode = volumes[0]?.nodeId ?? volume.nodeId;
   const drafted: VolumeOperation = {
     id: newId(random),
@@ -150,6 +158,7 @@ function draft(drafting: Drafting, request: VolumeRequest): Draft {
       throw failedPrecondition(`volume ${volume.name} has no backup`);
     return { volumes: [volume] };
   }
+  if (request.kind === 'accept' && volume.isUnconfirmed) return draftConfirmation(drafting, request.node);
   requireData(drafting);
   if (request.kind === 'accept') return draftAcceptance(drafting);
   if (request.kind === 'backup') return draftBackup(drafting, request.target);
@@ -173,9 +182,10 @@ function draftAcceptance(drafting: Drafting): Draft {
   const lost = volumes.filter((one) => contentLoss(view, one) !== undefined);
   return {
     volumes: volumes.map((one) => (lost.includes(one) ? accepted(one) : one)),
-    notes: lost.map(
-      ({ name }) =>
-        `what ${name} has now replaces its standby copies, and its earlier backups expire as usual`,
+    notes: lost.map(({ name, content }) =>
+      content?.loss === 'Refilled'
+        ? `what ${name} has now replaces its standby copies, also whenever all its files are replaced again`
+        : `what ${name} has now replaces its standby copies, and its earlier backups expire as usual`,
     ),
   };
 }

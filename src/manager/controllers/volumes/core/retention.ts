@@ -51,7 +51,9 @@ function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
     good.find(({ meta }) => meta.version <= index),
   ]);
   const kept = new Set([...retained(ruled, keep), ...retained(good, keep), ...saved]);
-  return all.filter((one) => one.target !== to || kept.has(one) || inUse.has(one.id));
+  return all.filter(
+    (one) => one.target !== to || kept.has(one) || inUse.has(one.id) || one.id === volume.keptBackup,
+  );
 }
 
 /** Whether the repository is that of the cluster from which this one was recovered, which may still use it. */

@@ -22,6 +22,8 @@ import { copiesWanted } from './copies.ts';
 import { needsRecovery } from './due.ts';
 import { withNotes } from './outcomes.ts';
 import { changeVolume, hostnameOf, put, nodeRefusal, remove, withNodes } from './records.ts';
+import { compareJoins, joinedSince } from '../../../state/join-order.ts';
+import { confirmed, doubtOf } from '../../../state/volume-doubts.ts';
 
 /** Removed nodes whose machines are still expected back. */
 const REMOVED_NODES_MAX = 8;
@@ -30,6 +32,8 @@ export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
   if (openOperationOf(view, volume.id) !== undefined) return [];
   const { awaitsRecovery, ...settled } = volume;
   if (awaitsRecovery && !needsRecovery(view, volume)) return [put('managedVolume', settled)];
+  if (volume.isUnconfirmed && doubtOf(view, volume) === null)
+    return [put('managedVolume', confirmed(volume))];
   const owner = rejoinedOwner(view, volume);
   if (owner !== undefined)
     return changeVolume(volume, { nodeId: owner.id, hostname: owner.description.hostname });
@@ -90,8 +94,8 @@ function successorOf(view: StateView, volume: ManagedVolume, id: NodeId): Cluste
     ...[...view.all('node')].filter(
       (node) =>
         machine !== undefined &&
-        node.meta.createdAt > (former?.meta.createdAt ?? -Infinity) &&
-        node.meta.createdAt >= machine.lostAt &&
+        (former === undefined || compareJoins(node, former) > 0) &&
+        joinedSince(node, machine) &&
         isKnownAs(node, machine.hostname, reportsVolume(node, volume.name) ? machine.engineId : ''),
     ),
   ];

@@ -89,7 +89,7 @@ export function operationEvents(
   const nodeName = entry.view.get('node', toNode)?.description.hostname;
   const place = `${fromNode === toNode ? 'on' : 'to'} ${nodeName ?? toNode}`;
   const isResolved = hasEnded(after) && isInDoubt(entry.view, after);
-  const hasLoss = kind === 'failover' && step === 'completed';
+  const hasLoss = kind === 'failover' && step === 'completed' && after.isInPlace !== true;
   for (const { id: objectId, name } of after.volumes) {
     const subject: Subject = {
       kind: 'volume',

@@ -1,0 +1,54 @@
+/** `volume accept` after a recovery of the cluster: a person names the node whose data counts. */
+import { failedPrecondition } from '../../../../base/errors.ts';
+import type { ClusterNode } from '../../../../model/objects.ts';
+import type { ManagedVolume, VolumeOperation } from '../../../../model/volumes/objects.ts';
+import { volumeGroup } from '../../../planning/volumes/group.ts';
+import { liveVolumes } from '../../../state/managed-volumes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { confirmed, doubtOf, doubtText, rivalsOf } from '../../../state/volume-doubts.ts';
+import { newVolume, presentVolume } from './adoption.ts';
+import type { Draft, Drafting } from './drafts.ts';
+import type { VolumeChoice } from './lookup.ts';
+
+function chosenRival(view: StateView, { name, node }: VolumeChoice): ClusterNode | undefined {
+  const [rival, other] = rivalsOf(view, name).filter(
+    ({ id, description }) => id === node || description.hostname === node,
+  );
+  if (other !== undefined) throw failedPrecondition(`several nodes are named ${node}; give the id of one`);
+  return rival;
+}
+
+/** The volume whose data the chosen node may have taken over. */
+export function findUnconfirmed(view: StateView, choice: VolumeChoice): ManagedVolume | undefined {
+  const [volume, other] = liveVolumes(view, choice.name).filter(({ isUnconfirmed }) => isUnconfirmed);
+  if (volume === undefined || chosenRival(view, choice) === undefined) return undefined;
+  if (other === undefined) return volume;
+  throw failedPrecondition(
+    `several nodes had a volume ${choice.name}; first accept it on each from which it did not move`,
+  );
+}
+
+export function draftConfirmation(
+  { view, volume, nowMs, random }: Drafting,
+  node: string | undefined,
+): Draft & Partial<Pick<VolumeOperation, 'phase' | 'isInPlace'>> {
+  const { name: own, nodeId, hostname } = volume;
+  const [doubt, rival] = [doubtOf(view, volume), chosenRival(view, { name: own, node })];
+  if (node === undefined && doubt !== null) throw failedPrecondition(doubtText(doubt));
+  const { names } = volumeGroup(view, [own], nodeId);
+  const notes = [
+    `tasks go on with what node ${rival?.description.hostname ?? hostname} has; no data is copied`,
+  ];
+  if (rival === undefined) {
+    const volumes = names.flatMap((name) => presentVolume(view, { name, nodeId }) ?? []).map(confirmed);
+    return { volumes, notes, isInPlace: true, phase: 'done' };
+  }
+  const owner = view.get('node', nodeId);
+  const volumes = names
+    .filter((name) => rivalsOf(view, name).some(({ id }) => id === rival.id))
+    .flatMap(
+      (name) =>
+        presentVolume(view, { name, nodeId }) ?? (owner ? newVolume(view, name, owner, nowMs, random) : []),
+    );
+  return { volumes, notes, isInPlace: true, toNode: rival.id };
+}

@@ -1,0 +1,112 @@
+/**
+ * A recovered cluster has forgotten the moves, failovers and restores after its state, so it compares its records with
+ * the volumes that nodes report. A name does not tell which data is newer: where they disagree, a person chooses.
+ */
+import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import type { ClusterNode, VolumeLocation } from '../../model/objects.ts';
+import { volumeName, isPerNodeRecord, localVolumes } from '../../model/placement/local-volumes.ts';
+import { keptFrom } from '../../model/volumes/kept.ts';
+import type { ManagedVolume } from '../../model/volumes/objects.ts';
+import { clusterLevel } from './feature-levels.ts';
+import { liveVolumes } from './managed-volumes.ts';
+import type { StateView } from './view.ts';
+import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
+import { isDesired } from '../../model/task-state.ts';
+
+type Place = Pick<ManagedVolume, 'name' | 'nodeId'>;
+
+export interface Doubt {
+  /** `Pending` passes without a person. */
+  readonly reason: 'Pending' | 'Unconfirmed' | 'Moved';
+  readonly message: string;
+  readonly hint: string;
+}
+
+export function isRecovering(view: StateView): boolean {
+  const [cluster] = view.all('cluster');
+  return cluster?.recovery !== undefined && clusterLevel(view) >= LEVEL_0_3;
+}
+
+function holderAt(view: StateView, { name, nodeId }: Place): ClusterNode | undefined {
+  const node = view.get('node', nodeId);
+  return node && currentHolder(view, node, name);
+}
+
+/** The nodes with a volume of this name that no record explains. */
+export function rivalsOf(view: StateView, name: string): ClusterNode[] {
+  const index = view.derived(volumeIndex);
+  const known = [...index.records(name), ...liveVolumes(view, name)].flatMap(({ nodeId }) => [
+    nodeId,
+    holderAt(view, { name, nodeId })?.id,
+  ]);
+  // Global services may have no records.
+  const isUsedOn = (id: ClusterNode['id']): boolean =>
+    [...view.tasksOfNode(id)].some(
+      (task) => isDesired(task) && localVolumes(task).some((one) => one.name === name),
+    );
+  return index.reporters
+    .get(name)
+    .filter(({ id }) => !known.includes(id) && !isUsedOn(id))
+    .sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+function isSetAside(view: StateView, place: Place): boolean {
+  const names = holderAt(view, place)?.description.volumes?.local ?? [];
+  return !names.includes(place.name) && names.some((one) => keptFrom(one) === place.name);
+}
+
+/** Whether a volume that is not managed shows signs of a forgotten move, which was then its first operation. */
+export function seemsMoved(view: StateView, record: VolumeLocation): boolean {
+  if (!isRecovering(view) || record.abandoned === true || isPerNodeRecord(record)) return false;
+  const [name, { nodeId }] = [volumeName(record), record];
+  const holder = holderAt(view, { name, nodeId });
+  if (holder === undefined || liveVolumes(view, name).some((one) => [nodeId, holder.id].includes(one.nodeId)))
+    return false;
+  if (isSetAside(view, { name, nodeId })) return true;
+  const isGone = holder.status.state === 'down' || !reportsVolume(holder, name);
+  return isGone && record.unused !== true && rivalsOf(view, name).length > 0;
+}
+
+export function pendingDoubt(name: string): Doubt {
+  const message = `the recovered cluster is finding out which node has volume ${name}`;
+  return { reason: 'Pending', message, hint: 'its tasks start once the nodes have reported' };
+}
+
+/** Why no task may start on the volume yet; null if one may. */
+export function doubtOf(view: StateView, volume: ManagedVolume): Doubt | null {
+  if (volume.isUnconfirmed !== true || volume.removed === true) return null;
+  const { name, hostname, formerNodes, copies, runtime } = volume;
+  const accept = `"swarmd volume accept ${name} --node`;
+  const rivals = rivalsOf(view, name);
+  const hosts = rivals.flatMap(({ id, description }) =>
+    formerNodes.includes(id) ? [] : description.hostname,
+  );
+  if (hosts.length > 0 || isSetAside(view, volume))
+    return {
+      reason: 'Moved',
+      message: `volume ${name} may have moved from ${hostname} to ${hosts.slice(0, 3).join(' or ') || 'a node that is not back'} before the cluster's recovery`,
+      hint: `run ${accept} NODE" with the node whose data counts`,
+    };
+  const [cluster] = view.all('cluster');
+  const nodes = (ids: readonly string[] = []): ClusterNode[] =>
+    ids.flatMap((id) => view.get('node', id) ?? []);
+  const silent =
+    nodes(cluster?.recovery?.absent).find(({ status }) => status.state !== 'ready') ??
+    nodes(copies.map(({ nodeId }) => nodeId)).find(
+      ({ description }) => !description.runtimes.includes(runtime),
+    );
+  if (silent === undefined) return isRecovering(view) || rivals.length > 0 ? pendingDoubt(name) : null;
+  return {
+    reason: 'Unconfirmed',
+    message: `no task starts on volume ${name}: ${silent.description.hostname} has not reported its volumes since the cluster's recovery, and may have newer data`,
+    hint: `bring it back, run "swarmd node rm ${silent.id}" if it is gone, or run ${accept} ${hostname}"`,
+  };
+}
+
+export function doubtText({ message, hint }: Pick<Doubt, 'message' | 'hint'>): string {
+  return `${message}; ${hint}`;
+}
+
+export function confirmed({ isUnconfirmed: _settled, ...volume }: ManagedVolume): ManagedVolume {
+  return volume;
+}

@@ -1,0 +1,84 @@
+/** A cluster that goes back to a state from before its volumes moved. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { recovering } from '../../../../src/manager/planning/replacement/recovery.ts';
+import { N1, N2, N3, type Policy, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
+import { listing, report } from '../../../support/fixtures/volumes.ts';
+
+const name = 'data';
+const POLICY: Policy = { backup: { to: 'offsite' }, copies: { count: 1, everyMs: 60_000 } };
+const waitOf = (rig: VolumeRig): string =>
+  rig.cluster
+    .active()
+    .map(({ status }) => `${status.message} ${status.error}`)
+    .join();
+
+/** The task has written `newer` on n2 since the state. */
+async function forget(
+  kind: 'move' | 'failover' | 'restore' | null,
+  policy?: Policy,
+  down?: string,
+): Promise<VolumeRig> {
+  const rig = await VolumeRig.start(policy);
+  if (policy) await rig.run({ kind: 'backup', name });
+  const saved = rig.view.contents();
+  if (kind !== null) {
+    if (kind !== 'move') rig.setState(N1, 'down');
+    await rig.run({ kind, name, to: N2 });
+    rig.write('newer');
+  }
+  await rig.controller.stop();
+  rig.view.load({ ...saved, tables: { ...saved.tables, cluster: saved.tables.cluster.map(recovering) } });
+  if (down !== undefined) rig.setState(down, 'down');
+  // A node reports its volumes before its tasks.
+  for (const id of [N1, N2])
+    if (id !== down) report(rig.cluster, id, listing([...rig.nodes.disk(id).volumes.keys()]));
+  for (const task of rig.cluster.up()) rig.cluster.report(task, 'failed');
+  await rig.pass(0);
+  rig.changeLeader();
+  await rig.pass(600_000, 20_000);
+  return rig;
+}
+
+for (const [kind, policy, down] of [
+  ['move'],
+  ['move', undefined, N1],
+  ['move', POLICY],
+  ['failover', POLICY],
+  ['restore', POLICY],
+] as const)
+  test(`after a forgotten ${kind} ${policy ? 'with' : 'without'} a policy, from a node that is ${down ? 'down' : 'up'}, a person chooses the data`, async () => {
+    const rig = await forget(kind, policy, down);
+    assert.equal(rig.seen(), '');
+    for (const text of [waitOf(rig), rig.refusal({ kind: 'accept', name })])
+      assert.match(text, /may have moved from host-n1 to host-n2.*volume accept/);
+    assert.notEqual(rig.refusal({ kind: 'backup', name, target: 'offsite' }), '');
+    assert.equal((await rig.run({ kind: 'accept', name, node: 'host-n2' })).error, '');
+    assert.deepEqual([rig.seen(), rig.disk(N1)], ['n2 newer newer', 'data.kept=one wal.kept=one']);
+    assert.equal((await rig.run({ kind: 'move', name, to: N3 })).error, '');
+    assert.equal(rig.seen(), 'n3 newer newer');
+  });
+
+test('tasks wait for a node that may have newer data, until a person goes on without it', async () => {
+  const rig = await forget('failover', POLICY, N2);
+  assert.match(waitOf(rig), /host-n2 has not reported/);
+  await rig.run({ kind: 'accept', name, node: 'host-n1' });
+  assert.equal(rig.seen(), 'n1 one one');
+});
+
+test('if nothing has moved, tasks start without a person', async () => {
+  assert.equal((await forget(null, POLICY)).seen(), 'n1 one one');
+  assert.equal((await forget(null, undefined, N3)).seen(), 'n1 one one');
+});
+
+for (const isClone of [false, true])
+  test(`the log tells ${isClone ? 'a clone' : 'a machine that has rejoined'}, whatever the clocks say`, async () => {
+    const rig = await VolumeRig.start(POLICY);
+    rig.setState(N1, 'down');
+    rig.changeNode(N1, () => ({ joinIndex: 1, stateIndex: 5 }));
+    rig.jump(isClone ? 60_000 : -60_000);
+    rig.join('n4', N1);
+    rig.changeNode('n4', () => ({ joinIndex: isClone ? 4 : 6 }));
+    await rig.pass(10_000);
+    assert.equal(rig.volume().nodeId, isClone ? N1 : 'n4');
+  });
