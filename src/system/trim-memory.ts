@@ -96,11 +96,29 @@ export function keepTicksFast(): void {
 
 /** Collects garbage and shrinks this thread's heap. Loading code grows the young generation, which V8 keeps for minutes. */
 export function shrinkHeap(): void {
+  newCollector()({ type: 'major', flavor: 'last-resort' });
+}
+
+/** Bytes of a transfer between two collections of the young generation. With fewer, buffers in use get promoted. */
+const TRANSFER_BYTES = 4 * 1024 * 1024;
+let transferredBytes = 0;
+let transferCollector: Collector | undefined;
+
+/** Frees the buffers of a bulk transfer as it goes. They take little of the heap, so V8 lets 100 MB of them pile up. */
+export function countTransferred(bytes: number): void {
+  if ((transferredBytes += bytes) < TRANSFER_BYTES) return;
+  transferredBytes = 0;
+  (transferCollector ??= newCollector())({ type: 'minor' });
+}
+
+type Collector = (options: object) => void;
+
+function newCollector(): Collector {
   setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as (options: object) => void;
+  const collect = runInNewContext('gc') as Collector;
   // Code caches are valid only with the flags that they were created with.
   setFlagsFromString('--no-expose-gc');
-  collect({ type: 'major', flavor: 'last-resort' });
+  return collect;
 }
 
 /** Calls `malloc_trim`. Returns false if it is unavailable. */

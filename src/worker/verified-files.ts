@@ -7,6 +7,7 @@ import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { RpcConnection, RpcStream } from '../rpc/types.ts';
+import { countTransferred } from '../system/trim-memory.ts';
 
 /** Free space that is left alone: a manager that cannot write its log exits. */
 export const RESERVED_BYTES = 512 * 1024 * 1024;
@@ -60,6 +61,7 @@ export async function receiveFile(directory: string, source: AsyncIterable<Uint8
     for await (const chunk of source) {
       sum.update(chunk);
       bytes += chunk.length;
+      countTransferred(chunk.length);
       yield chunk;
     }
   }
@@ -78,7 +80,10 @@ export async function sendChunks(
 ): Promise<void> {
   // A write encodes its message at once. New buffers would cost a full garbage collection every few dozen megabytes.
   const buffer = Buffer.allocUnsafe(MESSAGE_BYTES);
-  for await (const chunk of read(() => buffer)) await stream.write(chunk);
+  for await (const chunk of read(() => buffer)) {
+    await stream.write(chunk);
+    countTransferred(chunk.length);
+  }
 }
 
 /** What a holder answers on a new stream. Throws TIMEOUT if it falls silent. */

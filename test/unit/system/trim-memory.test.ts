@@ -3,7 +3,12 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { getHeapStatistics } from 'node:v8';
-import { releaseFreeMemory, shrinkHeap, unmapProgramPages } from '../../../src/system/trim-memory.ts';
+import {
+  countTransferred,
+  releaseFreeMemory,
+  shrinkHeap,
+  unmapProgramPages,
+} from '../../../src/system/trim-memory.ts';
 import { loadLibc } from '../../../src/system/libc.ts';
 
 test('what the C library keeps of freed memory goes back to the system', (t) => {
@@ -44,4 +49,15 @@ test('pages of the program file are unmapped, and the program goes on', (t) => {
   unmapProgramPages();
   assert.ok(mappedKb() < before);
   assert.equal(format(), '1.234,5');
+});
+
+test('the buffers of a transfer do not pile up', () => {
+  shrinkHeap();
+  const before = process.memoryUsage().arrayBuffers;
+  let grownBytes = 0;
+  for (let n = 0; n < 400; n++) {
+    countTransferred(Buffer.allocUnsafe(250_000).length);
+    grownBytes = Math.max(grownBytes, process.memoryUsage().arrayBuffers - before);
+  }
+  assert.ok(grownBytes < 16_000_000, `${grownBytes} bytes piled up`);
 });
