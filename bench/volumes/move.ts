@@ -60,7 +60,9 @@ export async function measureMove(bed: TestBed, settings: Settings): Promise<voi
         everyMs: 100,
       });
       if (scene.hasStoppedSince(startMs)) return atMs;
-      await scene.write(1);
+      // A short pass would otherwise end before the files are written.
+      process.kill(destination.daemon.pid, 'SIGSTOP');
+      await scene.write(1).finally(() => process.kill(destination.daemon.pid, 'SIGCONT'));
       atMs = Date.now();
     }
   };
