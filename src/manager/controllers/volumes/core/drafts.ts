@@ -22,7 +22,7 @@ import {
   managedVolumesOn,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { recoveryOf, usableCopies } from '../../../state/volume-conditions.ts';
+import { copiesOf, recoveryOf, usableCopies } from '../../../state/volume-conditions.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
 import { type BackupChoice, findBackup, predecessorsOf } from './lookup.ts';
@@ -145,6 +145,13 @@ export function draftMove(drafting: Drafting, to: NodeId): Draft {
   return { volumes, toNode: destination(drafting, volumes, to), notes: togetherNotes(drafting, volumes) };
 }
 
+/** Whether its node is up and has its data. */
+function isIntact(view: StateView, volume: ManagedVolume): boolean {
+  const owner = view.get('node', volume.nodeId);
+  if (owner === undefined || isLost(owner) || volume.content?.loss) return false;
+  return reportsVolume(owner, volume.name) || runningUser(view, volume) !== undefined;
+}
+
 /** Why a failover would lose data for nothing. */
 export function intactText({ name, hostname }: ManagedVolume): string {
   return `node ${hostname} is up and has volume ${name}; "swarmd volume move" loses no writes`;
@@ -153,10 +160,8 @@ export function intactText({ name, hostname }: ManagedVolume): string {
 export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice): Draft {
   const { view, volume, nowMs } = drafting;
   const { name } = volume;
-  const owner = view.get('node', volume.nodeId);
-  const isUp = owner !== undefined && !isLost(owner);
-  if (isUp && !volume.content?.loss && (reportsVolume(owner, name) || runningUser(view, volume)))
-    reject(intactText(volume));
+  const isUp = !isLost(view.get('node', volume.nodeId));
+  if (isIntact(view, volume)) reject(intactText(volume));
   // A manual failover omits those that were never copied, with a note.
   const volumes = groupOf(drafting).filter(
     (one) => one === volume || one.copies.length > 0 || isUp || drafting.cause !== 'user',
@@ -209,12 +214,6 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   if (choice.as !== undefined) return { ...draftNew(drafting, backup, choice.as, choice.to), notes };
 
   const isOwnerLost = isLost(view.get('node', volume.nodeId));
-  const [copy] = usableCopies(view, volume);
-  const isChosen = cause !== 'user' || (choice.at ?? choice.backupId) !== undefined;
-  if ((isOwnerLost || volume.content?.loss) && !isChosen && copy !== undefined && copy.at > backup.at)
-    reject(
-      `the standby copy on node ${hostnameOf(view, copy.nodeId)} is newer than the last backup, and a restore discards it; run "swarmd volume failover ${volume.name}", or add --backup ${backup.id.slice(0, 12)}`,
-    );
   const backupIds = new Map([[volume.id, backup.id]]);
   const group = groupOf(drafting);
   // Without their service, only the capture shows which volumes belong together.
@@ -233,6 +232,17 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
     if (match !== undefined && one !== volume && !hasNewer) backupIds.set(one.id, match.id);
     return backupIds.has(one.id);
   });
+  for (const one of volumes) {
+    const [copy] = copiesOf(view, one);
+    if (copy === undefined || copy.at <= backup.at) continue;
+    const loss = `volume ${one.name}: the standby copy on node ${hostnameOf(view, copy.nodeId)} is newer than this backup, and a restore deletes it`;
+    // The copy may be all that is left of those writes.
+    if (cause === 'user' && choice.backupId === undefined && !isIntact(view, one))
+      reject(
+        `${loss}; run "swarmd volume failover ${one.name}" first, or restore with --backup ${backup.id.slice(0, 12)}`,
+      );
+    notes.push(loss);
+  }
   const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);
   if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));
   for (const name of leftOut(drafting, volumes)) {
