@@ -1,4 +1,5 @@
 /** The texts of volumes, their backups and their operations. */
+import { counted } from '../base/counted.ts';
 import type { VolumeView } from '../model/resource-api.ts';
 import { hasEnded } from '../model/volumes/objects.ts';
 import type {
@@ -123,7 +124,7 @@ export function leftoverTexts(name: string, managed: ManagedVolumeView | undefin
     ...Array.from(
       Map.groupBy(managed?.backups ?? [], ({ target }) => target),
       ([target, { length }]) =>
-        `${length} ${length === 1 ? 'backup' : 'backups'} at ${target}, for "swarmd volume restore ${name}", ${until('backups')}`,
+        `${counted(length, 'backup')} at ${target}, for "swarmd volume restore ${name}", ${until('backups')}`,
     ),
     ...(managed?.leftovers?.copies ?? []).map(
       (on) => `a copy of abandoned data on ${on}, ${until('copies')}`,
@@ -149,9 +150,7 @@ export function removalTexts({ volume, nodeId, hostname, managed }: NodeVolume):
     stays: [
       ...leftoverTexts(name, managed),
       ...keptAs.map((kept) => `its earlier data, as volume ${kept}`),
-      ...(others === 0
-        ? []
-        : [`the volume of that name on ${others} other ${others === 1 ? 'node' : 'nodes'}`]),
+      ...(others === 0 ? [] : [`the volume of that name on ${counted(others, 'other node')}`]),
     ],
   };
 }

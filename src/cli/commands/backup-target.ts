@@ -4,7 +4,8 @@ import { shellWord } from '../../base/shell-word.ts';
 import { decodeText } from '../../base/text-file.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { BackupTargetView } from '../../model/api/backup-targets.ts';
-import { humanDuration, naturalCompare } from '../../presentation/format.ts';
+import { naturalCompare } from '../../presentation/format.ts';
+import { ageText } from '../../presentation/volumes.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { runForEach, runWithApi } from '../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
@@ -94,7 +95,7 @@ function savedText(
   nowMs: number,
 ): string {
   if (cluster === undefined) return meta === undefined ? '' : 'off';
-  const age = clusterBackup === undefined ? 'never' : `${humanDuration(nowMs - clusterBackup.at)} ago`;
+  const age = ageText(clusterBackup, nowMs) || 'never';
   if (clusterFailure !== undefined) return `${age}; failing: ${clusterFailure.message}`;
   if (clusterVerified?.error) return `${age}; verification failed`;
   return clusterBackup?.missingImages ? `${age}, without ${clusterBackup.missingImages.join(', ')}` : age;

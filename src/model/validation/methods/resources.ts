@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { STACK_NAME } from '../../stack/definition.ts';
 import { INVENTORY_NAMES_MAX } from '../../stack/project.ts';
+import { SAFE_VOLUME_NAME } from '../../workload/volumes.ts';
 import { at } from './past.ts';
 
 const stack = z.string().regex(STACK_NAME).describe('The name of the stack, which need not be deployed.');
@@ -10,7 +11,7 @@ const names = z.array(z.string()).max(INVENTORY_NAMES_MAX).default([]);
 const volumeName = z
   .string()
   .max(255)
-  .regex(/^[a-zA-Z0-9][\w.-]*$/, 'must start with a letter or digit, followed by those or by _ . -');
+  .regex(SAFE_VOLUME_NAME, 'must start with a letter or digit, followed by those or by _ . -');
 const optional = (text: string) => z.string().min(1).exactOptional().describe(text);
 const only = z.string().nullable().default(null).describe('One volume; null for all.');
 
