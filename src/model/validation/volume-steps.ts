@@ -1,6 +1,7 @@
 /** The schema of the steps that the leader sends to a node. Ids and names become paths there. */
 import * as z from 'zod';
 import type { Result } from '../../base/result.ts';
+import { captureModes } from '../volumes/policy.ts';
 import type { StepName, StepRequest, Steps } from '../volumes/steps.ts';
 import { SAFE_VOLUME_NAME } from '../workload/volumes.ts';
 import { integer, list, nonEmptyText, number, parse, record, text } from './schema.ts';
@@ -28,7 +29,7 @@ const atTarget = z.object({ volume, remote, snapshots, isWriter: z.boolean() });
 const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
   capture: z.object({
     items: list(item),
-    capture: z.object({ mode: z.enum(['pause', 'stop', 'live']), maxPauseMs: number(0) }),
+    capture: z.object({ mode: z.enum(captureModes), maxPauseMs: number(0) }),
     runsHooks: z.boolean(),
   }),
   upload: z.object({ item: item.extend({ remote: destination }), snapshot }),

@@ -28,9 +28,11 @@ export interface CopiesPolicy {
   readonly failover?: { readonly afterMs: number; readonly maxLossMs: number };
 }
 
+export const captureModes = ['pause', 'stop', 'live'] as const;
+
 /** What happens to a volume's writers while it is captured. `live` leaves them running, so files may disagree. */
 export interface CapturePolicy {
-  readonly mode: 'pause' | 'stop' | 'live';
+  readonly mode: (typeof captureModes)[number];
   readonly maxPauseMs: number;
 }
 

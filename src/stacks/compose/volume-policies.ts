@@ -13,6 +13,7 @@ import {
 } from '../../model/volumes/policy-rules.ts';
 import {
   type BackupPolicy,
+  captureModes,
   type CopiesPolicy,
   DEFAULT_CAPTURE,
   DEFAULT_COPIES,
@@ -48,7 +49,7 @@ export function readVolumePolicy(
     node,
     path,
     'x-capture',
-    fields(warnings, { mode: choice(['pause', 'stop', 'live']), maxPause: durationMs }),
+    fields(warnings, { mode: choice(captureModes), maxPause: durationMs }),
   );
   const value = compact({
     source,

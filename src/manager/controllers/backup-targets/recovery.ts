@@ -7,7 +7,7 @@
 import { assert } from '../../../base/assert.ts';
 import { counted } from '../../../base/counted.ts';
 import type { Random } from '../../../base/random.ts';
-import type { ClusterNode, Service, TableName, Tables } from '../../../model/objects.ts';
+import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import {
@@ -33,6 +33,7 @@ import { backupsOf, lastGoodBackup, managedVolume } from '../../state/managed-vo
 import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
+import { put, remove } from '../volumes/core/records.ts';
 
 export interface Origin {
   readonly source: BackupSource;
@@ -46,14 +47,6 @@ export interface Origin {
 
 /** The report is part of a record, which must fit in a log entry. */
 const REPORT_LINES_MAX = 200;
-
-function update<T extends TableName>(table: T, object: Tables[T]): Action {
-  return { kind: 'update', table, object, expect: object.meta.version } as Action;
-}
-
-function deletion(table: TableName, { id }: { readonly id: string }): Action {
-  return { kind: 'delete', table, id, expect: null } as Action;
-}
 
 /** @param own the new manager, which `contents` has already. */
 export function withoutFormerMachines(
@@ -82,7 +75,7 @@ export function withoutFormerMachines(
   apply(
     store.all('image').map((image) => {
       const { unusedSince: _expiring, ...rest } = image;
-      return update('image', { ...rest, holders: origin.images.includes(image.id) ? [own.id] : [] });
+      return put('image', { ...rest, holders: origin.images.includes(image.id) ? [own.id] : [] });
     }),
   );
   const notes = [
@@ -93,7 +86,7 @@ export function withoutFormerMachines(
   apply(
     store
       .all('backupTarget')
-      .map((one) => update('backupTarget', recoveredTarget(store, one, { ...origin, notes }, nowMs))),
+      .map((one) => put('backupTarget', recoveredTarget(store, one, { ...origin, notes }, nowMs))),
   );
   return store.contents();
 }
@@ -103,7 +96,7 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
     // The former cluster may have written data or copies under later epochs.
     const epoch = nextEpoch([volume], nowMs);
     const isSaved = volume.removed !== true && backupsOf(view, volume.id).length > 0;
-    return update('managedVolume', {
+    return put('managedVolume', {
       ...volume,
       epoch,
       backupEpoch: epoch,
@@ -114,7 +107,7 @@ function resetVolumes(view: StateView, nowMs: number): Action[] {
       ...(isSaved && { awaitsRecovery: true }),
     });
   });
-  return [...volumes, ...Array.from(view.all('volumeOperation'), (one) => deletion('volumeOperation', one))];
+  return [...volumes, ...Array.from(view.all('volumeOperation'), (one) => remove('volumeOperation', one))];
 }
 
 function requireData(view: StateView): Action[] {
@@ -123,7 +116,7 @@ function requireData(view: StateView): Action[] {
     .map((record) => {
       const owner = ownerOf(view, record);
       const isPreferred = owner?.spec.task.placement.volumeAffinity === 'preferred';
-      return update('volume', {
+      return put('volume', {
         ...record,
         required: true,
         ...(isPreferred && { keptAtSpecVersion: owner.specVersion }),
@@ -177,8 +170,8 @@ function startAnew(view: StateView, service: Service): Action[] {
   if (isJob(spec) || isOneOff(spec) || launch !== undefined || pendingDelete || tasks.length === 0) return [];
   const isChanging = (service.dependencyStatus?.hold ?? service.canaryStatus) !== undefined;
   return [
-    ...tasks.map((task) => deletion('task', task)),
-    ...(isChanging ? [] : [update('service', holdStart(service))]),
+    ...tasks.map((task) => remove('task', task)),
+    ...(isChanging ? [] : [put('service', holdStart(service))]),
   ];
 }
 

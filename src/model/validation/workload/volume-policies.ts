@@ -2,17 +2,18 @@
 import * as z from 'zod';
 import {
   type BackupPolicy,
+  captureModes,
   type CapturePolicy,
   COPIES_MAX,
+  type CopiesPolicy,
   COPY_INTERVAL_MS_MIN,
   COPY_TIME_MS_MAX,
-  PAUSE_MS_MAX,
-  protectsData,
-  VOLUME_POLICIES_MAX,
-  type CopiesPolicy,
   DEFAULT_CAPTURE,
   KEPT_BACKUPS_MAX,
+  PAUSE_MS_MAX,
+  protectsData,
   type Retention,
+  VOLUME_POLICIES_MAX,
   type VolumePolicy,
 } from '../../volumes/policy.ts';
 import { integer, nonEmptyText, object, type Problems } from '../schema.ts';
@@ -61,7 +62,7 @@ export const volumePolicySchema = object<VolumePolicy>({
     }).optional(),
   }).optional(),
   capture: object<CapturePolicy>({
-    mode: z.enum(['pause', 'stop', 'live']).default(DEFAULT_CAPTURE.mode),
+    mode: z.enum(captureModes).default(DEFAULT_CAPTURE.mode),
     maxPauseMs: duration.default(DEFAULT_CAPTURE.maxPauseMs),
   }).optional(),
   singleWriter: z.literal(true).optional(),

@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
 import type { NodeId } from '../../../../model/ids.ts';
-import type { Tables } from '../../../../model/objects.ts';
+import type { TableName, Tables } from '../../../../model/objects.ts';
 import {
   type FailureKind,
   type ManagedVolume,
@@ -14,17 +14,15 @@ import type { Action } from '../../../state/actions.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 
-type Table = 'backupTarget' | 'managedVolume' | 'volumeBackup' | 'volumeOperation' | 'node';
-
 /** Creates the object, or replaces the version from which it was derived. */
-export function put<T extends Table>(table: T, object: Tables[T]): Action {
+export function put<T extends TableName>(table: T, object: Tables[T]): Action {
   const expect = object.meta.version;
   return (
     expect === 0 ? { kind: 'create', table, object } : { kind: 'update', table, object, expect }
   ) as Action;
 }
 
-export function remove<T extends Table>(table: T, { id, meta }: Tables[T]): Action {
+export function remove<T extends TableName>(table: T, { id, meta }: Tables[T]): Action {
   return { kind: 'delete', table, id, expect: meta.version };
 }
 
