@@ -239,8 +239,21 @@ test('a damaged repository is rebuilt', async () => {
   assert.equal(await sh(`restic --no-cache -r ${repository('plain')} dump ${snapshot} /data/file`), 'kept');
 });
 
+/** Pauses `slow` anew while an exec starts, which a pipe in place of /etc/group delays. Engine 20.10 then hangs. */
+const DEADLOCK = `docker unpause slow; set -- $(docker inspect -f '/proc/{{.State.Pid}}/root/etc/group' slow)
+  rm -f $1; mkfifo $1; docker exec slow true >/dev/null 2>&1 &
+  exec 4>$1; rm $1; docker pause slow; timeout 1 docker inspect slow || true`;
+
+test('the daemon resumes a container whose pause met an exec', async () => {
+  await Promise.all([
+    assert.rejects(capture('plain', { maxPauseMs: 3_000 }), /max_pause|did not pause wrote/),
+    duringPause(`echo >>plain/log; ${DEADLOCK}`),
+  ]);
+  assert.equal(await paused(), '');
+});
+
 test('writers resume when the daemon is killed, and the next one removes staged data', async () => {
-  const snapshot = await sh(`ls ${repository('plain')}/snapshots`);
+  const snapshot = await sh(`ls ${repository('plain')}/snapshots | head -1`);
   await step('stage', {
     volume: { ...ref('plain'), name: 'other' },
     snapshot,
@@ -248,7 +261,7 @@ test('writers resume when the daemon is killed, and the next one removes staged 
     sizeBytes: 1,
   });
   void capture('plain', { maxPauseMs: 3_600_000 });
-  await duringPause(`kill -9 ${node.pid}`);
+  await duringPause(`${DEADLOCK}; kill -9 ${node.pid}`);
   await waitFor('the writer', async () => (await paused()) === '');
   await waitFor('the watchdog', async () => (await sh('ls node/volume-data/paused/docker')) === '');
   assert.match(await sh('docker volume ls -q'), /scratch/);

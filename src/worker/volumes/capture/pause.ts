@@ -11,14 +11,17 @@ import { appendFile, mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { ignoreMissing } from '../../../base/errors.ts';
 import { TOOLS_PATH } from '../disk.ts';
+import { KILL_FROZEN_EXECS } from '../stores/freezer.ts';
 import type { PauseEntry, VolumeStore } from '../stores/types.ts';
 
 /**
  * A shell, like the fence's watchdog and for the same reasons (ADR 90). Its input ends with the daemon, and its output
- * is a connection to the engine. The second round is for a pause that was still under way.
+ * is a connection to the engine. The second round is for a pause that was still under way. If the engine fails to
+ * resume a container, the list stays for the next daemon.
  */
 const WATCHDOG_SCRIPT = String.raw`
-trap '' HUP INT TERM
+trap '' HUP INT TERM USR1 USR2
+${KILL_FROZEN_EXECS}
 exec 3>&1 >/dev/null
 timeout -s KILL "$2" cat
 for round in 1 2; do
@@ -30,7 +33,13 @@ for round in 1 2; do
   sleep 1
 done
 printf 'HEAD /_ping HTTP/1.0\r\n\r\n' >&3
-timeout -s KILL 60 cat <&3 && rm -f "$1"
+for round in $(seq 600); do
+  timeout -s KILL 1 cat <&3
+  status=$? frozen=
+  for id in $(grep -v ' ' "$1"); do kill_frozen_execs "$id"; done
+  [ $status -gt 1 ] || break
+done
+[ $status != 0 ] || [ -n "$frozen" ] || rm -f "$1"
 `;
 /** Lets the daemon resume first, which can report a failure. */
 const WATCHDOG_DELAY_MS = 1_000;

@@ -21,7 +21,7 @@ import { SUBPATHS_ROOT } from '../../runtime/docker/storage/host-mounts.ts';
 import { DockerVolumes, type EngineVolume, SCRATCH_VOLUME_PREFIX } from '../../runtime/docker/volumes.ts';
 import { isWithin } from '../../runtime/process/sandbox/hidden-paths.ts';
 import { isEmpty, NEVER, removeTree } from '../disk.ts';
-import { settlePause } from './freezer.ts';
+import { withoutDeadlock } from './freezer.ts';
 import type { StoredVolume, VolumeStore, VolumeUser } from './types.ts';
 import { bindsDirectory } from '../../../model/workload/volumes.ts';
 
@@ -99,8 +99,6 @@ export function engineStore(
   };
   const scratchOf = (one: EngineVolume): Promise<StoredVolume> =>
     stored({ ...one, Options: null }, socketPath !== '');
-  const settle = (id: string): Promise<void> =>
-    settlePause(id, async () => (await containers.inspect(id, NEVER))?.State.Paused === true, clock);
   const store: VolumeStore = {
     async find(name, signal) {
       const found = await volumes.find(encodeURIComponent(name), signal);
@@ -159,8 +157,14 @@ export function engineStore(
       const found = await Promise.all(users.map(({ id }) => containers.inspect(id, signal)));
       return found.flatMap((one) => (one?.State.Status === 'running' ? one.Id : []));
     },
-    pause: (id) => setPaused(id, true).then(() => settle(id)),
-    resume: (id) => settle(id).finally(() => setPaused(id, false)),
+    // Only an inspection shows the deadlock.
+    pause: (id) =>
+      withoutDeadlock(
+        id,
+        setPaused(id, true).then(() => containers.inspect(id, NEVER)),
+        clock,
+      ),
+    resume: (id) => withoutDeadlock(id, setPaused(id, false), clock),
     async connect(signal) {
       const socket = connect(socketPath).on('error', () => {});
       try {

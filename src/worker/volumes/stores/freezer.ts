@@ -1,66 +1,37 @@
 /**
  * Ends a deadlock of Engine 20.10. If a pause freezes an exec that is starting, such as a health check, the engine neither
- * inspects nor resumes the container until that exec has started.
+ * inspects nor resumes the container until that exec has started or failed. So it is killed, before its command has run.
+ * Thawing the container instead would leave the engine's state wrong if whoever did so died.
  */
-import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { SwarmdError } from '../../../base/errors.ts';
-import { NEVER } from '../disk.ts';
+import { runTool } from '../disk.ts';
 
 const ANSWER_MS = 1_000;
-const FREEZE_ATTEMPTS = 500;
 
-/** Asks whether the container is paused, and lets it run for as long as that takes if the engine does not answer. */
-export async function settlePause(id: string, isPaused: () => Promise<boolean>, clock: Clock): Promise<void> {
-  const answer = isPaused();
-  const late = Promise.withResolvers<'late'>();
-  const timer = clock.setTimer(ANSWER_MS, () => late.resolve('late'));
-  if ((await Promise.race([answer, late.promise]).finally(() => timer.cancel())) !== 'late') return;
-  const freezer = await freezerOf(id);
-  if (freezer !== null && (await freezer.isFrozen())) {
-    await freezer.set(false);
-    // The engine cannot resume a container that is not frozen.
-    if (await answer.catch(() => true)) await freeze(freezer, clock);
-  }
-  await answer;
-}
+/**
+ * A shell function, so that the pause's watchdog has it too. It takes a container's id, and sets `$frozen` if that is frozen.
+ * An exec is starting while its parent is `runc exec`. Under cgroup 1, a killed process exits only outside the frozen group.
+ */
+export const KILL_FROZEN_EXECS = String.raw`
+kill_frozen_execs() {
+  for pid in $(grep -lsF "$1" /proc/[0-9]*/cgroup | cut -d/ -f3); do
+    v1=$(sed -n 's/^[0-9]*:freezer://p' /proc/$pid/cgroup) v2=$(sed -n 's/^0:://p' /proc/$pid/cgroup)
+    grep -qsE '^(FR|1)' "/sys/fs/cgroup/freezer$v1/freezer.state" "/sys/fs/cgroup$v2/cgroup.freeze" || continue
+    frozen=1
+    case $(tr '\0' ' ' </proc/$(sed -n 's/^PPid:\s*//p' /proc/$pid/status)/cmdline) in
+      *" exec "*" $1 ") kill -KILL $pid && [ -n "$v1" ] && echo $pid >/sys/fs/cgroup/freezer/cgroup.procs
+    esac
+  done
+}`;
 
-interface Freezer {
-  isFrozen(): Promise<boolean>;
-  set(isFrozen: boolean): Promise<void>;
-}
-
-async function freeze(freezer: Freezer, clock: Clock): Promise<void> {
-  for (let attempt = 0; attempt < FREEZE_ATTEMPTS; attempt++) {
-    await freezer.set(true);
-    if (await freezer.isFrozen()) return;
-    await sleep(clock, 10, NEVER);
-  }
-  throw new SwarmdError('TIMEOUT', 'a container could not be paused');
-}
-
-const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
-
-/** Found without the engine. A host with both versions of cgroups freezes through version 1. */
-async function freezerOf(id: string): Promise<Freezer | null> {
-  for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
-    const groups = await textOf(`/proc/${pid}/cgroup`);
-    const [v1, v2] = ['freezer', ''].map(
-      (controller) =>
-        new RegExp(`^\\d+:${controller}:(.*?${RegExp.escape(id)}[^/\\n]*)`, 'm').exec(groups)?.[1],
-    );
-    if (v1 !== undefined) {
-      const state = `/sys/fs/cgroup/freezer${v1}/freezer.state`;
-      return {
-        isFrozen: async () => (await textOf(state)).includes('FROZEN'),
-        set: (isFrozen) => writeFile(state, isFrozen ? 'FROZEN' : 'THAWED'),
-      };
+/** Waits for calls to the engine about a container that may be paused. */
+export async function withoutDeadlock(id: string, calls: Promise<unknown>, clock: Clock): Promise<void> {
+  const answered = new AbortController();
+  const watch = async (signal: AbortSignal): Promise<void> => {
+    for (;;) {
+      await sleep(clock, ANSWER_MS, signal);
+      await runTool(['sh', '-c', `${KILL_FROZEN_EXECS}; kill_frozen_execs "$0"`, id], signal, true);
     }
-    if (v2 !== undefined)
-      return {
-        isFrozen: async () => (await textOf(`/sys/fs/cgroup${v2}/cgroup.events`)).includes('frozen 1'),
-        set: (isFrozen) => writeFile(`/sys/fs/cgroup${v2}/cgroup.freeze`, isFrozen ? '1' : '0'),
-      };
-  }
-  return null;
+  };
+  await Promise.race([calls, watch(answered.signal)]).finally(() => answered.abort());
 }
