@@ -5,7 +5,7 @@ import { abortable } from '../base/abort.ts';
 import { errorMessage } from '../base/errors.ts';
 import { ADMIT_READER_METHOD } from '../model/volumes/steps.ts';
 import type { RpcStreamHandler } from '../rpc/types.ts';
-import { OwedHooks } from '../worker/volumes/capture/owed-hooks.ts';
+import { OwedHooks, type OwedHooksDependencies } from '../worker/volumes/capture/owed-hooks.ts';
 import type { NodeVolumes, NodeVolumesDependencies } from '../worker/volumes/node-volumes.ts';
 import { callManagers } from './manager-client.ts';
 import { connectForTransfer, type MemberImagesDependencies } from './member-images.ts';
@@ -14,7 +14,9 @@ import type { NodeOptions } from './types.ts';
 /** How long a stopping daemon waits for aborted steps and their hooks. */
 const STOP_STEPS_MS = 10_000;
 
-type Dependencies = MemberImagesDependencies & Pick<NodeVolumesDependencies, 'runHooks' | 'onChange'>;
+type Dependencies = MemberImagesDependencies &
+  OwedHooksDependencies &
+  Pick<NodeVolumesDependencies, 'onChange'>;
 
 export class MemberVolumes {
   readonly hooks: OwedHooks;
@@ -27,7 +29,7 @@ export class MemberVolumes {
     this.#options = options;
     this.#member = member;
     this.#root = join(options.dataDir, 'volume-data');
-    this.hooks = new OwedHooks(join(this.#root, 'hooks'), member.runHooks, member.log);
+    this.hooks = new OwedHooks(join(this.#root, 'hooks'), member);
   }
 
   readonly serveStep: RpcStreamHandler = async (...request) => {

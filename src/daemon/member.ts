@@ -183,6 +183,7 @@ export class Member {
     this.#volumes = new MemberVolumes(options, {
       ...links,
       runHooks: async (...hook) => (await this.#worker?.agent.runBackupHooks(...hook)) ?? [],
+      tasks: () => this.#worker?.agent.tasks() ?? [],
       onChange: async () => await this.#worker?.agent.refreshDescription(),
     });
     this.#handlers.streams[MIRROR_METHOD] = this.#volumes.serveMirror;
@@ -242,6 +243,7 @@ export class Member {
         taskApi: this.#dependencies.taskApi,
         clusterImages: this.images,
         sessionStreams: { [STEP_METHOD]: this.#volumes.serveStep },
+        warnings: () => this.#volumes.hooks.warnings,
         openKeepalive: (address, token, signal) => openKeepalive(address, token, clock, signal),
         onManagers: (peers) => {
           this.#managers = peers;

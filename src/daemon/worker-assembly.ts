@@ -64,6 +64,8 @@ export interface WorkerAssemblyDependencies {
   readonly taskApi?: TaskApi;
   readonly clusterImages?: NodeImages;
   readonly sessionStreams?: RpcHandlers['streams'];
+  /** The problems of the node's other parts. */
+  warnings?(): readonly string[];
   connect(
     address: string,
     handlers: RpcHandlers,
@@ -251,7 +253,7 @@ export class WorkerAssembly {
       this.#runtimes,
       capabilities,
       clock,
-      () => this.#warnings(),
+      () => [...this.#warnings(), ...(dependencies.warnings?.() ?? [])],
       options.genericResources,
     );
     this.#agent = new Agent(
@@ -307,7 +309,7 @@ export class WorkerAssembly {
     );
   }
 
-  get agent(): Pick<Agent, 'runBackupHooks' | 'refreshDescription'> {
+  get agent(): Pick<Agent, 'runBackupHooks' | 'tasks' | 'refreshDescription'> {
     return this.#agent;
   }
 

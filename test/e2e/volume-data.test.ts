@@ -203,14 +203,14 @@ test("a failover starts from the copy, and the returning node's data is set asid
   await runsOn(h1, 'start start stop start start');
 });
 
-test('a daemon that was killed after pre_backup runs post_backup when it is back', async () => {
+test('a daemon that was killed after pre_backup runs post_backup when it is back, until it passes', async () => {
   const app = {
     image: NODE_IMAGE,
     entrypoint: ['sleep', '3600'],
     volumes: ['data:/data'],
     'x-hooks': {
-      pre_backup: { exec: ['sh', '-c', 'echo pre >>/data/hooks; sleep 3600'] },
-      post_backup: { exec: ['sh', '-c', 'echo post >>/data/hooks'] },
+      pre_backup: { exec: ['sh', '-c', 'echo pre >>/data/hooks; grep post /data/hooks || sleep 3600'] },
+      post_backup: { exec: ['sh', '-c', 'echo post >>/data/hooks; test -e /data/ok'] },
     },
     deploy: ON_MANAGER,
   };
@@ -225,4 +225,9 @@ test('a daemon that was killed after pre_backup runs post_backup when it is back
   await h1.daemon.kill();
   await h1.daemon.start('daemon');
   await ran('pre\npost\n');
+  const warns = async (): Promise<boolean> =>
+    /post_backup hook/.test(await swarmd('node', 'inspect', 'self'));
+  await waitFor('the warning', warns);
+  await h1.host.run(['touch', join(pathOf(h1, 'k_data'), 'ok')]);
+  await waitFor('the retry', async () => !(await warns()));
 });

@@ -72,6 +72,8 @@ export async function runBackupHooks(
     if (action === undefined) continue;
     // If the runtime does not answer, the hook fails and says so.
     const running = await run.runtime.inspect(task.id, run.signal).then(runningNames, () => [name]);
+    if (hook === 'postBackup' && running.length === 0)
+      return [`task ${task.id} ended before its post_backup hook passed`];
     if (!running.includes(name)) continue;
     const { passed, output } = await runHook(action, BACKUP_HOOK_LIMIT_MS[hook], {
       ...run,

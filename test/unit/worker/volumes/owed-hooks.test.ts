@@ -1,33 +1,100 @@
 import assert from 'node:assert/strict';
-import { mkdtempDisposable } from 'node:fs/promises';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { newId } from '../../../../src/model/ids.ts';
+import type { Task } from '../../../../src/model/objects.ts';
 import { OwedHooks } from '../../../../src/worker/volumes/capture/owed-hooks.ts';
 import { NEVER } from '../../../../src/worker/volumes/disk.ts';
-import { seededRandom } from '../../../support/fakes/seeded-random.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
+import { aTask, aTaskSpec } from '../../../support/fixtures/builders.ts';
+import { waitFor } from '../../../support/wait.ts';
 
-test('the next daemon runs a post_backup that did not end, before any new pre_backup', async () => {
-  await using root = await mkdtempDisposable(join(tmpdir(), 'swarmd-hooks-'));
-  const taskId = newId(seededRandom(1));
-  const daemon = async (end: 'killed' | 'stopped' | 'finished'): Promise<string> => {
-    const ran: string[] = [];
-    const record = async (_taskId: string, hook: string): Promise<string[]> => {
-      ran.push(hook);
-      return [];
-    };
-    const hooks = new OwedHooks(join(root.path, 'hooks'), record, silentLogger);
-    hooks.start();
-    await hooks.run(taskId, 'preBackup', NEVER);
-    const untilCapture = ran.join();
+const spec = aTaskSpec({
+  container: { ...aTaskSpec().container, hooks: { postBackup: { kind: 'sleep', durationMs: 1 } } },
+});
+const taskOf = (letter: string, slot = 1): Task => aTask(letter.repeat(25), 'db', 'running', { spec, slot });
+const { id } = taskOf('a');
+
+function aNode(t: TestContext) {
+  const root = mkdtempSync(join(tmpdir(), 'swarmd-hooks-'));
+  t.after(() => rmSync(root, { recursive: true }));
+  const clock = new ManualClock();
+  const ran: string[] = [];
+  const node = {
+    tasks: [taskOf('a')],
+    failures: [] as string[],
+    /** The hooks since the last call. */
+    async ranAfter(minutes: number): Promise<string> {
+      clock.stall(minutes * 60_000);
+      clock.advance(0);
+      await setImmediate();
+      return ran.splice(0).join();
+    },
+    daemon(): OwedHooks {
+      const hooks = new OwedHooks(root, {
+        clock,
+        log: silentLogger,
+        tasks: () => node.tasks.map((task) => ({ task, status: task.status })),
+        async runHooks(taskId, hook) {
+          ran.push(`${hook} ${taskId[0]}`);
+          return hook === 'postBackup' ? node.failures : [];
+        },
+      });
+      hooks.start();
+      return hooks;
+    },
+  };
+  return node;
+}
+
+test('the next daemon runs a post_backup that did not pass, before any new pre_backup', async (t) => {
+  const node = aNode(t);
+  const daemon = async (end: 'killed' | 'stopped' | 'failed' | 'finished'): Promise<string> => {
+    await node.ranAfter(0);
+    const hooks = node.daemon();
+    await hooks.run(id, 'preBackup', NEVER);
+    const untilCapture = await node.ranAfter(0);
+    node.failures = end === 'failed' ? ['busy'] : [];
     if (end === 'stopped') hooks.stop();
-    if (end !== 'killed') await hooks.run(taskId, 'postBackup', NEVER);
+    if (end !== 'killed') await hooks.run(id, 'postBackup', NEVER);
     return untilCapture;
   };
-  assert.equal(await daemon('killed'), 'preBackup');
-  assert.equal(await daemon('stopped'), 'postBackup,preBackup');
-  assert.equal(await daemon('finished'), 'postBackup,preBackup');
-  assert.equal(await daemon('finished'), 'preBackup');
+  assert.equal(await daemon('killed'), 'preBackup a');
+  for (const end of ['stopped', 'failed', 'finished'] as const)
+    assert.equal(await daemon(end), 'postBackup a,preBackup a');
+  assert.equal(await daemon('finished'), 'preBackup a');
+});
+
+test('a failed post_backup is a warning and is retried, but not during the next backup', async (t) => {
+  const node = aNode(t);
+  const hooks = node.daemon();
+  node.failures = ['busy'];
+  await hooks.run(id, 'preBackup', NEVER);
+  assert.deepEqual(await hooks.run(id, 'postBackup', NEVER), ['busy']);
+  assert.equal(await node.ranAfter(120), 'preBackup a,postBackup a,postBackup a');
+  assert.match(hooks.warnings.join(), /^the post_backup hook of task a+ has not passed/);
+  await hooks.run(id, 'preBackup', NEVER);
+  assert.equal(await node.ranAfter(5), 'preBackup a');
+  await hooks.run(id, 'postBackup', NEVER);
+  node.failures = [];
+  assert.equal(await node.ranAfter(1), 'postBackup a,postBackup a');
+  await waitFor('the end of the warning', () => hooks.warnings.length === 0);
+  assert.equal(await node.ranAfter(5), '');
+});
+
+test('the replacement of a task runs its post_backup, if it comes within an hour', async (t) => {
+  for (const replacements of [[taskOf('c')], []]) {
+    const node = aNode(t);
+    await node.daemon().run(id, 'preBackup', NEVER);
+    node.tasks = [taskOf('b', 2)];
+    const hooks = node.daemon();
+    await waitFor('the warning', () => hooks.warnings.length === 1);
+    assert.equal(await node.ranAfter(59), 'preBackup a');
+    node.tasks.push(...replacements);
+    assert.equal(await node.ranAfter(1), replacements.length > 0 ? 'postBackup c' : '');
+    await waitFor('the end of the warning', () => hooks.warnings.length === 0);
+  }
 });
