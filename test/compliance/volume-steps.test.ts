@@ -239,6 +239,14 @@ test('a damaged repository is rebuilt', async () => {
   assert.equal(await sh(`restic --no-cache -r ${repository('plain')} dump ${snapshot} /data/file`), 'kept');
 });
 
+test('a capture for other nodes does not build on a pack that is lost or cut short', async () => {
+  for (const damage of ['rm', 'truncate -s 1M']) {
+    await sh(`${damage} $(ls -S ${repository('plain')}/data/*/* | head -1)`);
+    const snapshot = await capture('plain', { mode: 'live' });
+    await sh(`restic --no-cache -r ${repository('plain')} dump ${snapshot} /data/large | cmp - plain/large`);
+  }
+});
+
 /** Pauses `slow` anew while an exec starts, which a pipe in place of /etc/group delays. Engine 20.10 then hangs. */
 const DEADLOCK = `docker unpause slow; set -- $(docker inspect -f '/proc/{{.State.Pid}}/root/etc/group' slow)
   rm -f $1; mkfifo $1; docker exec slow true >/dev/null 2>&1 &

@@ -11,7 +11,7 @@ import { basename, dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { Clock } from '../../base/clock.ts';
-import { syncDirectory } from '../../base/durable-files.ts';
+import { syncDirectory, writeFileAtomically } from '../../base/durable-files.ts';
 import { hasCode, ignoreMissing, invalidArgument, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { MIRROR_METHOD, type StepProgress, type Steps } from '../../model/volumes/steps.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../rpc/types.ts';
@@ -25,6 +25,8 @@ const FILES_MAX = 1_000_000;
 /** Each refers only to those before it. */
 const PARTS = ['keys', 'data', 'index', 'snapshots'];
 const FILE_PATH = /^(config|(keys|data\/[\da-f]{2}|index|snapshots)\/[\da-f]{64})$/;
+/** In the node's own repository: the files that a pull must find. */
+const MANIFEST = 'manifest';
 
 type Pull = Steps['pull']['params'];
 
@@ -65,6 +67,19 @@ export async function dropCopies(directory: string): Promise<void> {
   for (const { path } of await repositoriesIn(directory))
     if (path !== ownRepository(directory)) await remove(path);
   await rm(join(directory, 'incoming'), { recursive: true, force: true });
+}
+
+/** Records a repository's files, so that a pull notices the loss of one. `isAddition`: none was pruned since the last time. */
+export async function writeManifest(repository: string, isAddition: boolean): Promise<void> {
+  const paths = new Set([
+    ...(isAddition ? await readManifest(repository) : []),
+    ...(await listPaths(repository)),
+  ]);
+  await writeFileAtomically(join(repository, MANIFEST), [...paths].join('\n'));
+}
+
+async function readManifest(repository: string): Promise<string[]> {
+  return (await readFile(join(repository, MANIFEST), 'utf8').catch(ignoreMissing))?.match(/.+/g) ?? [];
 }
 
 export class Mirror {
@@ -203,7 +218,7 @@ async function describeFile(repository: string, path: string): Promise<Repositor
   return { path, digest: `sha256:${hex}`, bytes: (await stat(file)).size };
 }
 
-async function listFiles(repository: string): Promise<RepositoryFile[]> {
+async function listPaths(repository: string): Promise<string[]> {
   if ((await localSnapshots(repository)).length === 0) return [];
   const list = async (part: string): Promise<string[]> =>
     (await readdir(join(repository, part), { recursive: true }))
@@ -212,6 +227,13 @@ async function listFiles(repository: string): Promise<RepositoryFile[]> {
   // In reverse, so that whatever a listed file refers to is listed too, even during a backup.
   let paths = ['config'];
   for (const part of PARTS.toReversed()) paths = [...(await list(part)), ...paths];
+  return paths;
+}
+
+async function listFiles(repository: string): Promise<RepositoryFile[]> {
+  const paths = new Set(await listPaths(repository));
+  const lost = (await readManifest(repository)).find((path) => !paths.has(path));
+  if (lost !== undefined) throw new SwarmdError('CORRUPT', `${join(repository, lost)} is missing`);
   const files: RepositoryFile[] = [];
   for (const path of paths) files.push(await describeFile(repository, path));
   return files;

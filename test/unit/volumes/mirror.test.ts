@@ -15,7 +15,12 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import { MIRROR_METHOD } from '../../../src/model/volumes/steps.ts';
-import { adoptRepository, dropCopies, ownRepository } from '../../../src/worker/volumes/mirror.ts';
+import {
+  adoptRepository,
+  dropCopies,
+  ownRepository,
+  writeManifest,
+} from '../../../src/worker/volumes/mirror.ts';
 import { startMirrors } from '../../support/fixtures/mirrors.ts';
 
 const id = (word: string): string => hash('sha256', word);
@@ -88,6 +93,22 @@ it('keeps its copy when the source is damaged, has the source start anew, and re
   await pair.pull(id('3'));
   assert.deepEqual(held(), ['3 b c']);
   assert.equal(readdirSync(holder).length, 1);
+});
+
+it('keeps its copy when the source has lost a file since it was checked', async (t) => {
+  const { pair, source, replace, held } = await start(t);
+  replace('2', ['a', 'b', 'c']);
+  await writeManifest(source, false);
+  rmSync(join(source, pack('a')));
+  await writeManifest(source, true);
+  await assert.rejects(pair.pull(id('2')), {
+    code: 'CORRUPT',
+    message: new RegExp(`${pack('a')} is missing`),
+  });
+  assert.deepEqual(held(), ['1 a b']);
+  await writeManifest(source, false);
+  await pair.pull(id('2'));
+  assert.deepEqual(held(), ['2 b c']);
 });
 
 it('replaces a file that was damaged on its own disk, but looks for none while tasks wait', async (t) => {

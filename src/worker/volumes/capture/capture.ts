@@ -16,6 +16,7 @@ import {
   usedBytes,
   withinRoom,
 } from '../disk.ts';
+import { writeManifest } from '../mirror.ts';
 import { localSnapshots } from '../restic/restic.ts';
 import type { ReadableVolume, StoreOf } from '../stores/types.ts';
 import { allEnded, type Pauses } from './pause.ts';
@@ -128,12 +129,23 @@ export class Capture {
           createdAt: await birthTime(directory, signal),
         });
       }
-      return captured;
     } finally {
       // The tasks are down meanwhile. The next capture prunes.
       if (mode !== 'stop' && !signal.aborted)
         await this.#prune(captured.length === this.#sources.length, signal);
     }
+    for (const part of this.#parts)
+      if (part.item.remote === undefined) await this.#requireWhole(part, signal);
+    return captured;
+  }
+
+  /** restic builds on packs without looking for them, and a node that pulls can verify only the files that it is offered. */
+  async #requireWhole({ series: { local } }: Part, signal: AbortSignal): Promise<void> {
+    // Stopped tasks do not wait for a check: the live capture before had one.
+    const isStopped = this.#params.capture.mode === 'stop';
+    await writeManifest(local.directory, isStopped);
+    const damage = isStopped ? '' : await this.#context.restic.check(local, [], { signal, skipsData: true });
+    if (damage !== '') throw new SwarmdError('CORRUPT', damage);
   }
 
   async #prune(hasSucceeded: boolean, signal: AbortSignal): Promise<void> {

@@ -263,18 +263,27 @@ export class Restic {
     await this.#write(repository, { args, access: 'write' }, options);
   }
 
-  /** Reads all data, and returns the damage or ''. Rejects if the repository cannot be read. */
-  async check(repository: Repository, snapshots: readonly string[], options: CallOptions): Promise<string> {
+  /** Returns the damage or ''. Rejects if the repository cannot be read. `skipsData`: packs need only have their size. */
+  async check(
+    repository: Repository,
+    snapshots: readonly string[],
+    options: CallOptions & { readonly skipsData?: boolean },
+  ): Promise<string> {
     try {
       await this.#run(
         repository,
-        { args: ['check', '--read-data'], access: 'read', activity: 'verifying' },
+        {
+          args: ['check', ...(options.skipsData ? [] : ['--read-data'])],
+          access: 'read',
+          activity: 'verifying',
+        },
         options,
       );
     } catch (error) {
       if (hasCode(error, 'CORRUPT')) return errorMessage(error);
       throw error;
     }
+    if (snapshots.length === 0) return '';
     const present = new Set((await this.snapshots(repository, options)).map(({ id }) => id));
     const missing = snapshots.filter((id) => !present.has(id)).map((id) => id.slice(0, 8));
     return missing.length === 0
