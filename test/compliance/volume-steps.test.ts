@@ -6,11 +6,13 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { STACK_LABEL } from '../../src/model/objects.ts';
 import type { CapturePolicy } from '../../src/model/volumes/policy.ts';
 import type { StepName, Steps, VolumeRef } from '../../src/model/volumes/steps.ts';
+import { readStat } from '../../src/worker/runtime/process/shim.ts';
 import { Engine } from '../e2e/lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from '../e2e/lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from '../e2e/lib/images.ts';
@@ -78,8 +80,9 @@ async function capture(
 
 /** Runs `script` as soon as a capture has paused the container `slow`, while the node stands still. */
 async function duringPause(script: string): Promise<void> {
-  await waitFor('the pause', async () => (await paused()).includes('slow'));
-  node.kill('SIGSTOP');
+  writeFileSync(join(host.directory, 'node/stall'), '');
+  await waitFor('the pause', () => readStat(node.pid ?? 0)?.state === 'T');
+  assert.equal(await paused(), 'slow');
   await sh(script).finally(() => node.kill('SIGCONT'));
 }
 
@@ -252,10 +255,10 @@ const DEADLOCK = `docker unpause slow; set -- $(docker inspect -f '/proc/{{.Stat
   rm -f $1; mkfifo $1; docker exec slow true >/dev/null 2>&1 &
   exec 4>$1; rm $1; docker pause slow; timeout 1 docker inspect slow || true`;
 
-test('the daemon resumes a container whose pause met an exec', async () => {
+test('without its watchdog, the daemon resumes a container whose pause met an exec', async () => {
   await Promise.all([
     assert.rejects(capture('plain', { maxPauseMs: 3_000 }), /max_pause|did not pause wrote/),
-    duringPause(`echo >>plain/log; ${DEADLOCK}`),
+    duringPause(`kill -9 $(cat /proc/${node.pid}/task/*/children); echo >>plain/log; ${DEADLOCK}`),
   ]);
   assert.equal(await paused(), '');
 });

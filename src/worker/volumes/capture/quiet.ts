@@ -9,7 +9,7 @@ import { wasWritten } from './changes.ts';
 import type { Pauses } from './pause.ts';
 
 /** Longer than a tick of the kernel's clock for files, so that no later write has the time of an earlier one. */
-const TICK_MS = 15;
+export const TICK_MS = 15;
 /** A later ctime is from before the clock was set back. */
 const WRITES_AHEAD_MS = 60_000;
 
