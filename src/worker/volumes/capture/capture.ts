@@ -6,6 +6,7 @@ import type { Logger } from '../../../base/log.ts';
 import type { Captured, CaptureItem, Steps, VolumeRef } from '../../../model/volumes/steps.ts';
 import type { BackupHooks } from '../../tasks/hooks.ts';
 import {
+  fileAges,
   inodeOf,
   NEVER,
   removeTree,
@@ -127,6 +128,7 @@ export class Capture {
           sizeBytes,
           labels,
           createdAt: await birthTime(directory, signal),
+          ...(await fileAges(directory, signal)),
         });
       }
     } finally {
