@@ -6,14 +6,18 @@ import { newId, type NodeId, type TaskId } from '../../src/model/ids.ts';
 import { parseAnonymous } from '../../src/model/stack/project.ts';
 import { encodeBatch } from '../../src/manager/state/codec.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
-import { forcedStart } from '../../src/raft/force-new-cluster.ts';
+import { FORCED_TERM_LEAP, forcedStart } from '../../src/raft/force-new-cluster.ts';
 import { lastIndexOf } from './world/disk.ts';
-import { ballast, clusterActions, createNode } from './first-objects.ts';
+import { ballast, clusterActions, createNode, newNode } from './first-objects.ts';
 import type { Machines } from './faults/membership.ts';
 import { ManagerHost, type World } from './world/manager-host.ts';
 import { EPOCH_MS } from './world/virtual-time.ts';
 import { WorkerHost } from './world/worker-host.ts';
 import type { BackupTarget } from '../../src/model/volumes/objects.ts';
+import { restoredState, writeLog } from '../../src/daemon/recovery/restore.ts';
+import { type Origin, withoutFormerMachines } from '../../src/manager/controllers/backup-targets/recovery.ts';
+import type { StoreContents } from '../../src/manager/state/store.ts';
+import { MemoryStorage } from '../support/fakes/memory-storage.ts';
 
 /** Callbacks for machine lifecycle events. */
 export interface MachineEvents {
@@ -22,6 +26,8 @@ export interface MachineEvents {
   started(nodeId: NodeId, taskId: TaskId): void;
   /** The cluster continues from the survivor's log, which now counts as committed up to `committed`. */
   rewound(survivor: ManagerHost, committed: number): void;
+  /** The cluster continues on new machines from `saved`, with a log that begins after `index`. */
+  recovered?(saved: StoreContents, index: number): void;
 }
 
 /** The proposal that adds a node was definitely not applied. */
@@ -208,6 +214,38 @@ export class ClusterMachines implements Machines {
     if (forced !== null) this.#events.rewound(survivor, forced.hardState.commit);
     survivor.forcesNewCluster = true;
     survivor.start();
+  }
+
+  async recoverFromBackup(saved: StoreContents, origin: Origin): Promise<void> {
+    const { dice, note, time } = this.#world;
+    note(`all machines are lost; the cluster comes back from entry ${saved.index}`);
+    // The checks take a term to have one leader, in whichever cluster.
+    const term = Math.max(...this.managers.map(({ disk }) => disk.memory.hardState.term)) + FORCED_TERM_LEAP;
+    this.tidy();
+    for (const old of this.managers.splice(0)) this.retireManager(old);
+    for (const old of this.workers.splice(0)) {
+      old.isRetired = true;
+      old.reboot();
+    }
+    const host = this.#addManager(`m${++this.#names}`);
+    const { id: raftId, nodeId, address } = host.member;
+    const at = Math.floor(EPOCH_MS + time.nowMs);
+    const meta = { version: saved.index + 1, createdAt: at, updatedAt: at };
+    const own = { ...newNode(nodeId, host.name, host.member), meta };
+    const state = withoutFormerMachines(restoredState(saved, own, saved.index), own, origin, dice.random);
+    this.#events.recovered?.(saved, state.index);
+    await writeLog(
+      new MemoryStorage(host.disk.memory),
+      { raftId, nodeId, address, index: state.index, term },
+      state,
+    );
+    this.#startJoined(host);
+  }
+
+  async addWorker(name: string): Promise<void> {
+    const nodeId = newId<NodeId>(this.#world.dice.random);
+    await this.#propose([createNode(nodeId, name, null)]);
+    this.#addWorker(name, nodeId).start();
   }
 
   #leaveBehind(host: ManagerHost): void {

@@ -8,6 +8,7 @@ import type { Action } from '../../src/manager/state/actions.ts';
 import type { RaftMember } from '../../src/raft/types.ts';
 import type { Draws } from './draws.ts';
 import { CLUSTER_ID, type ManagerHost } from './world/manager-host.ts';
+import type { ClusterNode } from '../../src/model/objects.ts';
 
 const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 /** The ballast is split into this many configs, because each object must fit into one entry. */
@@ -36,19 +37,19 @@ export function clusterActions(first: ManagerHost, draws: Draws, random: Random)
 
 /** Creates a node as a join would. It is a manager if `member` is given. */
 export function createNode(id: string, hostname: string, member: RaftMember | null): Action {
+  return { kind: 'create', table: 'node', object: newNode(id, hostname, member) };
+}
+
+export function newNode(id: string, hostname: string, member: RaftMember | null): ClusterNode {
   return {
-    kind: 'create',
-    table: 'node',
-    object: {
-      id: id as NodeId,
-      meta: NEW_META,
-      spec: { labels: {}, role: member === null ? 'worker' : 'manager', availability: 'active' },
-      description: unknownDescription(hostname, SUPPORTED_FEATURE_LEVEL),
-      status: { state: 'unknown', message: 'starting', address: hostname },
-      attachments: [],
-      rpcAddress: `${hostname}:2377`,
-      ...(member === null ? {} : { manager: { raftId: member.id, address: member.address } }),
-    },
+    id: id as NodeId,
+    meta: NEW_META,
+    spec: { labels: {}, role: member === null ? 'worker' : 'manager', availability: 'active' },
+    description: unknownDescription(hostname, SUPPORTED_FEATURE_LEVEL),
+    status: { state: 'unknown', message: 'starting', address: hostname },
+    attachments: [],
+    rpcAddress: `${hostname}:2377`,
+    ...(member === null ? {} : { manager: { raftId: member.id, address: member.address } }),
   };
 }
 

@@ -147,10 +147,11 @@ class Simulation {
       started: (nodeId, taskId) => this.#clusterChecks.started(nodeId, taskId),
       rewound: (survivor, committed) => {
         const index = this.#raftChecks.agreedTo(survivor);
-        this.#raftChecks.rewind(index, committed);
-        this.#clusterChecks.rewind(index);
-        this.#mix?.ledger.rewind(index);
-        this.#workload.rewind(index, committed);
+        this.#rewind(index, committed);
+      },
+      recovered: (saved, index) => {
+        this.#rewind(saved.index, index);
+        this.#mix?.recovered(saved);
       },
     });
     this.#workload = new Workload(this.#world, () => this.machines.managers);
@@ -159,6 +160,13 @@ class Simulation {
     this.#faults = new Faults(this.#world, this.machines);
     this.#raftChecks.onLeaderCommit = (host) => this.#faults.committed(host);
     this.time.onEvent = (label, owner) => this.#remember(label, owner);
+  }
+
+  #rewind(index: number, committed: number): void {
+    this.#raftChecks.rewind(index, committed);
+    this.#clusterChecks.rewind(index);
+    this.#mix?.ledger.rewind(index);
+    this.#workload.rewind(index, committed);
   }
 
   async run(): Promise<void> {

@@ -7,6 +7,8 @@ import type { NodeView } from '../../../src/model/api.ts';
 import type { FaultKind } from '../draws.ts';
 import type { ManagerHost, World } from '../world/manager-host.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
+import type { Origin } from '../../../src/manager/controllers/backup-targets/recovery.ts';
+import type { StoreContents } from '../../../src/manager/state/store.ts';
 
 /** The machines of a cluster, and the operations that add and remove them. */
 export interface Machines {
@@ -25,6 +27,10 @@ export interface Machines {
   rejoinWorker(old: WorkerHost): Promise<void>;
   /** Forces a new cluster on this manager, after all others were lost. */
   forceNewCluster(survivor: ManagerHost): void;
+  /** All machines are lost, and a new manager starts from the saved state, as by `init --from-backup`. */
+  recoverFromBackup(saved: StoreContents, origin: Origin): Promise<void>;
+  /** One more worker, on a new machine. */
+  addWorker(name: string): Promise<void>;
 }
 
 export type MembershipFault = Extract<
@@ -382,7 +388,7 @@ export class MembershipFaults {
     isolate(this.#world, this.#machines, survivor);
     time.after(draws.survivorLagMs, null, 'a new cluster is forced', () => {
       this.#changing -= 1;
-      if (this.#healed) return;
+      if (this.#healed || survivor.isRetired) return;
       network.repair();
       // It goes on with the tasks that the survivor never heard of.
       const absent = dice.pick(this.#machines.workers);

@@ -5,10 +5,22 @@ import type { Machines } from '../faults/membership.ts';
 import type { Ledger } from './ledger.ts';
 import type { Patch } from './recipe.ts';
 import { TARGET } from './service-settings.ts';
-import { policyOf } from '../../../src/manager/state/managed-volumes.ts';
+import { openOperationOf, policyOf } from '../../../src/manager/state/managed-volumes.ts';
+import { holdsTasks } from '../../../src/model/volumes/objects.ts';
 
-export const dataActionNames = ['backUp', 'verify', 'restore', 'move', 'cancel', 'loseOwner'] as const;
+export const dataActionNames = [
+  'backUp',
+  'verify',
+  'restore',
+  'move',
+  'cancel',
+  'loseOwner',
+  'wipe',
+  'loseCluster',
+] as const;
 export type DataActions = Record<(typeof dataActionNames)[number], () => Promise<unknown>>;
+
+const VIEWER: Caller = { name: 'guest', role: 'viewer', stacks: null, via: 'socket', from: 'sim' };
 
 interface Means {
   readonly ledger: Ledger;
@@ -46,7 +58,76 @@ export function dataActions({ ledger, machines, call, anyCaller }: Means): DataA
     await call(method, params, caller);
     if (caller !== undefined) violation(`data: a deployer may call ${method}`);
   };
+  const copied = (): string[] =>
+    [...(ledger.store?.all('managedVolume') ?? [])].flatMap(({ id, copies }) =>
+      copies.length > 0 ? id : [],
+    );
+  const until = async (isReached: () => boolean): Promise<void> => {
+    for (let round = 0; round < 10 && !isReached(); round++) await sleep(2_000);
+  };
+  const tryBackup = (volume: ReturnType<typeof anyVolume>): Promise<unknown> =>
+    call('volume.backup', { ...volume, target: TARGET.id }).catch(() => {});
+  const backUpSome = async (): Promise<void> => {
+    await tryBackup(managed(Array.from(ledger.store?.all('managedVolume') ?? [], ({ id }) => id)));
+    await until(() => backedUp().length > 0);
+  };
+  const accept = async (volume: ReturnType<typeof anyVolume>): Promise<void> => {
+    const caller = dice.chance(150) ? VIEWER : anyCaller();
+    if (caller !== VIEWER) ledger.accepted.add(volume.name);
+    await call('volume.accept', volume, caller);
+    if (caller === VIEWER) violation('data: a viewer may accept a loss');
+    else if (caller !== undefined) ledger.count('check.deployerAccepts');
+  };
+  let isClusterLost = false;
   return {
+    wipe: async () => {
+      if (copied().length + backedUp().length === 0) await backUpSome();
+      const id = dice.pick([...copied(), ...backedUp()]) ?? '';
+      const volume = managed([id]);
+      const host = machines().workers.find(({ nodeId }) => nodeId === volume.node);
+      const data = host?.engine.volumes.get(volume.name);
+      const open = ledger.store && openOperationOf(ledger.store, id);
+      // A switch is judged by comparing the contents at both ends.
+      if (!host || !data?.isLocal || (open && holdsTasks(open))) return;
+      if (data.wipe === undefined) {
+        const kind = dice.oneOf('emptied', 'recreated');
+        ledger.world.note(`operator: ${volume.name} on ${host.name} is ${kind}`);
+        host.engine.wipeVolume(volume.name, kind);
+        for (const check of ledger.checks) check.wiped?.(host, volume.name);
+      }
+      await sleep(6_000);
+      if (dice.chance(700)) await tryBackup(volume);
+      await until(() => ledger.store?.get('managedVolume', id)?.content?.loss !== undefined);
+      await sleep(6_000);
+      const answer = dice.oneOf('accept', 'restore', 'failover', 'none');
+      if (answer === 'accept') await accept(volume);
+      else if (answer === 'restore') await call('volume.restore', volume, anyCaller());
+      else if (answer === 'failover') await relocate('volume.failover', volume);
+    },
+    // Once in a run. The saved state may be old, and the new machines may have the former ones' names.
+    loseCluster: async () => {
+      await backUpSome();
+      const { state, clock } = machines().leader() ?? {};
+      if (isClusterLost || !state || !clock || state.store.count('volumeBackup') === 0) return;
+      isClusterLost = true;
+      const [saved, backup] = [state.store.contents(), { at: Math.floor(clock.nowMs()), snapshot: 'state' }];
+      await sleep(dice.oneOf(1, 10_000));
+      await machines()
+        .recoverFromBackup(saved, { source: TARGET, target: TARGET.id, backup, images: [], notes: [] })
+        .catch((error: unknown) => violation(`recovery: ${String(error)}`));
+      const { workers, managers } = ledger.world.draws;
+      for (let i = 1; i <= workers; i++) {
+        await sleep(3_000);
+        await until(() => machines().leader() !== null);
+        await machines()
+          .addWorker(`${dice.oneOf('w', 'n')}${i}`)
+          .catch(() => {});
+      }
+      if (managers > 1)
+        await machines()
+          .addManager()
+          .catch(() => {});
+    },
     backUp: () => call('volume.backup', { ...anyVolume(), target: TARGET.id }, anyCaller()),
     verify: () => call('volume.verify', managed(backedUp()), anyCaller()),
     restore: () => {
@@ -66,12 +147,7 @@ export function dataActions({ ledger, machines, call, anyCaller }: Means): DataA
     },
     // Its daemon stays away for a while, and its unfenced tasks write on.
     loseOwner: async () => {
-      const copied = (): string[] =>
-        [...(ledger.store?.all('managedVolume') ?? [])].flatMap(({ id, copies }) =>
-          copies.length > 0 ? id : [],
-        );
-      for (let round = 0; round < 10 && copied().length + backedUp().length === 0; round++)
-        await sleep(2_000);
+      await until(() => copied().length + backedUp().length > 0);
       const volume = managed(copied().length > 0 ? copied() : backedUp());
       const host = machines().workers.find(({ nodeId }) => nodeId === volume.node);
       if (host === undefined || host.isKeptOff) return;

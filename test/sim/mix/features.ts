@@ -101,6 +101,10 @@ const dataThemes: typeof themes = [
   ['backup', 'backUp', 'restore', 'removeNode', 'abandon', 'pruneVolume', 'removeVolume'],
   ['copies', 'loseOwner', 'move', 'rejoin'],
   ['copies', 'identity', 'loseOwner', 'backUp', 'restore', 'removeNode'],
+  ['backup', 'wipe', 'move', 'rollback', 'evacuate'],
+  ['copies', 'wipe', 'move', 'rollback', 'drain'],
+  ['backup', 'copies', 'wipe', 'loseCluster'],
+  ['backup', 'slotVolume', 'loseCluster', 'rollback', 'drain'],
 ];
 const dataFeatures: readonly string[] = [...Object.keys(dataSettings), ...dataActionNames, 'evacuate', 'pin'];
 

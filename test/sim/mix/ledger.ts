@@ -44,6 +44,8 @@ export interface PromiseCheck {
   started?(run: Run): void;
   stopping?(run: Run): void;
   removed?(machine: Machine, volume: string): void;
+  /** It was emptied, or deleted and created again, behind the cluster's back. */
+  wiped?(machine: Machine, volume: string): void;
   settingAside?(machine: Machine, volume: string): void;
 }
 
@@ -71,6 +73,10 @@ export class Ledger {
   readonly records = new Map<string, TaskRecord>();
   /** The volumes that the operator has given up. */
   readonly abandoned = new Set<string>();
+  /** The volumes for which the operator has called `volume accept`. */
+  readonly accepted = new Set<string>();
+  /** Backups that a saved state names, and that retention had deleted before the cluster came back from it. */
+  readonly expiredBackups = new Set<string>();
   /** The newest committed state. */
   store: Store | null = null;
   /** A forced new cluster lost entries. Most promises do not cover what the managers never heard of. */

@@ -15,7 +15,10 @@ import { stalePins } from './promises/rejoined.ts';
 import { unsettled } from './promises/settled.ts';
 import { stops } from './promises/stops.ts';
 import { VolumeSteps } from '../world/volume-steps.ts';
-import { keptData, unfinishedData } from './promises/data.ts';
+import { backupContent, keptData, unfinishedData } from './promises/data.ts';
+import { goodCopies } from './promises/good-copies.ts';
+import { recoveredData } from './promises/recovered-data.ts';
+import type { StoreContents } from '../../../src/manager/state/store.ts';
 
 /** The events under faults, unless a run says otherwise. */
 export const MIX_EVENTS = 4_000;
@@ -29,14 +32,31 @@ export class Mix {
   constructor(world: MixWorld, machines: () => Machines) {
     this.ledger = new Ledger(world);
     this.#steps = new VolumeSteps(world);
+    this.#beginChecks();
+    this.operator = new Operator(this.ledger, machines);
+    this.#machines = machines;
+  }
+
+  /** No machine is left that knows more than the saved state, so every promise holds again. */
+  recovered(saved: StoreContents): void {
+    const { ledger } = this;
+    ledger.hasLostEntries = false;
+    for (const record of ledger.records.values()) Object.assign(record, { wasLost: true, isGivenUp: true });
+    for (const backup of saved.tables.volumeBackup)
+      if (backupContent(this.#steps, backup) === undefined) ledger.expiredBackups.add(backup.id);
+    this.#beginChecks();
+    ledger.checks.push(recoveredData(ledger, saved));
+  }
+
+  #beginChecks(): void {
+    this.ledger.checks.length = 0;
     this.ledger.checks.push(
       keptData(this.ledger, this.#steps),
+      goodCopies(this.ledger, this.#steps),
       ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts, sharedImages].map(
         (check) => check(this.ledger),
       ),
     );
-    this.operator = new Operator(this.ledger, machines);
-    this.#machines = machines;
   }
 
   get hooks(): Pick<World, 'observe' | 'repositories' | 'volumeSteps'> {

@@ -47,6 +47,13 @@ export interface Volume {
   readonly writers: Set<string>;
   /** The cluster has switched away from this data, or not yet to it. */
   isOutdated?: boolean;
+  /** What its contents descend from, also through snapshots. */
+  wipe?: Wipe | undefined;
+}
+
+/** One loss of a volume's contents. */
+export interface Wipe {
+  readonly kind: 'emptied' | 'recreated';
 }
 
 export const ANONYMOUS_PATH = '/anonymous';
@@ -123,6 +130,18 @@ export class Engine {
   pruneVolume(): void {
     const [name = '', volume] = this.#dice.pick([...this.volumes]) ?? [];
     if (volume?.isLocal === true) this.#deleteVolume(name);
+  }
+
+  /** Loses a volume's contents behind the cluster's back. To delete it, a person first kills what runs on it. */
+  wipeVolume(name: string, kind: Wipe['kind']): void {
+    const volume = this.volumes.get(name);
+    if (volume === undefined) return;
+    volume.writers.clear();
+    volume.wipe = { kind };
+    if (kind === 'emptied') return;
+    this.volumes.set(name, { ...volume });
+    for (const container of this.running())
+      if (namedVolumes(container).some(({ source }) => source === name)) this.kill(container.taskId);
   }
 
   /** Serves `volume.remove`. */

@@ -1,13 +1,16 @@
 /** The steps of volume operations on the volumes of simulated engines. They take time, and fail as the engine does. */
 import { SwarmdError } from '../../../src/base/errors.ts';
-import type { StepRequest } from '../../../src/model/volumes/steps.ts';
+import type { Captured, StepRequest } from '../../../src/model/volumes/steps.ts';
 import { type StepRunner, volumesOf } from '../../../src/worker/volumes/step-server.ts';
 import { FakeDisk, FakeVolumeNodes } from '../../support/fakes/volume-nodes.ts';
 import type { Machine, World } from './manager-host.ts';
-import { namedVolumes } from './runtime.ts';
+import { namedVolumes, type Volume, type Wipe } from './runtime.ts';
 import type { Process } from './virtual-time.ts';
 
 type Content = readonly string[];
+
+/** The wipe that a snapshot's content descends from. */
+export const wipeOf = new WeakMap<Content, Wipe | undefined>();
 
 /** Presents an engine's volumes to the fake steps. It stores only what was set aside. */
 class EngineVolumes extends Map<string, Content> {
@@ -15,7 +18,10 @@ class EngineVolumes extends Map<string, Content> {
 
   override get(name: string): Content | undefined {
     const volume = this.machine.engine.volumes.get(name);
-    return volume?.isLocal === true ? [...volume.writers] : undefined;
+    if (volume?.isLocal !== true) return undefined;
+    const content = [...volume.writers];
+    wipeOf.set(content, volume.wipe);
+    return content;
   }
 
   override has(name: string): boolean {
@@ -24,7 +30,12 @@ class EngineVolumes extends Map<string, Content> {
 
   override set(name: string, content: Content): this {
     if (name.includes('.kept-')) return super.set(name, content);
-    this.machine.engine.volumes.set(name, { isLocal: true, writers: new Set(content), isOutdated: true });
+    this.machine.engine.volumes.set(name, {
+      isLocal: true,
+      writers: new Set(content),
+      isOutdated: true,
+      wipe: wipeOf.get(content),
+    });
     return this;
   }
 
@@ -36,6 +47,18 @@ class EngineVolumes extends Map<string, Content> {
 
 class EngineDisk extends FakeDisk<Content> {
   override readonly volumes = new EngineVolumes();
+  readonly #births = new Map<Volume | undefined, number>();
+
+  isEmpty(name: string): boolean {
+    return this.volumes.get(name)?.length === 0;
+  }
+
+  /** What a capture finds of the volume's directory. */
+  describe(name: string): Partial<Captured> {
+    const { engine, engineId } = this.volumes.machine;
+    const createdAt = `${engineId} ${this.#births.getOrInsert(engine.volumes.get(name), this.#births.size)}`;
+    return { createdAt, ...(this.isEmpty(name) && { sizeBytes: 0 }) };
+  }
 }
 
 /** Whether a container runs on the volume, and may write it. */
@@ -78,12 +101,18 @@ export class VolumeSteps extends FakeVolumeNodes<Content> {
     };
     return async (request, signal, onProgress) => {
       await pause(request, signal);
-      const result = await run(request, signal, onProgress);
+      let result = await run(request, signal, onProgress);
       const names = volumesOf(request).map(({ name }) => name);
+      if (result !== null && 'captured' in result)
+        result = {
+          ...result,
+          captured: result.captured.map((one, i) => ({ ...one, ...disk.describe(names[i] ?? '') })),
+        };
       note(`engine: ${request.step} ${names.join()} on ${machine.name}`);
-      // Whatever was captured beside a writer is out of date at once.
+      // Whatever was captured beside a writer is out of date at once. An emptied volume stays so until a task starts.
       for (const name of names)
-        if (isWritten(machine, name)) engine.volumes.get(name)?.writers.add(`write ${time.events}`);
+        if (isWritten(machine, name) && !disk.isEmpty(name))
+          engine.volumes.get(name)?.writers.add(`write ${time.events}`);
       await pause(request, signal);
       return result;
     };

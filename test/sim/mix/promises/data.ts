@@ -11,7 +11,7 @@ import { drainMoves } from '../../../../src/manager/planning/volumes/drain.ts';
 import { holdObstacle } from '../../../../src/manager/planning/volumes/hold.ts';
 import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
-import { hasEnded, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
+import { hasEnded, type VolumeBackup, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import type { Machine } from '../../world/manager-host.ts';
 import { namedVolumes } from '../../world/runtime.ts';
 import { isWritten, type VolumeSteps } from '../../world/volume-steps.ts';
@@ -29,6 +29,27 @@ export function endedOperations(changes: readonly Change[]): VolumeOperation[] {
   );
 }
 
+/** Counts the rollbacks and drains that these changes begin. */
+export function countMeetings(ledger: Ledger, changes: readonly Change[], occasion: string): void {
+  for (const { table, before, after } of changes) {
+    if (table === 'node' && after?.spec.availability === 'drain' && before?.spec.availability !== 'drain')
+      ledger.count(`check.${occasion}.drain`);
+    if (
+      table === 'service' &&
+      after?.updateStatus?.state.startsWith('rollback') &&
+      after.specVersion !== before?.specVersion
+    )
+      ledger.count(`check.${occasion}.rollback`);
+  }
+}
+
+export function backupContent(
+  steps: VolumeSteps,
+  { path, snapshot }: VolumeBackup,
+): readonly string[] | undefined {
+  return steps.remotes.get(`${TARGET.url}/${path}`)?.get(snapshot);
+}
+
 export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
   const violation = (what: string): void => {
     if (!ledger.hasLostEntries) ledger.world.violation(`data: ${what}`);
@@ -37,8 +58,9 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
   const saved = new Map<string, readonly string[]>();
 
   function checkRecords(store: Store): void {
-    for (const { id, path, snapshot } of store.all('volumeBackup')) {
-      const content = steps.remotes.get(`${TARGET.url}/${path}`)?.get(snapshot);
+    for (const backup of store.all('volumeBackup')) {
+      const [{ id }, content] = [backup, backupContent(steps, backup)];
+      if (ledger.expiredBackups.has(id)) continue;
       if (content === undefined) violation(`backup ${id} is recorded, and not at its target`);
       else saved.set(id, content);
     }

@@ -3,6 +3,7 @@ import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
 import { endedOperations } from './data.ts';
+import type { Machine } from '../../world/manager-host.ts';
 
 /** In slot 0 (a global task, a job's first) the template is the node's id, which gives no affinity. A change of the affinity applies to existing tasks too. */
 function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
@@ -27,6 +28,10 @@ function mayLoseAnonymous({ abandoned }: Ledger, last: Run, next: Run, source: s
 export function neverEmpty(ledger: Ledger): PromiseCheck {
   /** The last writer of each slot's data. */
   const written = new Map<string, Run>();
+  const forget = (machine: Machine, volume: string): void => {
+    for (const [key, run] of written)
+      if (run.machine.engineId === machine.engineId && key.split(' ')[0] === volume) written.delete(key);
+  };
   return {
     // A restore or failover goes back in time. From then on, its data stands for the last writer's.
     committed(_store, changes) {
@@ -41,10 +46,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         }
       }
     },
-    removed(machine, volume) {
-      for (const [key, run] of written)
-        if (run.machine.engineId === machine.engineId && key.split(' ')[0] === volume) written.delete(key);
-    },
+    removed: forget,
+    wiped: forget,
     started(run) {
       for (const { source, target, readOnly } of namedVolumes(run.container)) {
         const volume = run.machine.engine.volumes.get(source);

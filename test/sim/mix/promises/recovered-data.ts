@@ -1,0 +1,57 @@
+/** In a cluster that came back from a backup, no task starts on an empty volume in place of one that has a backup. */
+import type { StoreContents } from '../../../../src/manager/state/store.ts';
+import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
+import type { ManagedVolume } from '../../../../src/model/volumes/objects.ts';
+import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
+import { describeRun, type Ledger, type PromiseCheck, type Run } from '../ledger.ts';
+import { countMeetings, endedOperations } from './data.ts';
+
+export function recoveredData(ledger: Ledger, { tables }: StoreContents): PromiseCheck {
+  /** Until a task has started on it. From then on, the other promises cover it. */
+  const awaited = new Set(
+    tables.managedVolume.filter(({ id, removed }) => {
+      const backups = tables.volumeBackup.filter(({ volumeId }) => volumeId === id);
+      return !removed && backups.length > 0 && backups.every(({ sizeBytes }) => sizeBytes > 0);
+    }),
+  );
+  const restored = new Set<string>();
+  ledger.count('check.bucket');
+
+  /** Replicas on other nodes have their own volumes of that name, and so has a global service on each further node. */
+  function isUser({ record: { task, specs } }: Run, { id, name, nodeId }: ManagedVolume): boolean {
+    if (specs[0].mode.kind.startsWith('global')) return !restored.has(id);
+    const own = localVolumes(task).find((one) => one.name === name);
+    return tables.volume.some((one) => one.id === own?.id && one.nodeId === nodeId);
+  }
+
+  const forget = (_machine: unknown, name: string): void => {
+    for (const volume of awaited) if (volume.name === name) awaited.delete(volume);
+  };
+  return {
+    outlastsLoss: true,
+    removed: forget,
+    wiped: forget,
+    committed(_store, changes) {
+      if (awaited.size > 0) countMeetings(ledger, changes, 'bucket');
+      for (const { kind, phase, volumes } of endedOperations(changes))
+        if (kind === 'restore' && phase === 'done') for (const { id } of volumes) restored.add(id);
+    },
+    started(run) {
+      for (const { source, target } of namedVolumes(run.container)) {
+        const data = run.machine.engine.volumes.get(source);
+        if (data?.isLocal !== true || ledger.abandoned.has(source)) continue;
+        for (const volume of awaited) {
+          if (volume.name !== source || (target !== ANONYMOUS_PATH && !isUser(run, volume))) continue;
+          if (data.writers.size === 0)
+            ledger.world.violation(
+              `recovery: ${describeRun(run)} starts on an empty ${source}, which has a backup`,
+            );
+          else if (restored.has(volume.id)) {
+            awaited.delete(volume);
+            ledger.count('check.bucket.started');
+          }
+        }
+      }
+    },
+  };
+}
