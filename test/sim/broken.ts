@@ -15,6 +15,9 @@ import { RaftCore } from '../../src/raft/core/node.ts';
 import { message } from '../../src/raft/core/types.ts';
 import { RaftNode } from '../../src/raft/node.ts';
 import type { Draws, FaultKind } from './draws.ts';
+import { Job } from '../../src/manager/controllers/volumes/job.ts';
+import { Store } from '../../src/manager/state/store.ts';
+import type { Captured } from '../../src/model/volumes/steps.ts';
 
 /** The search parameters for one defect. */
 export interface Hunt {
@@ -68,8 +71,15 @@ export const hunts = {
   'forget-removal': hunt('the dispatcher forgets tasks that are to stop', ['transfer'], 40, { workers: 2 }),
 } as const satisfies Record<string, Hunt>;
 
-export type BrokenVariant = keyof typeof hunts;
-export const brokenVariants = Object.keys(hunts) as readonly BrokenVariant[];
+/** Defects that only the mix finds, with the violation that each must cause. */
+export const mixDefects = {
+  'ignore-emptied': /^good copies: .* emptied/,
+  'ignore-recreated': /^good copies: .* recreated/,
+  'recover-without-data': /^recovery: .* starts on an empty/,
+} as const;
+
+export type BrokenVariant = keyof typeof hunts | keyof typeof mixDefects;
+export const brokenVariants = Object.keys({ ...hunts, ...mixDefects }) as readonly BrokenVariant[];
 
 /** Replaces a method of a class until the run ends. */
 function patch<T extends object, K extends keyof T & string>(
@@ -172,9 +182,32 @@ function breakCluster(broken: BrokenVariant | null): () => void {
           changed.call(this, kept);
         };
       });
+    case 'ignore-emptied':
+      return captureWith(({ sizeBytes, ...rest }) => ({ ...rest, sizeBytes: sizeBytes || 1 }));
+    case 'ignore-recreated':
+      return captureWith((one) => ({ ...one, createdAt: '' }));
+    case 'recover-without-data':
+      return patch(Store.prototype, 'contents', (contents) => {
+        return function (this: Store) {
+          const { tables, ...rest } = contents.call(this);
+          if (!tables.managedVolume.some((one) => one.awaitsRecovery)) return { ...rest, tables };
+          const managedVolume = tables.managedVolume.map(({ awaitsRecovery: _lost, ...one }) => one);
+          return { ...rest, tables: { ...tables, managedVolume, volume: [] } };
+        };
+      });
     default:
       return () => {};
   }
+}
+
+/** Has the leader misread what captures find. */
+function captureWith(change: (found: Captured) => Captured): () => void {
+  return patch(Job.prototype, 'step', (step) => {
+    return async function (this: Job, ...args: Parameters<typeof step>) {
+      const result = await step.apply(this, args);
+      return result && 'captured' in result ? { ...result, captured: result.captured.map(change) } : result;
+    } as typeof step;
+  });
 }
 
 /** A leader that counts replicas for entries of earlier terms too: figure 8 of the Raft paper. */

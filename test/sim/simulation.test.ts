@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemRandom } from '../../src/base/random.ts';
-import { brokenVariants, hunts } from './broken.ts';
+import { hunts } from './broken.ts';
 import { describeFailure } from './report.ts';
 import { freshSeed, simulate } from './simulation.ts';
 
@@ -33,7 +33,7 @@ test('a seed repeats its run exactly', async () => {
   assert.notEqual(other.trail, one.trail);
 });
 
-for (const broken of brokenVariants) {
+for (const broken of Object.keys(hunts) as (keyof typeof hunts)[]) {
   const { defect, draws, events, seedsMax } = hunts[broken];
   test(`a cluster is caught in which ${defect} (${broken})`, async (t) => {
     for (let seed = 1; seed <= seedsMax; seed++) {

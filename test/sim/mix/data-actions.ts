@@ -95,11 +95,12 @@ export function dataActions({ ledger, machines, call, anyCaller }: Means): DataA
         host.engine.wipeVolume(volume.name, kind);
         for (const check of ledger.checks) check.wiped?.(host, volume.name);
       }
-      await sleep(6_000);
-      if (dice.chance(700)) await tryBackup(volume);
+      await sleep(dice.oneOf(500, 6_000));
+      if (dice.chance(850)) await tryBackup(volume);
       await until(() => ledger.store?.get('managedVolume', id)?.content?.loss !== undefined);
-      await sleep(6_000);
-      const answer = dice.oneOf('accept', 'restore', 'failover', 'none');
+      await sleep(dice.oneOf(500, 6_000));
+      const fitting = copied().includes(id) ? 'failover' : 'restore';
+      const answer = dice.oneOf('accept', 'accept', fitting, fitting, 'restore', 'failover', 'none');
       if (answer === 'accept') await accept(volume);
       else if (answer === 'restore') await call('volume.restore', volume, anyCaller());
       else if (answer === 'failover') await relocate('volume.failover', volume);

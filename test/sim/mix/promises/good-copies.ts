@@ -36,6 +36,11 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     const { backup, copies } = policyOf(store, volume) ?? {};
     if (!backup && !copies && JSON.stringify(before.content) !== JSON.stringify(content))
       return 'unprotected';
+    // A person has removed the nodes of its last copies, or their policy.
+    const areGivenUp =
+      before.copies.length > 0 &&
+      (!copies || before.copies.every(({ nodeId }) => !store.get('node', nodeId)));
+    if (areGivenUp && savedOf(store, volume).length === 0) return 'nothingLeft';
     return endedOperations(changes).find(
       ({ kind, phase, volumes }) =>
         phase === 'done' &&
