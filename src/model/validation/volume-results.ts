@@ -6,6 +6,7 @@ const size = z.number().min(0);
 const snapshot = z.string().regex(/^\w[\w-]{0,63}$/);
 const texts = z.array(z.string());
 const kept = z.object({ keptAs: texts });
+const placed = z.object({ id: z.string(), at: size, createdAt: z.string().max(64) });
 const progress = z.object({ activity: z.string(), doneBytes: size, totalBytes: size.nullable() });
 
 const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
@@ -26,7 +27,10 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
   upload: z.object({ snapshot }),
   pull: z.null(),
   stage: z.null(),
-  activate: z.union([kept, z.object({ refusal: z.string() })]),
+  activate: z.union([
+    kept.extend({ placed: z.array(placed).exactOptional() }),
+    z.object({ refusal: z.string() }),
+  ]),
   setAside: kept,
   discard: z.null(),
   forget: z.null(),

@@ -118,7 +118,7 @@ export interface ManagedVolume {
   readonly displacedTasks?: readonly string[];
   /** Its data was deleted or given up. Later data of that name is another volume, which cannot displace its backups. */
   readonly removed?: true;
-  /** What its last capture found. `createdAt` is its directory's, or '' after swarmd has replaced that. */
+  /** What its last capture found. `createdAt` is its directory's, or '' if that is unknown. */
   readonly content?: {
     readonly createdAt: string;
     readonly hasData: boolean;

@@ -46,6 +46,13 @@ export interface Captured {
   readonly labels: Labels;
 }
 
+/** A volume whose data was put in place, so that its next capture can tell whether it is still that data. */
+export interface Placed extends Pick<Captured, 'createdAt'> {
+  readonly id: string;
+  /** By the node's clock. Its files were born earlier. */
+  readonly at: number;
+}
+
 type Step<Params, Result = null> = { readonly params: Readonly<Params>; readonly result: Result };
 
 export interface Steps {
@@ -78,7 +85,7 @@ export interface Steps {
    */
   activate: Step<
     { items: readonly { volume: VolumeRef; snapshot: string }[] },
-    { keptAs: readonly string[] } | { refusal: string }
+    { keptAs: readonly string[]; placed?: readonly Placed[] } | { refusal: string }
   >;
   /** On a node that does not own the volume: keeps its data under another name. It fails while something runs on it. */
   setAside: Step<{ volume: VolumeRef }, { keptAs: readonly string[] }>;

@@ -9,9 +9,9 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import { syncDirectory } from '../../base/durable-files.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import type { StepHandlers, Steps, VolumeRef } from '../../model/volumes/steps.ts';
+import type { Placed, StepHandlers, Steps, VolumeRef } from '../../model/volumes/steps.ts';
 import type { BackupHooks } from '../tasks/hooks.ts';
-import { Capture } from './capture/capture.ts';
+import { birthTime, Capture } from './capture/capture.ts';
 import { Pauses } from './capture/pause.ts';
 import { removeTree, requireRoom, roomBytes, syncFileSystem, usedBytes, withinRoom } from './disk.ts';
 import { Ledger } from './ledger.ts';
@@ -155,6 +155,12 @@ export class NodeVolumes {
     }
   }
 
+  async #placed({ id, name, runtime }: VolumeRef, signal: AbortSignal): Promise<Placed> {
+    const directory = (await this.#storeOf(runtime).find(name, signal))?.directory;
+    const createdAt = directory ? await birthTime(directory, signal) : '';
+    return { id, createdAt, at: this.#dependencies.clock.nowMs() };
+  }
+
   #handlers(): StepHandlers {
     const { root, clock, onChange } = this.#dependencies;
     const restic = this.#restic;
@@ -192,7 +198,11 @@ export class NodeVolumes {
         const result = await this.#switch.activate(staged, signal);
         if ('keptAs' in result) for (const { volume } of items) await this.#unstage(volume);
         await onChange();
-        return result;
+        if ('refusal' in result) return result;
+        return {
+          ...result,
+          placed: await Promise.all(items.map(({ volume }) => this.#placed(volume, signal))),
+        };
       },
       setAside: async ({ volume }, signal) => {
         const keptAs = await this.#switch.setAside(volume, signal);

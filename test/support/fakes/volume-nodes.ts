@@ -151,7 +151,12 @@ export class FakeVolumeNodes<T = string> {
           disk.volumes.set(volume.name, found(disk.staged.get(volume.id), 'staged data').content);
           disk.staged.delete(volume.id);
         }
-        return { keptAs: items.flatMap(({ volume }) => disk.activated.get(volume.id)?.keptAs ?? []) };
+        const placed = items.map(({ volume: { id, epoch } }) => ({
+          id,
+          at: disk.files.newestAt,
+          createdAt: `${disk.createdAt} ${epoch}`,
+        }));
+        return { placed, keptAs: items.flatMap(({ volume }) => disk.activated.get(volume.id)?.keptAs ?? []) };
       },
       setAside: async ({ volume }) => {
         requireUnused(volume);

@@ -10,7 +10,7 @@ import {
   type VolumeOperation,
 } from '../../../model/volumes/objects.ts';
 import type { CapturePolicy } from '../../../model/volumes/policy.ts';
-import type { CaptureItem, RemoteRepository, Steps } from '../../../model/volumes/steps.ts';
+import type { CaptureItem, Placed, RemoteRepository, Steps } from '../../../model/volumes/steps.ts';
 import { repositoryOf } from '../../../model/volumes/target.ts';
 import {
   holdObstacle,
@@ -83,10 +83,10 @@ export class Run extends Job {
     await this.write(() => this.volumes.flatMap((volume) => changeVolume(volume, of(volume))));
   }
 
-  async succeed(): Promise<void> {
+  async succeed(placed?: readonly Placed[]): Promise<void> {
     await this.write(() => {
       this.requireDestination();
-      return planSuccess(this.view, this.operation, this.dependencies.nowMs());
+      return planSuccess(this.view, this.operation, this.dependencies.nowMs(), placed);
     });
   }
 

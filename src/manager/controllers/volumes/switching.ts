@@ -177,7 +177,7 @@ async function activate(run: Run, taken: readonly Taken[]): Promise<void> {
       (name) => `the data that this replaced is kept as volume ${name} on node ${hostname}`,
     ),
   );
-  await run.succeed();
+  await run.succeed(result.placed);
 }
 
 /** Without the node's answer, nobody knows which data the tasks would start on. */

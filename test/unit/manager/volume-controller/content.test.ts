@@ -54,6 +54,16 @@ for (const kind of ['restore', 'failover'] as const)
     });
   }
 
+test('a volume that is created again just after a restore displaces nothing', async () => {
+  const rig = await VolumeRig.start(POLICIES.restore);
+  await rig.pass(90_000, 10_000);
+  assert.equal((await rig.run({ kind: 'restore', name })).error, '');
+  rig.nodes.disk(N1).createdAt = '2';
+  rig.write('fresh');
+  await rig.pass(300_000, 10_000);
+  assert.deepEqual([saved(rig), reasons(rig)], ['one', ['Recreated']]);
+});
+
 test('a volume that never had data is backed up', async () => {
   const rig = await VolumeRig.start({ backup: { to: 'offsite' } });
   rig.write('');

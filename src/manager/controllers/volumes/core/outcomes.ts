@@ -28,6 +28,7 @@ import {
 import { nodeLoss } from '../../../state/join-order.ts';
 import { confirmed } from '../../../state/volume-doubts.ts';
 import { compact } from '../../../../base/compact.ts';
+import type { Placed } from '../../../../model/volumes/steps.ts';
 
 const NOTES_MAX = 32;
 
@@ -154,7 +155,12 @@ function atEpoch(volume: ManagedVolume, epoch: number): ManagedVolume {
   };
 }
 
-export function planSuccess(view: StateView, operation: VolumeOperation, nowMs: number): Action[] {
+export function planSuccess(
+  view: StateView,
+  operation: VolumeOperation,
+  nowMs: number,
+  placed: readonly Placed[] = [],
+): Action[] {
   const done = ended(operation, '', nowMs);
   if (operation.epoch === undefined) {
     const cleared = volumesOf(view, operation).flatMap((volume) => {
@@ -165,7 +171,7 @@ export function planSuccess(view: StateView, operation: VolumeOperation, nowMs: 
   }
   const switched = switchOwner(view, operation).map((action) =>
     action.kind === 'update' && action.table === 'managedVolume'
-      ? { ...action, object: settled(view, operation, action.object, nowMs) }
+      ? { ...action, object: settled(view, operation, action.object, nowMs, placed) }
       : action,
   );
   const [first] = volumesOf(view, operation);
@@ -196,7 +202,9 @@ function settled(
   operation: VolumeOperation,
   after: ManagedVolume,
   nowMs: number,
+  placed: readonly Placed[],
 ): ManagedVolume {
+  const { createdAt = '', at = nowMs } = placed.find(({ id }) => id === after.id) ?? {};
   const before = view.get('managedVolume', after.id) ?? after;
   const { removed: _back, awaitsRecovery: _recovered, ...volume } = after;
   const { move: _move, restore: _restore, failover: _failover, copy: _copy, ...failures } = after.failures;
@@ -222,10 +230,9 @@ function settled(
     ...(isChosen ? confirmed(volume) : volume),
     copies,
     content: {
-      createdAt: '',
+      createdAt,
       hasData: source ? source.sizeBytes > 0 : before.content?.hasData === true,
-      // Its files were born before now. A node whose clock is ahead only keeps one backup more.
-      files: { count: 0, newestAt: nowMs },
+      files: { count: 0, newestAt: at },
     },
     failures,
     displacedTasks: displacedTasks(view, [before, after]),
