@@ -142,7 +142,7 @@ export class Ledger {
       const { kind, cause, volumes, fromNode, toNode, phase, error } = after;
       const way = [fromNode, toNode].map((one) => this.machineOf(one)?.name).join(' to ');
       this.world.note(
-        `operation ${kind} (${cause}) of ${volumes.map(({ name }) => name).join()}, ${way}: ${phase} ${error}`,
+        `operation ${kind} (${cause}) of ${volumes.map(({ name }) => name).join()}, ${way}: ${phase} ${error || after.notes.join('; ')}`,
       );
     } else if (table === 'service' && after !== null && after.specVersion !== before?.specVersion) {
       for (const { specs } of this.records.values())

@@ -1,6 +1,7 @@
 /** Fixed seeds of the mix keep every promise, and put each one to the test. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { mixDefects } from '../broken.ts';
 import { describeFailure } from '../report.ts';
 import { simulate } from '../simulation.ts';
 import { MIX_EVENTS } from './mix.ts';
@@ -11,7 +12,7 @@ const SEEDS = [
   239, 244, 269, 317, 340, 349, 368, 371, 416, 432, 441, 443, 471, 489,
 ];
 /** These operate on volumes. */
-const DATA_SEEDS = [62, 70, 74, 162, 166, 182, 214, 314, 358, 374, 13018];
+const DATA_SEEDS = [22, 62, 70, 74, 82, 162, 166, 182, 214, 314, 358, 374, 446, 466, 13018];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',
@@ -51,6 +52,17 @@ const OCCASIONS = [
   'failover.policy',
   'holdFailed',
   'setAside',
+  'wipe.emptied',
+  'wipe.recreated',
+  'wipe.accept',
+  'wipe.restore',
+  'wipe.failover',
+  'wipe.drain',
+  'wipe.rollback',
+  'restore.recovery',
+  'bucket.started',
+  'bucket.drain',
+  'bucket.rollback',
 ];
 const options = { mix: true, events: MIX_EVENTS };
 
@@ -68,6 +80,15 @@ test('the promises hold in mixes of settings, actions and faults', async (t) => 
       `no seed has check.${name}; find one with: npm run sim -- --mix --from 1 --seeds 100 --verbose`,
     );
 });
+
+for (const broken of Object.keys(mixDefects) as (keyof typeof mixDefects)[])
+  test(`the mix catches the defect ${broken}`, async () => {
+    for (const seed of DATA_SEEDS) {
+      const { problems } = await simulate({ seed, broken, ...options });
+      if (problems.some((one) => mixDefects[broken].test(one))) return;
+    }
+    assert.fail('no seed finds it');
+  });
 
 test('a seed repeats its mix exactly', async () => {
   const run = () => simulate({ seed: 1, mix: true, events: 2_000 });

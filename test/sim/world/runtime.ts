@@ -8,7 +8,7 @@ import { requireExistingVolumes } from '../../../src/worker/runtime/existing-vol
 import type { PodPlace, Runtime, RuntimeTaskState, TaskSetup } from '../../../src/worker/types.ts';
 import { type FakeCall, FakeRuntime } from '../../support/fakes/runtime.ts';
 import type { Dice } from '../draws.ts';
-import { driftingClock, Process, type VirtualTime } from './virtual-time.ts';
+import { driftingClock, EPOCH_MS, Process, type VirtualTime } from './virtual-time.ts';
 
 /** An engine's current faults. */
 export interface EngineState {
@@ -54,6 +54,7 @@ export interface Volume {
 /** One loss of a volume's contents. */
 export interface Wipe {
   readonly kind: 'emptied' | 'recreated';
+  readonly at: number;
 }
 
 export const ANONYMOUS_PATH = '/anonymous';
@@ -137,7 +138,7 @@ export class Engine {
     const volume = this.volumes.get(name);
     if (volume === undefined) return;
     volume.writers.clear();
-    volume.wipe = { kind };
+    volume.wipe = { kind, at: EPOCH_MS + this.#time.nowMs };
     if (kind === 'emptied') return;
     this.volumes.set(name, { ...volume });
     for (const container of this.running())

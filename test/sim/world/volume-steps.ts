@@ -5,7 +5,7 @@ import { type StepRunner, volumesOf } from '../../../src/worker/volumes/step-ser
 import { FakeDisk, FakeVolumeNodes } from '../../support/fakes/volume-nodes.ts';
 import type { Machine, World } from './manager-host.ts';
 import { namedVolumes, type Volume, type Wipe } from './runtime.ts';
-import type { Process } from './virtual-time.ts';
+import { EPOCH_MS, type Process } from './virtual-time.ts';
 
 type Content = readonly string[];
 
@@ -54,10 +54,12 @@ class EngineDisk extends FakeDisk<Content> {
   }
 
   /** What a capture finds of the volume's directory. */
-  describe(name: string): Partial<Captured> {
+  describe(name: string): Partial<Captured> & Pick<Captured, 'createdAt'> {
     const { engine, engineId } = this.volumes.machine;
     const createdAt = `${engineId} ${this.#births.getOrInsert(engine.volumes.get(name), this.#births.size)}`;
-    return { createdAt, ...(this.isEmpty(name) && { sizeBytes: 0 }) };
+    const bornAt = engine.volumes.get(name)?.wipe?.at ?? 1;
+    const files = { count: 100, oldestAt: bornAt, newestAt: bornAt };
+    return { createdAt, files, ...(this.isEmpty(name) && { sizeBytes: 0 }) };
   }
 }
 
@@ -108,6 +110,15 @@ export class VolumeSteps extends FakeVolumeNodes<Content> {
           ...result,
           captured: result.captured.map((one, i) => ({ ...one, ...disk.describe(names[i] ?? '') })),
         };
+      if (request.step === 'activate' && result !== null && 'keptAs' in result) {
+        const at = EPOCH_MS + time.nowMs;
+        const placed = request.params.items.map(({ volume: { id, name } }) => ({
+          id,
+          at,
+          createdAt: disk.describe(name).createdAt,
+        }));
+        result = { ...result, placed };
+      }
       note(`engine: ${request.step} ${names.join()} on ${machine.name}`);
       // Whatever was captured beside a writer is out of date at once. An emptied volume stays so until a task starts.
       for (const name of names)

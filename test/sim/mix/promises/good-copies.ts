@@ -10,13 +10,21 @@ import { backupContent, countMeetings, endedOperations } from './data.ts';
 
 export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
   /** The losses that nobody has answered, by the ids of their volumes. */
-  const open = new Map<string, Wipe>();
+  const open = new Map<string, { wipe: Wipe; hadBackup: boolean; hadLastingFiles: boolean }>();
+  const { violation } = ledger.world;
 
-  const savedOf = (store: Store, { id, copies }: ManagedVolume): (readonly string[])[] =>
-    [
-      ...backupsOf(store, id).map((backup) => backupContent(steps, backup)),
-      ...copies.map(({ nodeId, snapshot }) => steps.disk(nodeId).repositories.get(id)?.get(snapshot)),
-    ].filter((content) => content !== undefined);
+  const backupsIn = (store: Store, { id }: ManagedVolume): (readonly string[])[] =>
+    backupsOf(store, id)
+      .map((backup) => backupContent(steps, backup))
+      .filter((one) => one !== undefined);
+  const copiesIn = ({ id, copies }: ManagedVolume): (readonly string[])[] =>
+    copies
+      .map(({ nodeId, snapshot }) => steps.disk(nodeId).repositories.get(id)?.get(snapshot))
+      .filter((one) => one !== undefined);
+  const savedOf = (store: Store, volume: ManagedVolume): (readonly string[])[] => [
+    ...backupsIn(store, volume),
+    ...copiesIn(volume),
+  ];
 
   /** It covers all volumes that are used together. */
   const isAcceptance = ({ table, before, after }: Change, id: string): boolean =>
@@ -54,13 +62,17 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
       const { store } = ledger;
       const [volume, wipe] = [store && managedVolume(store, name, nodeId), engine.volumes.get(name)?.wipe];
       if (!store || !volume || !wipe || !savedOf(store, volume).some(({ length }) => length > 0)) return;
-      open.set(volume.id, wipe);
+      open.set(volume.id, {
+        wipe,
+        hadBackup: backupsIn(store, volume).length > 0,
+        hadLastingFiles: volume.content?.files?.haveLasted === true && !volume.isRewritten,
+      });
       ledger.count(`check.wipe.${wipe.kind}`);
       if (ledger.hasLostEntries) ledger.count('check.wipe.afterRecovery');
     },
     committed(store, changes) {
       if (open.size > 0) countMeetings(ledger, changes, 'wipe');
-      for (const [id, wipe] of open) {
+      for (const [id, { wipe, hadBackup, hadLastingFiles }] of open) {
         const volume = store.get('managedVolume', id);
         const answer = volume ? answerTo(store, changes, volume) : 'removed';
         if (volume === undefined || answer !== undefined) {
@@ -68,12 +80,17 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
           open.delete(id);
           continue;
         }
-        const bad = savedOf(store, volume).find((content) => wipeOf.get(content) === wipe);
-        if (bad === undefined) continue;
-        open.delete(id);
-        // New files in the same directory cannot be told from ordinary writes.
-        if (wipe.kind === 'emptied' && bad.length > 0) ledger.count('check.wipe.refilled');
-        else ledger.world.violation(`good copies: ${volume.name} was ${wipe.kind}, and is saved unaccepted`);
+        const isBad = (content: readonly string[]): boolean => wipeOf.get(content) === wipe;
+        const bad = savedOf(store, volume).filter(isBad);
+        if (bad.length === 0) continue;
+        if (wipe.kind === 'recreated' || bad.some(({ length }) => length === 0))
+          violation(`good copies: ${volume.name} was ${wipe.kind}, and is saved unaccepted`);
+        // New files in the same directory may be a program's ordinary work, so backups go on.
+        ledger.count('check.wipe.refilled');
+        if (hadBackup && backupsIn(store, volume).every(isBad))
+          violation(`good copies: ${volume.name} was refilled, and has no earlier backup left`);
+        if (hadLastingFiles && copiesIn(volume).some(isBad))
+          violation(`good copies: ${volume.name} was refilled, and is copied unaccepted`);
       }
     },
   };
