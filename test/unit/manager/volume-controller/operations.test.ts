@@ -301,6 +301,24 @@ test('a restore does not silently discard a newer copy of a lost volume', async 
   assert.equal(rig.refusal({ kind: 'restore', name, backupId: rig.backups()[0]?.id }), '');
 });
 
+test('a failover tells of anonymous volumes that the lost node never reported', async () => {
+  const rig = await VolumeRig.start(COPIES, [name]);
+  await rig.pass(60_000);
+  const [service, task] = [rig.cluster.service(), current(rig.cluster)];
+  const object = { ...service, spec: { ...service.spec, labels: { [PROJECT_LABEL]: 'true' } } };
+  const status = {
+    ...task.status,
+    container: { ...task.status.container, hasLastingVolumes: true },
+  } as typeof task.status;
+  rig.cluster.apply([
+    { kind: 'update', table: 'service', object, expect: service.meta.version },
+    { kind: 'update', table: 'task', object: { ...task, status }, expect: task.meta.version },
+  ]);
+  rig.setState(N1, 'down');
+  assert.match(rig.refusal({ kind: 'failover', name, cause: 'policy' }), /anonymous.*volume failover data/);
+  assert.match((await rig.run({ kind: 'failover', name })).notes.join(), /anonymous.*start empty/);
+});
+
 test('a failover needs copies of one capture and of the present epoch', async () => {
   const rig = await VolumeRig.start(COPIES);
   rig.setState(N1, 'down');

@@ -7,7 +7,7 @@ import type { Random } from '../../../../base/random.ts';
 import { utcText } from '../../../../model/cron.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import { formatDuration } from '../../../../model/quantities.ts';
-import { parseAnonymous } from '../../../../model/stack/project.ts';
+import { anonymousPrefix, parseAnonymous } from '../../../../model/stack/project.ts';
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
 import { foreignVolume } from '../../../admission/names.ts';
 import { ProposedState } from '../../../admission/proposed-state.ts';
@@ -27,6 +27,7 @@ import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
 import { type BackupChoice, findBackup, predecessorsOf } from './lookup.ts';
 import { hostnameOf, nodeRefusal } from './records.ts';
+import { anonymousHolders } from '../../../state/anonymous-volumes.ts';
 
 export interface Drafting {
   readonly view: StateView;
@@ -128,6 +129,19 @@ function leftOut(drafting: Drafting, taken: readonly ManagedVolume[]): string[] 
     .filter((name) => parseAnonymous(name) !== null || recordsAt(view, { ...volume, name }).length > 0);
 }
 
+/** A node may be lost before it has reported a task's anonymous volumes. Only a person may go on without them. */
+function unreportedNotes({ view, volume, cause }: Drafting): string[] {
+  const { names, users } = volumeGroup(view, [volume.name], volume.nodeId);
+  return users.flatMap(({ service, task }) => {
+    const isNamed = names.some((name) => parseAnonymous(name)?.prefix === anonymousPrefix(task));
+    if (isNamed || !anonymousHolders(view, task).some(({ id }) => id === volume.nodeId)) return [];
+    const lead = `the anonymous volumes of ${service.spec.name} on node ${volume.hostname} have no copy or backup`;
+    if (cause === 'policy')
+      reject(`${lead}; to start without them, run "swarmd volume failover ${volume.name}"`);
+    return `${lead}, and start empty; their data stays there`;
+  });
+}
+
 /** For one that stays on a lost node. */
 function leftOutAdvice({ view, volume }: Drafting, name: string): string {
   const { recovery } = recoveryOf(view, name, volume.nodeId);
@@ -197,6 +211,7 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
       ({ at }) =>
         `the copy on node ${hostnameOf(view, toNode)} is from ${timeText(at, nowMs)}; later writes are lost`,
     );
+  notes.push(...unreportedNotes(drafting));
   for (const other of leftOut(drafting, volumes))
     notes.push(`volume ${other}, which the same tasks use, has no copy${leftOutAdvice(drafting, other)}`);
   return { volumes, toNode, notes: [...notes, ...togetherNotes(drafting, volumes)] };
@@ -245,6 +260,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   }
   const staysOnOwner = choice.to === volume.nodeId || (choice.to === undefined && !isOwnerLost);
   if (staysOnOwner) reject(nodeRefusal(view, volume.nodeId, volume.hostname));
+  if (!staysOnOwner) notes.push(...unreportedNotes(drafting));
   for (const name of leftOut(drafting, volumes)) {
     const lead = `volume ${name}, which the same tasks use, is not in this backup`;
     if (!staysOnOwner && !isOwnerLost) reject(`${lead}; restore on node ${volume.hostname}, then move`);
