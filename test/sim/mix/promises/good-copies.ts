@@ -41,6 +41,13 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     );
     if (before.content?.loss && !content?.loss && changes.some((one) => isAcceptance(one, id)))
       return 'accept';
+    // After a forced new cluster, `volume accept` confirms what the owner has, in an operation that ends at once.
+    if (
+      changes.some(
+        (one) => one.table === 'volumeOperation' && one.after?.phase === 'done' && isAcceptance(one, id),
+      )
+    )
+      return 'confirm';
     const { backup, copies } = policyOf(store, volume) ?? {};
     if (!backup && !copies && JSON.stringify(before.content) !== JSON.stringify(content))
       return 'unprotected';
