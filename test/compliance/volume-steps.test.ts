@@ -147,7 +147,13 @@ test('activation waits for containers, keeps what it replaces, and happens once'
     /not enough room for the data of volume db/,
   );
   await step('stage', { ...staging, sizeBytes: 1 });
-  const activate = (): Promise<unknown> => step('activate', { items: [{ volume, snapshot }] });
+  const activate = async (): Promise<unknown> => {
+    const answer = await step('activate', { items: [{ volume, snapshot }] });
+    if ('refusal' in answer) return answer;
+    const { placed, ...rest } = answer;
+    assert.equal(placed?.[0]?.createdAt, await sh('stat -c %.9W $V/db/_data'));
+    return rest;
+  };
   await sh(
     'DOCKER_API_VERSION=1.41 docker volume prune -f; docker kill writer; echo later >$V/db/_data/file',
   );

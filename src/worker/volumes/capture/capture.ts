@@ -318,7 +318,7 @@ export class Capture {
 }
 
 /** Inode numbers are reused at once, and Node reports the ctime where it cannot read this. */
-async function birthTime(directory: string, signal: AbortSignal): Promise<string> {
+export async function birthTime(directory: string, signal: AbortSignal): Promise<string> {
   const time = (await runTool(['stat', '-c', '%.9W', directory], signal)).trim();
   return Number(time) > 0 ? time : '';
 }
