@@ -191,8 +191,7 @@ function breakCluster(broken: BrokenVariant | null): () => void {
         return function (this: Store) {
           const { tables, ...rest } = contents.call(this);
           if (!tables.managedVolume.some((one) => one.awaitsRecovery)) return { ...rest, tables };
-          const managedVolume = tables.managedVolume.map(({ awaitsRecovery: _lost, ...one }) => one);
-          return { ...rest, tables: { ...tables, managedVolume, volume: [] } };
+          return { ...rest, tables: { ...tables, managedVolume: [], volumeBackup: [], volume: [] } };
         };
       });
     default:
