@@ -113,7 +113,7 @@ export function cleanStatus(view: StateView, task: Task, status: TaskStatus): Ta
   const clean = cleanerOf(view, [task.spec], [task.serviceAnnotations.name]);
   const shown = (text: string): string => {
     const output = checkOutputIn(text);
-    const mask = output === '' ? null : sentWordsMask(task.spec, (id) => view.get('secret', id)?.spec);
+    const mask = output === '' ? null : sentWordsMask(view, task);
     return mask === null ? clean(text) : clean(text.slice(0, -output.length)) + mask(clean(output));
   };
   return { ...status, message: shown(status.message), error: shown(status.error) };

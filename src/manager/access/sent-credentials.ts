@@ -6,12 +6,15 @@ import { gunzip, gunzipSync } from 'node:zlib';
 import { failedPrecondition } from '../../base/errors.ts';
 import { indexValues, MASK, type ValueIndex } from '../../model/access/value-search.ts';
 import { quotableSecretIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import type { Task } from '../../model/objects.ts';
+import { volumeProviders } from '../../model/placement/sharing.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { Mount, SecretSpec, TaskSpec } from '../../model/spec.ts';
 import { BUNDLE_BYTES_MAX, BUNDLE_ROOT, bundleOf } from '../../model/stack/bundle.ts';
 import { SENT_LABEL } from '../../model/stack/sent-files.ts';
 import { bundleEntries } from '../../model/validation/bundle.ts';
 import { fileCredentials } from '../../stacks/plan/file-credentials.ts';
+import type { StateView } from '../state/view.ts';
 
 /** Of each file. With the next limit, it bounds how long a manager does nothing else. */
 const SEARCHED_BYTES_MAX = 256 * 1024;
@@ -39,6 +42,19 @@ const INNER_LENGTH_MIN = 4;
 /** By the first secret, then by the ids of all: the tasks of a service share one search. */
 const wordIndexes = new WeakMap<SecretSpec, Map<string, ReadonlySet<string> | null>>();
 
+/** The task's own, and those of the tasks whose volumes it mounts. Null if one of those is gone. */
+export function mountedSpecs(view: StateView, task: Task): TaskSpec[] | null {
+  const tasks = new Set([task]);
+  for (const { spec, providers = [] } of tasks)
+    for (const { service, taskId } of providers) {
+      if (!volumeProviders(spec).includes(service)) continue;
+      const provider = view.get('task', taskId);
+      if (provider === undefined) return null;
+      tasks.add(provider);
+    }
+  return Array.from(tasks, ({ spec }) => spec);
+}
+
 /** For log lines, whose reader may also read them unmasked. It is a guess. */
 export async function sentCredentials(spec: TaskSpec, specOf: SpecOf): Promise<ValueIndex> {
   const values = new Set<string>();
@@ -58,14 +74,13 @@ export async function sentCredentials(spec: TaskSpec, specOf: SpecOf): Promise<V
  * For a status, which reaches alerts too, so nothing is guessed: hides each word that a sent file has, and all text
  * if the files cannot be searched at once. Null if none was sent.
  */
-export function sentWordsMask(
-  spec: TaskSpec,
-  find: (secretId: string) => SecretSpec | undefined,
-): ((text: string) => string) | null {
-  if (secretIdsOf(spec).some((id) => find(id) === undefined)) return () => MASK;
+export function sentWordsMask(view: StateView, task: Task): ((text: string) => string) | null {
+  const find = (id: string): SecretSpec | undefined => view.get('secret', id)?.spec;
+  const specs = mountedSpecs(view, task);
+  if (specs === null || specs.flatMap(secretIdsOf).some((id) => find(id) === undefined)) return () => MASK;
   const specOf = find as SpecOf;
-  const files = quotableSecretIdsOf(spec).filter((id) => isSent(specOf(id)));
-  const bundles = bundlesOf(spec).map(({ parts }) => parts);
+  const files = quotableSecretIdsOf(task.spec).filter((id) => isSent(specOf(id)));
+  const bundles = specs.flatMap(bundlesOf).map(({ parts }) => parts);
   const ids = [...files, ...bundles.flat()];
   if (ids[0] === undefined) return null;
   const ends = wordIndexes.getOrInsert(specOf(ids[0]), new Map()).getOrInsertComputed(ids.join(), () =>

@@ -4,7 +4,7 @@
  */
 import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { providerNames } from '../../model/placement/sharing.ts';
+import { providerNames, volumeProviders } from '../../model/placement/sharing.ts';
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { defaultServiceSpec } from '../../model/defaults.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
@@ -123,7 +123,7 @@ export class ServiceNeeds {
     const shared = others.flatMap((other) => this.#through(stack, other));
     const group = [spec, ...others];
     const borrowers = group
-      .filter(({ task }) => task.shares?.some(({ kind }) => kind === 'volumes'))
+      .filter(({ task }) => volumeProviders(task).length > 0)
       .flatMap(({ task }) => [task.container, ...podBorrowers(task)]);
     const lent = borrowers.length === 0 ? [] : group.flatMap((one) => lentMountNeeds(one, borrowers));
     return this.#state.ungranted(stack, [...this.#accessOf(stack, spec), ...shared, ...lent]);

@@ -28,6 +28,11 @@ export function networkProvider({ shares }: Sharer): string | undefined {
   return shares?.find(({ kind }) => kind === 'network')?.service;
 }
 
+/** The services whose volumes the task mounts. */
+export function volumeProviders({ shares = [] }: Sharer): string[] {
+  return shares.filter(({ kind }) => kind === 'volumes').map(({ service }) => service);
+}
+
 /** Whether the provider must be running. Its volumes outlive its command; its namespaces do not. */
 export function needsRunning({ shares = [] }: Sharer, provider: string): boolean {
   return shares.some(({ kind, service }) => service === provider && kind !== 'volumes');

@@ -8,7 +8,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
-import { needsRunning } from '../../model/placement/sharing.ts';
+import { needsRunning, volumeProviders } from '../../model/placement/sharing.ts';
 import type { Mount } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { RuntimeTaskState, TaskNetworking, TaskSetup } from '../types.ts';
@@ -34,7 +34,7 @@ export function lendsVolumes(id: TaskId, tasks: LocalTasks): boolean {
   for (const { task } of tasks.values()) {
     const name = task?.providers?.find(({ taskId }) => taskId === id)?.service;
     if (name === undefined) continue;
-    if (task?.spec.shares?.some(({ kind, service }) => kind === 'volumes' && service === name)) return true;
+    if (task && volumeProviders(task.spec).includes(name)) return true;
   }
   return false;
 }

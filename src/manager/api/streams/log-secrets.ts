@@ -8,7 +8,7 @@ import type { ServiceLogBatch } from '../../../model/api.ts';
 import { quotableSecretIdsOf } from '../../../model/file-references.ts';
 import type { SecretSpec, TaskSpec } from '../../../model/spec.ts';
 import type { StateView } from '../../state/view.ts';
-import { isSent, sentCredentials } from '../../access/sent-credentials.ts';
+import { isSent, mountedSpecs, sentCredentials } from '../../access/sent-credentials.ts';
 
 const indexes = new WeakMap<SecretSpec, ValueIndex>();
 const sentIndexes = new WeakMap<TaskSpec, Promise<ValueIndex>>();
@@ -16,6 +16,9 @@ const sentIndexes = new WeakMap<TaskSpec, Promise<ValueIndex>>();
 async function secretsOf(view: StateView, taskId: string): Promise<ValueIndex[]> {
   const task = view.get('task', taskId);
   if (task === undefined) throw failedPrecondition('the task was removed, so its secrets cannot be hidden');
+  const specs = mountedSpecs(view, task);
+  if (specs === null)
+    throw failedPrecondition('a task whose volumes it used was removed, so their files cannot be hidden');
   const specOf = (id: string): SecretSpec => {
     const spec = view.get('secret', id)?.spec;
     if (spec === undefined)
@@ -30,7 +33,9 @@ async function secretsOf(view: StateView, taskId: string): Promise<ValueIndex[]>
           indexValues([Buffer.from(specOf(id).data, 'base64').toString()]),
         ),
       ),
-    await sentIndexes.getOrInsertComputed(task.spec, () => sentCredentials(task.spec, specOf)),
+    ...(await Promise.all(
+      specs.map((spec) => sentIndexes.getOrInsertComputed(spec, () => sentCredentials(spec, specOf))),
+    )),
   ];
 }
 

@@ -1,5 +1,6 @@
 /** Checks a project against what the nodes hold: missing volumes, other writers, and what cannot be known or kept. */
 import { barePath, containersOf, isPod } from '../../../model/pod.ts';
+import { volumeProviders } from '../../../model/placement/sharing.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import {
@@ -111,7 +112,7 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
     task.container.mounts.some((one) => barePath(one) !== null);
   const unadopted = facts.deployed.flatMap(({ id, spec }) => {
     const own = held.filter(({ anonymousOf }) => anonymousOf === id && !isOneOff(spec));
-    const isOwner = !isPod(spec.task) && spec.task.shares?.some(({ kind }) => kind === 'volumes') !== true;
+    const isOwner = !isPod(spec.task) && volumeProviders(spec.task).length === 0;
     return isOwner && own.length > 0 && own.every(({ name }) => parseAnonymous(name) === null) ? spec : [];
   });
   const { unknown = [], known = [] } = Object.groupBy(

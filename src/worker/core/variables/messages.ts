@@ -2,6 +2,7 @@
 import { Buffer } from 'node:buffer';
 import type { TaskId } from '../../../model/ids.ts';
 import { hiddenValuesOf } from '../../../model/access/masks.ts';
+import { volumeProviders } from '../../../model/placement/sharing.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { indexValues, MASK, withoutValues } from '../../../model/access/value-search.ts';
@@ -32,9 +33,9 @@ export function concealedHookFailure(
   spec: TaskSpec,
   tables: Pick<AssignmentTables, 'secret' | 'config'>,
 ): string {
-  const hasFiles = containersOf(spec).some(({ secrets }) =>
-    secrets.some(({ variable }) => variable !== true),
-  );
+  const hasFiles =
+    volumeProviders(spec).length > 0 ||
+    containersOf(spec).some(({ secrets }) => secrets.some(({ variable }) => variable !== true));
   const shown = text.replace(/(?<=exit code -?\d+, ).+/s, (output) =>
     hasFiles ? MASK : withoutValues(output, [indexValues(hiddenValuesOf(spec))]),
   );

@@ -507,6 +507,26 @@ test('a service cannot lose a part of its bundle', async (t) => {
   assert.deepEqual(spec('web').task.container.secrets, secrets);
 });
 
+test('a status hides the sent files of the tasks whose volumes it mounts', async (t) => {
+  const { cli, store, up } = await project(t, { 'etc/a.conf': 'motto swordfish' });
+  await up({ web: ['./etc:/c'] });
+  cli.node.plan();
+  const provider = store.all('task')[0] ?? assert.fail();
+  const shown = (kind: 'volumes' | 'pid', taskId: string): string => {
+    const { spec, ...rest } = makeTask();
+    const service = 'shop_web';
+    const task = {
+      ...rest,
+      spec: { ...spec, shares: [{ kind, service }] },
+      providers: [{ service, taskId }],
+    } as Task;
+    return cleanStatus(store, task, { ...task.status, error: 'unhealthy container: bad swordfish' }).error;
+  };
+  assert.equal(shown('volumes', provider.id), `unhealthy container: bad ${MASK}`);
+  assert.equal(shown('volumes', 'gone'), `unhealthy container: ${MASK}`);
+  assert.equal(shown('pid', 'gone'), 'unhealthy container: bad swordfish');
+});
+
 for (const [access, size] of [
   ['ro', 1],
   ['rw', 1],

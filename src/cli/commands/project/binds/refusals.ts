@@ -1,6 +1,7 @@
 /** The relative binds that a remote `up` refuses, because it would have to guess about data. */
 import { resolve } from 'node:path/posix';
 import { barePath, containersOf } from '../../../../model/pod.ts';
+import { volumeProviders } from '../../../../model/placement/sharing.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../../model/spec.ts';
 import type { StackInventory } from '../../../../model/stack/project.ts';
 import { hostPaths } from '../../../../model/placement/host-paths.ts';
@@ -73,8 +74,7 @@ export function requireNoEarlierData(
 /** Whether another container gets the mount too. Secrets are not passed on. */
 export function isLent({ target, service }: BindUse, services: readonly ServiceSpec[]): boolean {
   return (
-    services.some(({ task }) =>
-      task.shares?.some((one) => one.service === service.name && one.kind === 'volumes'),
-    ) || containersOf(service.task).some(({ mounts }) => mounts.some((one) => barePath(one) === target))
+    services.some(({ task }) => volumeProviders(task).includes(service.name)) ||
+    containersOf(service.task).some(({ mounts }) => mounts.some((one) => barePath(one) === target))
   );
 }
