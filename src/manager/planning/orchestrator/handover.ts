@@ -18,6 +18,7 @@ import {
   holdsPlace,
   isDesired,
   isReleased,
+  isUp,
 } from '../../../model/task-state.ts';
 import { isDue } from './deadline.ts';
 import { patchTask, type PlanBuilder, wakeBy } from './plan-builder.ts';
@@ -38,6 +39,10 @@ import type { StateView } from '../../state/view.ts';
 import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
 import { awaitsRecovery } from '../replacement/recovery.ts';
 import { withCompanions } from '../replacement/companions.ts';
+import { clusterUsage } from '../scheduler/usage.ts';
+import { Groups } from '../sharing/groups.ts';
+import { providerNames } from '../../../model/placement/sharing.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { NodeId } from '../../../model/ids.ts';
 
@@ -66,7 +71,7 @@ export function reasonToKeep(
   const draft = draftSuccessor(service, old, builder.context.nowMs);
   const hasNode =
     holdsPlace(successor ?? null) ||
-    (couldPlace(builder, view, service, draft) && couldGroupFollow(builder, view, old));
+    (couldPlace(builder, view, service, draft) && couldGroupFollow(builder, view, old, draft));
   if (!hasNode || meetsClaim(builder, view, service, old, successor ?? draft)) {
     builder.blocked.add(service.id);
     return 'blocked';
@@ -106,9 +111,29 @@ function canLeave(builder: PlanBuilder, view: StateView, holder: Task): boolean 
   );
 }
 
-function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task): boolean {
-  const group = withCompanions(view, old);
-  return group.length === 1 || couldPlaceGroup(view, context, group, withCompanions(view, old, 'followers'));
+function couldGroupFollow(builder: PlanBuilder, view: StateView, old: Task, draft: Task): boolean {
+  const joined = newProviders(builder, view, old, draft);
+  // A provider does not leave a paused node for a sharer.
+  if (joined.some(({ nodeId }) => view.derived(clusterUsage).get(nodeId)?.takesTasks === false)) return false;
+  const group = [...withCompanions(view, old)];
+  group.push(...joined.filter(({ id }) => group.every((one) => one.id !== id)));
+  return (
+    group.length === 1 ||
+    couldPlaceGroup(view, builder.context, group, withCompanions(view, old, 'followers'))
+  );
+}
+
+const groupsOfPlan = new WeakMap<PlanBuilder, Groups>();
+
+/** The running tasks that `draft` shares with, and `old` does not. */
+function newProviders(builder: PlanBuilder, view: StateView, old: Task, draft: Task): Task[] {
+  return providerNames(draft.spec)
+    .filter((name) => !providerNames(old.spec).includes(name))
+    .flatMap((name) => {
+      const groups = groupsOfPlan.getOrInsertComputed(builder, () => new Groups(view));
+      const member = groups.providerOf(old, name, old.nodeId);
+      return member?.current && !isGlobal(member.service) && isUp(member.current) ? member.current : [];
+    });
 }
 
 /** Whether the task gets no address, subnet, disk or node while the old tasks have theirs. */

@@ -384,6 +384,20 @@ test('a pending sharer runs after a start-first update of it was taken back', ()
   assert.deepEqual(joined(cluster.one('app')), [cluster.one('store').id]);
 });
 
+test('a task keeps running while its update cannot join the new provider', () => {
+  for (const obstacle of ['pause', 'constraint']) {
+    const cluster = new Cluster([8, 8]).deploy({ store: { on: 'a' }, app: { on: 'b' } });
+    const { id } = cluster.one('app');
+    const app = { shares: [volumes('store')] };
+    if (obstacle === 'pause') cluster.setNode('a', 'pause').deploy({ app });
+    else cluster.deploy({ app: { ...app, on: 'b' } });
+    assert.equal(cluster.store.get('task', id)?.status.state, 'running', obstacle);
+    if (obstacle === 'pause') cluster.setNode('a', 'active');
+    else cluster.deploy({ store: {} });
+    assert.deepEqual(joined(cluster.one('app')), [cluster.one('store').id]);
+  }
+});
+
 test('after any changes, every sharer runs on the node of a running task of each provider', () => {
   const names = ['s0', 's1', 's2', 's3'];
   const step = fc.oneof(
