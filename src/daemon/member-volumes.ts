@@ -5,6 +5,7 @@ import { abortable } from '../base/abort.ts';
 import { errorMessage } from '../base/errors.ts';
 import { ADMIT_READER_METHOD } from '../model/volumes/steps.ts';
 import type { RpcStreamHandler } from '../rpc/types.ts';
+import { killHook } from '../worker/volumes/capture/hook-processes.ts';
 import { OwedHooks, type OwedHooksDependencies } from '../worker/volumes/capture/owed-hooks.ts';
 import type { NodeVolumes, NodeVolumesDependencies } from '../worker/volumes/node-volumes.ts';
 import { callManagers } from './manager-client.ts';
@@ -15,7 +16,7 @@ import type { NodeOptions } from './types.ts';
 const STOP_STEPS_MS = 10_000;
 
 type Dependencies = MemberImagesDependencies &
-  OwedHooksDependencies &
+  Omit<OwedHooksDependencies, 'killHook' | 'hasVolume'> &
   Pick<NodeVolumesDependencies, 'onChange'>;
 
 export class MemberVolumes {
@@ -29,7 +30,11 @@ export class MemberVolumes {
     this.#options = options;
     this.#member = member;
     this.#root = join(options.dataDir, 'volume-data');
-    this.hooks = new OwedHooks(join(this.#root, 'hooks'), member);
+    this.hooks = new OwedHooks(join(this.#root, 'hooks'), {
+      ...member,
+      killHook: (runId, signal) => killHook(runId, member.clock, signal),
+      hasVolume: async (volume, signal) => (await this.#load()).has(volume, signal),
+    });
   }
 
   readonly serveStep: RpcStreamHandler = async (...request) => {

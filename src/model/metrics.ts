@@ -209,7 +209,7 @@ const leaderMetrics = {
     'node_id',
   ),
   swarmd_volume_condition: gauge(
-    'Whether a volume has the condition BackupOverdue, CopyStale or VolumeLost.',
+    'Whether a volume has the condition BackupOverdue, CopyStale, VolumeLost or BackupHookFailed.',
     'volume',
     'hostname',
     'node_id',

@@ -145,12 +145,12 @@ export class Agent {
     return { ...handlers, streams: { ...handlers.streams, ...streams } };
   }
 
-  readonly runBackupHooks: BackupHooks = async (id, hook, signal) => {
+  readonly runBackupHooks: BackupHooks = async (id, hook, signal, env) => {
     const { clock, runtimes } = this.#dependencies;
     const task = this.#state.tasks.get(id as TaskId)?.task ?? null;
     const runtime = runtimes.find(({ kind }) => kind === task?.spec.runtime);
     if (task === null || runtime === undefined) return [];
-    const failures = await runBackupHooks(task, hook, { runtime, taskId: task.id, clock, signal });
+    const failures = await runBackupHooks(task, hook, { runtime, taskId: task.id, clock, signal }, env);
     return failures.map((text) => concealedHookFailure(text, task.spec, this.#assignments.tables));
   };
 

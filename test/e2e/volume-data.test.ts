@@ -203,14 +203,20 @@ test("a failover starts from the copy, and the returning node's data is set asid
   await runsOn(h1, 'start start stop start start');
 });
 
-test('a daemon that was killed after pre_backup runs post_backup when it is back, until it passes', async () => {
+test('a daemon that was killed during pre_backup ends it when it is back, and runs post_backup until it passes', async () => {
   const app = {
     image: NODE_IMAGE,
     entrypoint: ['sleep', '3600'],
     volumes: ['data:/data'],
     'x-hooks': {
-      pre_backup: { exec: ['sh', '-c', 'echo pre >>/data/hooks; grep post /data/hooks || sleep 3600'] },
-      post_backup: { exec: ['sh', '-c', 'echo post >>/data/hooks; test -e /data/ok'] },
+      pre_backup: { exec: ['sh', '-c', 'echo pre >>/data/hooks; grep post /data/hooks || (sleep 3599; :)'] },
+      post_backup: {
+        exec: [
+          'sh',
+          '-c',
+          'grep -a "359[9]" /proc/[0-9]*/cmdline >>/data/hooks; echo post >>/data/hooks; test -e /data/ok',
+        ],
+      },
     },
     deploy: ON_MANAGER,
   };
@@ -228,6 +234,7 @@ test('a daemon that was killed after pre_backup runs post_backup when it is back
   const warns = async (): Promise<boolean> =>
     /post_backup hook/.test(await swarmd('node', 'inspect', 'self'));
   await waitFor('the warning', warns);
+  assert.match(await swarmd('volume', 'inspect', 'k_data'), /post_backup hook for volume k_data/);
   await h1.host.run(['touch', join(pathOf(h1, 'k_data'), 'ok')]);
   await waitFor('the retry', async () => !(await warns()));
 });

@@ -8,6 +8,7 @@ import { roughDuration } from '../../model/history/event.ts';
 import { type Service } from '../../model/objects.ts';
 import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
+import { isOwedHookWarning } from '../../model/status/texts.ts';
 import type { BackupTarget, ManagedVolume, StandbyCopy } from '../../model/volumes/objects.ts';
 import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/volumes/policy.ts';
 import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
@@ -66,7 +67,27 @@ export function volumeRisks(view: StateView, volume: ManagedVolume, nowMs: numbe
   return [
     ...(backup === undefined ? [] : backupRisks(view, volume, backup, nowMs)),
     ...(copies === undefined ? [] : [copyRisk(view, volume, copies, nowMs)]),
+    ...hookRisks(view, volume),
   ];
+}
+
+export function isHookOwed(view: StateView, { name, nodeId }: ManagedVolume): boolean {
+  return (view.get('node', nodeId)?.description.warnings ?? []).some((one) => isOwedHookWarning(one, name));
+}
+
+function hookRisks(view: StateView, volume: ManagedVolume): Risk[] {
+  const { name, hostname, isHookGivenUp } = volume;
+  const isOwed = isHookOwed(view, volume);
+  if (!isOwed && !isHookGivenUp) return [];
+  const condition: VolumeCondition = {
+    type: 'BackupHookFailed',
+    reason: isOwed ? 'Retrying' : 'GivenUp',
+    message: `a post_backup hook for volume ${name} on ${hostname} has not passed, so its application may still be locked`,
+    hint: isOwed
+      ? "the node retries it while the service has a task there; the node's log has the error"
+      : `the volume has left the node of that hook; "swarmd volume backup ${name}" runs both hooks again`,
+  };
+  return [{ fromMs: -Infinity, condition }];
 }
 
 export function targetRisks(

@@ -128,10 +128,12 @@ export interface ScalingCondition extends Condition<'ScalingLimited', 'MaxReplic
   readonly hint: string;
 }
 
+export const VOLUME_CONDITIONS = ['BackupOverdue', 'CopyStale', 'VolumeLost', 'BackupHookFailed'] as const;
+
 /** The data of a volume, or the cluster's own state, is at risk. The message names it. */
 export interface VolumeCondition
   extends Condition<
-    'BackupOverdue' | 'CopyStale' | 'VolumeLost',
+    (typeof VOLUME_CONDITIONS)[number],
     | 'Missing'
     | 'TooOld'
     | 'VerificationFailed'
@@ -142,6 +144,8 @@ export interface VolumeCondition
     | 'Refilled'
     | 'Moved'
     | 'Unconfirmed'
+    | 'Retrying'
+    | 'GivenUp'
   > {
   readonly hint: string;
 }
@@ -278,5 +282,5 @@ export function drainHoldsOf(tasks: readonly TaskView[]): string[] {
 }
 
 export function isVolumeCondition(condition: { readonly type: string }): condition is VolumeCondition {
-  return ['BackupOverdue', 'CopyStale', 'VolumeLost'].includes(condition.type);
+  return VOLUME_CONDITIONS.some((type) => type === condition.type);
 }

@@ -213,6 +213,17 @@ export function isRouterPortWarning(warning: string, scheme: 'http' | 'https'): 
   return warning.startsWith(routerPortName(scheme, 0).slice(0, -1));
 }
 
+const OWED_HOOK_PREFIX = 'the post_backup hook of task ';
+
+export function owedHookWarning(taskId: string, service: string, volumes: readonly string[]): string {
+  return `${OWED_HOOK_PREFIX}${taskId} has not passed, so service ${service} may still be locked; see the node's log. Volumes: ${volumes.join(', ')}`;
+}
+
+/** Whether a node's warning is about the `post_backup` hook for a backup of this volume. */
+export function isOwedHookWarning(warning: string, volume: string): boolean {
+  return warning.startsWith(OWED_HOOK_PREFIX) && (warning.split(': ')[1] ?? '').split(', ').includes(volume);
+}
+
 const AWAITS_DEPENDENCY_PREFIX = 'waiting for dependenc';
 
 /** The status of a held task until the leader has looked at the dependencies. */

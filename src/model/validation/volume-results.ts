@@ -23,6 +23,7 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
     ),
     pausedMs: size,
     warnings: texts,
+    hookFailures: texts.exactOptional(),
   }),
   upload: z.object({ snapshot }),
   pull: z.null(),

@@ -131,6 +131,8 @@ export interface ManagedVolume {
   readonly keptBackup?: string;
   /** A person has accepted that all its files get replaced. */
   readonly isRewritten?: true;
+  /** It left a node on which a `post_backup` hook had not passed, and has had no backup since. */
+  readonly isHookGivenUp?: true;
   /** When its node was asked to delete it. */
   readonly removingSince?: number;
   /** The cluster was recovered, and does not know yet whether the data is still on this node. */

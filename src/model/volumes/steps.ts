@@ -59,7 +59,13 @@ export interface Steps {
   /** Captures all at one moment. In the mode `stop` it fails if anything that may write them runs, before or after. */
   capture: Step<
     { items: readonly CaptureItem[]; capture: CapturePolicy; runsHooks: boolean },
-    { captured: readonly Captured[]; pausedMs: number; warnings: readonly string[] }
+    {
+      captured: readonly Captured[];
+      pausedMs: number;
+      warnings: readonly string[];
+      /** Of `post_backup`. */
+      hookFailures?: readonly string[];
+    }
   >;
   /** Copies a snapshot of the node's repository to a target, where it gets the returned id. */
   upload: Step<{ item: Required<CaptureItem>; snapshot: string }, { snapshot: string }>;

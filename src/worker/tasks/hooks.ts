@@ -59,12 +59,14 @@ export type BackupHooks = (
   taskId: string,
   hook: keyof typeof BACKUP_HOOK_LIMIT_MS,
   signal: AbortSignal,
+  env?: readonly string[],
 ) => Promise<string[]>;
 
 export async function runBackupHooks(
   task: Task,
   hook: keyof typeof BACKUP_HOOK_LIMIT_MS,
   run: HookRun & { readonly runtime: Runtime },
+  env?: readonly string[],
 ): Promise<string[]> {
   const failures: string[] = [];
   for (const [name, { hooks }] of namedContainers(task.spec)) {
@@ -77,7 +79,7 @@ export async function runBackupHooks(
     if (!running.includes(name)) continue;
     const { passed, output } = await runHook(action, BACKUP_HOOK_LIMIT_MS[hook], {
       ...run,
-      runtime: inContainer(run.runtime, name),
+      runtime: inContainer(run.runtime, name, env),
     });
     if (!passed) failures.push(`the ${hook.replace('B', '_b')} hook of task ${task.id} failed: ${output}`);
   }

@@ -33,12 +33,14 @@ export async function runProbe(
 }
 
 /** Makes commands run in one container of a pod. The main container's name is ''. */
-export function inContainer(runtime: Probed, container: string): Probed {
+export function inContainer(runtime: Probed, container: string, env: readonly string[] = []): Probed {
   return {
     open: (taskId, purpose, signal) =>
       runtime.open(
         taskId,
-        container !== '' && purpose.kind === 'exec' ? { ...purpose, container } : purpose,
+        purpose.kind === 'exec'
+          ? { ...purpose, env: [...purpose.env, ...env], ...(container !== '' && { container }) }
+          : purpose,
         signal,
       ),
     addressOf: (...args) => runtime.addressOf(...args),

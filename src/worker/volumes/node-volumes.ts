@@ -10,8 +10,7 @@ import { syncDirectory } from '../../base/durable-files.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Placed, StepHandlers, Steps, VolumeRef } from '../../model/volumes/steps.ts';
-import type { BackupHooks } from '../tasks/hooks.ts';
-import { birthTime, Capture } from './capture/capture.ts';
+import { birthTime, Capture, type CaptureContext } from './capture/capture.ts';
 import { Pauses } from './capture/pause.ts';
 import { removeTree, requireRoom, roomBytes, syncFileSystem, usedBytes, withinRoom } from './disk.ts';
 import { Ledger } from './ledger.ts';
@@ -34,7 +33,7 @@ export interface NodeVolumesDependencies extends Pick<MirrorDependencies, 'conne
   readonly engineHost: string | null;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly runHooks: BackupHooks;
+  readonly runHooks: CaptureContext['runHooks'];
   /** Volumes were created or removed. It must not reject. */
   onChange(): Promise<void>;
 }
@@ -103,6 +102,10 @@ export class NodeVolumes {
       this.#runner(request, AbortSignal.any([signal, this.#abort.signal]), onProgress),
     ).finally(() => log.debug('a volume step ended', fields));
   };
+
+  async has({ name, runtime }: Pick<VolumeRef, 'name' | 'runtime'>, signal: AbortSignal): Promise<boolean> {
+    return (await this.#storeOf(runtime).find(name, signal)) !== null;
+  }
 
   /** Aborts the steps, and waits until their writers run again. Repositories stay: one may be the last copy. */
   async stop(): Promise<void> {

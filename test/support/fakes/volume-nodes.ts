@@ -25,6 +25,7 @@ export class FakeDisk<T> {
   /** Of every volume. */
   files = { count: 100, oldestAt: 1, newestAt: 1 };
   freeBytes = 1e12;
+  hookFailures: string[] = [];
 }
 
 type Hook = (
@@ -122,7 +123,12 @@ export class FakeVolumeNodes<T = string> {
             createdAt: `${disk.createdAt} ${disk.activated.get(item.volume.id)?.epoch}`,
           };
         });
-        return { captured, pausedMs: capture.mode === 'pause' ? 40 : 0, warnings: [] };
+        return {
+          captured,
+          pausedMs: capture.mode === 'pause' ? 40 : 0,
+          warnings: [],
+          hookFailures: disk.hookFailures,
+        };
       },
       upload: async ({ item, snapshot }) => ({ snapshot: save(item, read(disk, item.volume, snapshot)) }),
       pull: async ({ volume, from, snapshot, keep }) => {

@@ -50,6 +50,8 @@ export class Run extends Job {
   readonly view: StateView;
   /** Whether the destination has refused to activate the data. */
   isUntouched = false;
+  /** Of `post_backup`. */
+  readonly hookFailures: string[] = [];
   readonly #first: VolumeOperation;
   readonly #notes: string[] = [];
 
@@ -121,12 +123,18 @@ export class Run extends Job {
   async capture(mode: CapturePolicy['mode'], item = itemOf, runsHooks = false): Promise<Taken[]> {
     const { id: operationId, fromNode, capture } = this.#first;
     const [volumes, at] = [this.volumes, this.dependencies.nowMs()];
-    const { captured, pausedMs, warnings } = await this.step(fromNode, 'capture', {
+    const {
+      captured,
+      pausedMs,
+      warnings,
+      hookFailures = [],
+    } = await this.step(fromNode, 'capture', {
       items: volumes.map(item),
       capture: { ...capture, mode },
       runsHooks,
     });
     this.note(...warnings);
+    this.hookFailures.push(...hookFailures);
     if (pausedMs > 0) this.note(`the writers were paused for ${pausedMs} ms`);
     const taken = volumes.map((volume, index): Taken => {
       const one = captured[index];

@@ -53,6 +53,10 @@ export async function backUp(run: Run): Promise<void> {
   }
   await run.write(() => planRetention(view, run.volumes));
   for (const volume of run.volumes) await forgetExpired(run, volume);
+  if (run.hookFailures.length > 0)
+    throw failedPrecondition(
+      `the backup was made, but the application may still be locked: ${run.hookFailures.join('; ')}`,
+    );
   await run.succeed();
 }
 

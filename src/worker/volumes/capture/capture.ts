@@ -1,10 +1,15 @@
 /** Captures volumes at one moment (ADR 101). Invariant: no pause waits for a network. */
 import { constants, copyFile, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
+import {
+  errorMessage,
+  failedPrecondition,
+  hasCode,
+  SwarmdError,
+  toSwarmdError,
+} from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { Captured, CaptureItem, Steps, VolumeRef } from '../../../model/volumes/steps.ts';
-import type { BackupHooks } from '../../tasks/hooks.ts';
 import {
   fileAges,
   inodeOf,
@@ -20,6 +25,7 @@ import {
 import { writeManifest } from '../mirror.ts';
 import { localSnapshots } from '../restic/restic.ts';
 import type { ReadableVolume, StoreOf } from '../stores/types.ts';
+import type { OwedHooks } from './owed-hooks.ts';
 import { allEnded, type Pauses } from './pause.ts';
 import { type QuietWork, type VolumeSet, whileQuiet } from './quiet.ts';
 import { Series, type SeriesContext } from './series.ts';
@@ -33,7 +39,7 @@ const PURPOSE = 'to capture a volume';
 export interface CaptureContext extends SeriesContext {
   readonly log: Logger;
   readonly storeOf: StoreOf;
-  readonly runHooks: BackupHooks;
+  readonly runHooks: OwedHooks['run'];
   pausesOf(runtime: VolumeRef['runtime']): Pauses;
   homeOf(volumeId: string): string;
   /** On the file system of the node's repositories. */
@@ -59,6 +65,7 @@ export class Capture {
   readonly #sources: Source[] = [];
   readonly #warnings: string[] = [];
   #parts: readonly Part[] = [];
+  #hookFailures: string[] = [];
   #pausedMs = 0;
 
   constructor(params: Steps['capture']['params'], context: CaptureContext) {
@@ -77,14 +84,20 @@ export class Capture {
       this.#sources.push({ ...found, directory: found.directory, item });
     }
     await restic.ready(signal);
-    const captured = await this.#attempt(signal).catch(async (error: unknown) => {
-      if (signal.aborted || !(await this.#removeDamaged(error, signal))) throw error;
-      log.warn("the node's repository of a volume is damaged, and is rebuilt", {
-        error: errorMessage(error),
+    const captured = await this.#attempt(signal)
+      .catch(async (error: unknown) => {
+        if (signal.aborted || !(await this.#removeDamaged(error, signal))) throw error;
+        log.warn("the node's repository of a volume is damaged, and is rebuilt", {
+          error: errorMessage(error),
+        });
+        return await this.#attempt(signal);
+      })
+      .catch((error: unknown) => {
+        if (this.#hookFailures.length === 0) throw error;
+        const { code, message } = toSwarmdError(error, 'RUNTIME');
+        throw new SwarmdError(code, [message, ...this.#hookFailures].join('; '));
       });
-      return await this.#attempt(signal);
-    });
-    return { captured, pausedMs: this.#pausedMs, warnings: this.#warnings };
+    return { captured, pausedMs: this.#pausedMs, warnings: this.#warnings, hookFailures: this.#hookFailures };
   }
 
   /** The node's repository has nothing that the volume lacks, and standby copies do not depend on it. */
@@ -301,18 +314,20 @@ export class Capture {
   async #withHooks(signal: AbortSignal, work: () => Promise<void>): Promise<void> {
     if (!this.#params.runsHooks) return await work();
     const { runHooks } = this.#context;
-    const users = await Promise.all(this.#sets().map(({ store, volumes }) => store.users(volumes, signal)));
+    const users = await Promise.all(this.#sets().map((set) => set.store.users(set.volumes, signal)));
+    const volumes = this.#params.items.map(({ volume }) => volume);
     const begun: string[] = [];
     try {
       for (const taskId of new Set(users.flat().map((user) => user.taskId))) {
         begun.unshift(taskId);
-        const [failure] = await runHooks(taskId, 'preBackup', signal);
+        const [failure] = await runHooks(taskId, 'preBackup', signal, volumes);
         signal.throwIfAborted();
         if (failure !== undefined) throw failedPrecondition(failure);
       }
       await work();
     } finally {
-      for (const taskId of begun) this.#warnings.push(...(await runHooks(taskId, 'postBackup', NEVER)));
+      this.#hookFailures = [];
+      for (const taskId of begun) this.#hookFailures.push(...(await runHooks(taskId, 'postBackup', NEVER)));
     }
   }
 }

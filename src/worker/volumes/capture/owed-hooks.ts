@@ -2,8 +2,9 @@
  * Sees to it that `post_backup` follows `pre_backup`, which may have put an application into a maintenance mode. That mode
  * may be stored in the volume, so a task that ends leaves the hook to its replacement.
  * Invariants: from before the first hook until the second has passed, a file names the task and its slot for the next daemon;
- * no retry runs between the hooks of a later backup.
+ * a first hook that has not passed is killed before the second; no retry runs between the hooks of a later backup.
  */
+import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { abortable } from '../../../base/abort.ts';
@@ -13,30 +14,52 @@ import { errorMessage, ignoreMissing } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { isId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
+import { owedHookWarning } from '../../../model/status/texts.ts';
+import type { VolumeRef } from '../../../model/volumes/steps.ts';
 import type { LocalTask } from '../../core/local-task.ts';
 import { namedContainers } from '../../core/pod-checks.ts';
 import type { BackupHooks } from '../../tasks/hooks.ts';
+import { hookVariable } from './hook-processes.ts';
 
 const RETRY_MS_MAX = 60_000;
 const REPLACEMENT_WAIT_MS = 3_600_000;
+/** A server may act on a request or query whose client was killed. So `post_backup` is repeated after these times. */
+const REPEATS_MS = [10_000, 60_000, 600_000, 3_600_000];
+
+type Volume = Pick<VolumeRef, 'name' | 'runtime'>;
 
 export interface OwedHooksDependencies {
   readonly runHooks: BackupHooks;
   readonly clock: Clock;
   readonly log: Logger;
   tasks(): readonly Pick<LocalTask, 'task' | 'status'>[];
+  killHook(runId: string, signal: AbortSignal): Promise<void>;
+  hasVolume(volume: Volume, signal: AbortSignal): Promise<boolean>;
 }
 
-interface Owed {
-  readonly taskId: string;
+interface Stored {
+  readonly service: string;
+  /** '' if the task has no `post_backup`. */
   readonly slot: string;
+  volumes: readonly Volume[];
+  /** The last run of `pre_backup` that has not passed. */
+  runId?: string | undefined;
+}
+
+interface Owed extends Stored {
+  readonly taskId: string;
   failures: number;
+  /** Only repeats are left, which may fail because nothing is locked. */
+  hasPassed?: boolean;
+  repeatsAtMs?: number[] | undefined;
+  /** Its volumes had a backup after a long wait for a replacement. */
+  isSuperseded?: true;
   vacantSinceMs?: number | undefined;
   attempt?: Promise<string[]> | undefined;
   retry?: Timer;
 }
 
-const slotOf = ({ serviceId, slot }: Task): string => `${serviceId}.${slot}`;
+const slotOf = ({ serviceAnnotations, slot }: Task): string => `${serviceAnnotations.name}.${slot}`;
 
 export class OwedHooks {
   readonly #directory: string;
@@ -56,37 +79,72 @@ export class OwedHooks {
   get warnings(): string[] {
     return [...this.#owed.values()]
       .filter(({ failures }) => failures > 0)
-      .map(
-        ({ taskId }) =>
-          `the post_backup hook of task ${taskId} has not passed and is retried, so its application may still be locked; see the node's log`,
+      .map(({ taskId, service, volumes }) =>
+        owedHookWarning(
+          taskId,
+          service,
+          volumes.map(({ name }) => name),
+        ),
       );
   }
 
-  readonly run: BackupHooks = async (taskId, hook, signal) => {
-    if (hook === 'postBackup') {
-      this.#inBackup.delete(taskId);
-      const owed = this.#owed.get(taskId);
-      return owed === undefined ? [] : await this.#finish(owed);
-    }
-    const task = this.#dependencies.tasks().find((one) => one.task?.id === taskId)?.task;
-    if (task && [...namedContainers(task.spec)].some(([, { hooks }]) => hooks?.postBackup)) {
-      const slot = slotOf(task);
-      await this.#loaded;
-      this.#inBackup.set(taskId, slot);
-      for (const owed of this.#owed.values())
-        if (owed.slot === slot) await abortable(signal, async () => await owed.attempt);
-      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-      await writeFileAtomically(join(this.#directory, taskId), slot);
-      this.#owed.getOrInsert(taskId, { taskId, slot, failures: 0 });
-    }
-    return await this.#dependencies.runHooks(taskId, hook, signal);
+  readonly run = async (
+    taskId: string,
+    hook: Parameters<BackupHooks>[1],
+    signal: AbortSignal,
+    volumes: readonly Volume[] = [],
+  ): Promise<string[]> => {
+    if (hook === 'preBackup') return await this.#begin(taskId, volumes, signal);
+    this.#inBackup.delete(taskId);
+    const owed = this.#owed.get(taskId);
+    return owed === undefined ? [] : await this.#finish(owed);
   };
+
+  async #begin(taskId: string, volumes: readonly Volume[], signal: AbortSignal): Promise<string[]> {
+    const { tasks, runHooks, killHook } = this.#dependencies;
+    await this.#loaded;
+    for (const owed of this.#owed.values())
+      if (
+        this.#isLongVacant(owed) &&
+        owed.volumes.some((one) => volumes.some(({ name }) => name === one.name))
+      )
+        owed.isSuperseded = true;
+    const task = tasks().find((one) => one.task?.id === taskId)?.task;
+    const hooks = task ? [...namedContainers(task.spec)].map(([, one]) => one.hooks) : [];
+    if (!task || !hooks.some((one) => one?.preBackup ?? one?.postBackup)) return [];
+    const slot = hooks.some((one) => one?.postBackup) ? slotOf(task) : '';
+    this.#inBackup.set(taskId, slot);
+    for (const owed of this.#owed.values())
+      if (owed.slot === slot) await abortable(signal, async () => await owed.attempt);
+    const service = task.serviceAnnotations.name;
+    const owed = this.#owed.getOrInsert(taskId, { taskId, service, slot, volumes, failures: 0 });
+    const [earlier, runId] = [owed.runId, randomUUID()];
+    if (earlier !== undefined) await killHook(earlier, signal);
+    owed.volumes = volumes.map(({ name, runtime }) => ({ name, runtime }));
+    owed.hasPassed = false;
+    await this.#store(owed, runId);
+    const failures = await runHooks(taskId, 'preBackup', signal, [hookVariable(runId)]);
+    // What a hook that passed has left running may hold the lock, for `post_backup` to release.
+    if (failures.length === 0) await this.#store(owed, earlier);
+    else owed.repeatsAtMs = undefined;
+    return failures;
+  }
+
+  async #store(owed: Owed, runId: string | undefined): Promise<void> {
+    const { taskId, service, slot, volumes } = owed;
+    owed.runId = runId;
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    await writeFileAtomically(
+      join(this.#directory, taskId),
+      JSON.stringify({ service, slot, volumes, runId }),
+    );
+  }
 
   /** Runs those that an earlier daemon left. The worker must know its tasks. */
   start(): void {
     const load = async (taskId: string): Promise<void> => {
-      const slot = await readFile(join(this.#directory, taskId), 'utf8');
-      void this.#finish(this.#owed.getOrInsert(taskId, { taskId, slot, failures: 0 }));
+      const stored = JSON.parse(await readFile(join(this.#directory, taskId), 'utf8')) as Stored;
+      void this.#finish(this.#owed.getOrInsert(taskId, { ...stored, taskId, failures: 0 }));
     };
     this.#loaded = readdir(this.#directory)
       .then((names) => Promise.all(names.filter(isId).map(load)), ignoreMissing)
@@ -105,34 +163,57 @@ export class OwedHooks {
   }
 
   async #attempt(owed: Owed): Promise<string[]> {
-    const { runHooks, tasks, clock } = this.#dependencies;
-    const { signal } = this.#abort;
-    const running = tasks().flatMap(({ task, status }) =>
-      task && slotOf(task) === owed.slot && ['starting', 'running'].includes(status.state) ? task.id : [],
-    );
-    const target = running.find((id) => id === owed.taskId) ?? running[0];
-    const failures =
-      target === undefined
-        ? [`task ${owed.taskId} ended before its post_backup hook passed, and has no replacement on its node`]
-        : await runHooks(target, 'postBackup', signal).catch((error: unknown) => [errorMessage(error)]);
-    if (signal.aborted) return failures;
+    const failures = await this.#release(owed).catch((error: unknown) => [errorMessage(error)]);
+    const isOver = failures.length === 0 || owed.hasPassed || (await this.#isPointless(owed));
+    if (this.#abort.signal.aborted) return failures;
     // No operation may be left to report them.
     for (const failure of failures) this.#warn(failure);
-    const nowMs = clock.monotonicMs();
-    owed.vacantSinceMs = target === undefined ? (owed.vacantSinceMs ?? nowMs) : undefined;
-    if (failures.length > 0 && nowMs - (owed.vacantSinceMs ?? nowMs) < REPLACEMENT_WAIT_MS) {
-      owed.failures++;
-      this.#retryLater(owed);
-    } else {
+    owed.hasPassed = isOver;
+    owed.failures = isOver ? 0 : owed.failures + 1;
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    if (isOver && owed.runId !== undefined && owed.slot !== '')
+      owed.repeatsAtMs ??= REPEATS_MS.map((ms) => nowMs + ms);
+    const nextMs = isOver
+      ? owed.repeatsAtMs?.find((ms) => ms > nowMs)
+      : nowMs + Math.min(RETRY_MS_MAX, 500 * 2 ** owed.failures);
+    if (nextMs !== undefined) this.#retryLater(owed, nextMs - nowMs);
+    else {
       await rm(join(this.#directory, owed.taskId)).catch((error: unknown) => this.#warn(error));
       this.#owed.delete(owed.taskId);
     }
     return failures;
   }
 
-  #retryLater(owed: Owed): void {
-    owed.retry = this.#dependencies.clock.setTimer(Math.min(RETRY_MS_MAX, 500 * 2 ** owed.failures), () => {
-      if ([...this.#inBackup.values()].includes(owed.slot)) this.#retryLater(owed);
+  async #release(owed: Owed): Promise<string[]> {
+    const { runHooks, killHook, tasks, clock } = this.#dependencies;
+    const { signal } = this.#abort;
+    if (owed.runId !== undefined) await killHook(owed.runId, signal);
+    if (owed.slot === '') return [];
+    const running = tasks().flatMap(({ task, status }) =>
+      task && slotOf(task) === owed.slot && ['starting', 'running'].includes(status.state) ? task.id : [],
+    );
+    const target = running.find((id) => id === owed.taskId) ?? running[0];
+    owed.vacantSinceMs = target === undefined ? (owed.vacantSinceMs ?? clock.monotonicMs()) : undefined;
+    return target === undefined
+      ? [`task ${owed.taskId} ended before its post_backup hook passed, and has no replacement on its node`]
+      : await runHooks(target, 'postBackup', signal);
+  }
+
+  #isLongVacant({ vacantSinceMs = Infinity }: Owed): boolean {
+    return this.#dependencies.clock.monotonicMs() - vacantSinceMs >= REPLACEMENT_WAIT_MS;
+  }
+
+  /** Whether its volumes have gone, or have gone on with other tasks. */
+  async #isPointless(owed: Owed): Promise<boolean> {
+    if (!this.#isLongVacant(owed)) return false;
+    for (const volume of owed.isSuperseded ? [] : owed.volumes)
+      if (await this.#dependencies.hasVolume(volume, this.#abort.signal).catch(() => true)) return false;
+    return true;
+  }
+
+  #retryLater(owed: Owed, delayMs: number): void {
+    owed.retry = this.#dependencies.clock.setTimer(delayMs, () => {
+      if ([...this.#inBackup.values()].includes(owed.slot)) this.#retryLater(owed, RETRY_MS_MAX);
       else void this.#finish(owed);
     });
   }

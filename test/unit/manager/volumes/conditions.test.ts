@@ -10,6 +10,7 @@ import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { NEW_META } from '../../../../src/model/meta.ts';
 import type { TableName, Tables } from '../../../../src/model/objects.ts';
+import { owedHookWarning } from '../../../../src/model/status/texts.ts';
 import { forecastNotes } from '../../../../src/presentation/forecast.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { clusterWithTarget, withVolume } from '../../../support/fixtures/backed-up-stack.ts';
@@ -137,6 +138,7 @@ test('a damaged backup does not count, in doctor and metrics either', async (t) 
     [1, ...labels, 'BackupOverdue'],
     [0, ...labels, 'CopyStale'],
     [0, ...labels, 'VolumeLost'],
+    [0, ...labels, 'BackupHookFailed'],
   ]);
 });
 
@@ -268,4 +270,17 @@ test("a service's row in the dashboard follows the conditions of its volume", as
   );
   backUp('b');
   assert.equal((await row()).severity, 'fine');
+});
+
+test('a post_backup that has not passed is a condition, an alert and a fault', async (t) => {
+  const { pass, conditions, alerts, put, cluster } = await setUp(t, HOURLY);
+  const warn = async (...volumes: string[]) => {
+    put('node', N1, {
+      description: { ...aNode(N1).description, warnings: [owedHookWarning('t', 'shop_db', volumes)] },
+    });
+    await pass(1);
+    return [await conditions(), alerts(), dataChecks(cluster.store, cluster.log.nowMs)[0]?.status];
+  };
+  assert.deepEqual(await warn('wal', 'shop_data'), [['BackupHookFailed Retrying'], ['hook-failed'], 'fault']);
+  assert.deepEqual(await warn('shop_data2'), [[], ['hook-failed'], 'ok']);
 });

@@ -26,6 +26,8 @@ function aNode(t: TestContext) {
   const node = {
     tasks: [taskOf('a')],
     failures: [] as string[],
+    pre: async (): Promise<string[]> => [],
+    hasVolume: true,
     /** The hooks since the last call. */
     async ranAfter(minutes: number): Promise<string> {
       clock.stall(minutes * 60_000);
@@ -38,9 +40,11 @@ function aNode(t: TestContext) {
         clock,
         log: silentLogger,
         tasks: () => node.tasks.map((task) => ({ task, status: task.status })),
+        killHook: async () => void ran.push('kill'),
+        hasVolume: async () => node.hasVolume,
         async runHooks(taskId, hook) {
           ran.push(`${hook} ${taskId[0]}`);
-          return hook === 'postBackup' ? node.failures : [];
+          return hook === 'postBackup' ? node.failures : await node.pre();
         },
       });
       hooks.start();
@@ -98,3 +102,37 @@ test('the replacement of a task runs its post_backup, if it comes within an hour
     await waitFor('the end of the warning', () => hooks.warnings.length === 0);
   }
 });
+
+for (const end of ['a timeout', 'a dead daemon'])
+  test(`after ${end}, pre_backup is killed before post_backup, which is repeated for an hour`, async (t) => {
+    const node = aNode(t);
+    const [hooks, begun] = [node.daemon(), Promise.withResolvers<void>()];
+    node.pre = async () => {
+      begun.resolve();
+      return end === 'a timeout' ? ['no answer'] : await new Promise(() => {});
+    };
+    void hooks.run(id, 'preBackup', NEVER).then(() => hooks.run(id, 'postBackup', NEVER));
+    await begun.promise;
+    if (end === 'a dead daemon') node.daemon();
+    let ran = '';
+    await waitFor('the hook', async () => (ran += await node.ranAfter(0)).includes('post'));
+    assert.match(ran, /^preBackup a,?kill,postBackup a$/);
+    for (const minutes of [0.5, 1, 10, 60]) assert.equal(await node.ranAfter(minutes), 'kill,postBackup a');
+    assert.equal(await node.ranAfter(600), '');
+  });
+
+for (const end of ['a replacement', 'a backup', 'the removal of the volume'])
+  test(`a post_backup without a task stays a warning until ${end}`, async (t) => {
+    const node = aNode(t);
+    const [hooks, volumes] = [node.daemon(), [{ name: 'data', runtime: 'docker' }] as const];
+    await hooks.run(id, 'preBackup', NEVER, volumes);
+    node.tasks = [];
+    await hooks.run(id, 'postBackup', NEVER);
+    await node.ranAfter(600);
+    assert.match(hooks.warnings.join(), /Volumes: data$/);
+    if (end === 'a replacement') node.tasks = [taskOf('c')];
+    else if (end === 'a backup') await hooks.run('other', 'preBackup', NEVER, volumes);
+    else node.hasVolume = false;
+    assert.equal(await node.ranAfter(1), end === 'a replacement' ? 'postBackup c' : '');
+    assert.deepEqual(hooks.warnings, []);
+  });

@@ -12,7 +12,7 @@ import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { recoveryOf } from '../../../state/volume-conditions.ts';
+import { isHookOwed, recoveryOf } from '../../../state/volume-conditions.ts';
 import { isInDoubt, isStale } from '../../../state/volume-holds.ts';
 import { displacedTasks, isSuperseded, presentVolume, recordsAt, rejoinedOwner } from './adoption.ts';
 import {
@@ -165,7 +165,10 @@ export function planSuccess(
   if (operation.epoch === undefined) {
     const cleared = volumesOf(view, operation).flatMap((volume) => {
       const { [operation.kind]: _past, ...failures } = volume.failures;
-      return changeVolume(volume, { failures });
+      const { isHookGivenUp, ...rest } = volume;
+      return isHookGivenUp && operation.kind === 'backup'
+        ? put('managedVolume', { ...rest, failures })
+        : changeVolume(volume, { failures });
     });
     return [put('volumeOperation', done), ...cleared];
   }
@@ -239,6 +242,7 @@ function settled(
     scratchNodes: withNodes(after.scratchNodes, ...before.copies.map(({ nodeId }) => nodeId)),
     ...(operation.fromNode !== operation.toNode && {
       formerMachines: { ...after.formerMachines, [before.nodeId]: machine },
+      ...(isHookOwed(view, before) && { isHookGivenUp: true }),
     }),
   };
 }

@@ -5,6 +5,7 @@ import type { VolumeAtRisk } from '../../../../model/forecast.ts';
 import type { MetricValues, Sample } from '../../../../model/metrics.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
+import { VOLUME_CONDITIONS } from '../../../../model/status/conditions.ts';
 import { mayHaveStarted } from '../../../../model/task-state.ts';
 import { lastGoodBackup, managedVolumesOn, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -29,8 +30,7 @@ export function volumeMetrics(view: StateView, nowMs: number): MetricValues {
     if (backup !== undefined) backups.push([backup.at / 1_000, ...labels]);
     if (copy !== undefined) copies.push([copy.at / 1_000, ...labels]);
     const types = volumeConditions(view, volume, nowMs).map(({ type }) => type);
-    for (const type of ['BackupOverdue', 'CopyStale', 'VolumeLost'] as const)
-      conditions.push([Number(types.includes(type)), ...labels, type]);
+    for (const type of VOLUME_CONDITIONS) conditions.push([Number(types.includes(type)), ...labels, type]);
   }
   const targets = [...view.all('backupTarget')].filter(({ cluster }) => cluster !== undefined);
   return {

@@ -16,6 +16,7 @@ const CONDITIONS: Readonly<Record<VolumeCondition['type'], readonly [string, str
   BackupOverdue: ['backup-overdue', 'no longer has an overdue backup'],
   CopyStale: ['copy-stale', 'no longer has a stale copy'],
   VolumeLost: ['lost', 'is no longer lost'],
+  BackupHookFailed: ['hook-failed', 'no longer waits for a post_backup hook'],
 };
 
 function subjectOf({ id, name, stack, nodeId, hostname }: ManagedVolume): Subject {
