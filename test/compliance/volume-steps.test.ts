@@ -195,6 +195,19 @@ test('volumes with driver options are not moved, and those of other file systems
   await assert.rejects(capture('memory'), /volume memory cannot be read/);
 });
 
+test("a mount inside a volume fails the capture, unless it is a container's own or hidden from containers", async () => {
+  await sh(`mkdir -p bound/sub; mount -t tmpfs tmpfs bound/sub
+    for o in bind rbind; do docker volume create -o type=none -o o=$o -o device=$PWD/bound $o; done`);
+  await run('nested', 'inner:/data/inner --tmpfs /data/tmp -v bind:/bind -v outer');
+  for (const name of ['outer', 'bind']) await capture(name, { mode: 'live' });
+  await assert.rejects(capture('rbind'), /mounted at \S+\/bound\/sub,/);
+  await sh('mkdir "$V/outer/_data/a b"; mount --bind $V/inner/_data "$V/outer/_data/a b"');
+  await assert.rejects(capture('outer'), /mounted at \S+\/outer\/_data\/a b,/);
+  await sh(
+    'docker rm -f nested; umount bound/sub "$V/outer/_data/a b"; docker volume rm outer inner bind rbind',
+  );
+});
+
 test('a capture that cannot be consistent fails, resumes the writers, and runs the last hook', async () => {
   await assert.rejects(capture('plain', { mode: 'stop' }), /container slow still runs on volume plain/);
   await assert.rejects(capture('plain', { maxPauseMs: 10 }, true), /within max_pause \(10ms\).*reflinks/);

@@ -1,6 +1,6 @@
 /** Work on whole directory trees. coreutils and findutils do it: they follow no link, and keep the daemon's memory flat. */
 import { spawn } from 'node:child_process';
-import { lstat, opendir, statfs } from 'node:fs/promises';
+import { lstat, opendir, readFile, realpath, statfs } from 'node:fs/promises';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { ignoreMissing, SwarmdError } from '../../base/errors.ts';
 import { formatBytes } from '../../model/quantities.ts';
@@ -40,6 +40,20 @@ export async function inodeOf(path: string): Promise<string | null> {
 export async function isEmpty(path: string): Promise<boolean> {
   await using directory = await opendir(path).catch(ignoreMissing);
   return directory === undefined || (await directory.read()) === null;
+}
+
+/** A mount point below the directory, relative to it. The mounts of tasks are in other namespaces, and do not count. */
+export async function mountBelow(directory: string): Promise<string | undefined> {
+  const prefix = `${(await realpath(directory).catch(ignoreMissing)) ?? directory}/`;
+  return (await readFile('/proc/self/mounts', 'utf8'))
+    .split('\n')
+    .map((line) =>
+      line
+        .split(' ')[1]
+        ?.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
+    )
+    .find((point) => point?.startsWith(prefix))
+    ?.slice(prefix.length);
 }
 
 export async function removeTree(path: string): Promise<void> {

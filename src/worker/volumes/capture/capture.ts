@@ -13,6 +13,7 @@ import type { Captured, CaptureItem, Steps, VolumeRef } from '../../../model/vol
 import {
   fileAges,
   inodeOf,
+  mountBelow,
   NEVER,
   removeTree,
   requireRoom,
@@ -81,6 +82,11 @@ export class Capture {
       if (found === null) throw new SwarmdError('NOT_FOUND', `volume ${name} does not exist on its node`);
       if (found.directory === null)
         throw failedPrecondition(`volume ${name} cannot be read: ${found.unmovable}`);
+      const mount = await mountBelow(found.boundAt ?? found.directory);
+      if (mount !== undefined)
+        throw failedPrecondition(
+          `volume ${name} has another file system mounted at ${join(found.directory, mount)}, whose files would be left out; unmount it, and give the service a separate volume for it`,
+        );
       this.#sources.push({ ...found, directory: found.directory, item });
     }
     await restic.ready(signal);

@@ -36,7 +36,7 @@ const titleOf = ({ Names, Id }: Container): string => `container ${Names[0]?.sli
 
 async function stored(volume: EngineVolume, isOnThisMachine: boolean): Promise<StoredVolume> {
   const { Name: name, Driver, Mountpoint = '' } = volume;
-  const { device = '' } = volume.Options ?? {};
+  const { device = '', o = '' } = volume.Options ?? {};
   const base = { name, labels: volume.Labels ?? {} };
   const unreadable = (unmovable: string): StoredVolume => ({ ...base, directory: null, unmovable });
   if (Driver !== 'local') return unreadable(`the plugin ${Driver} keeps its data`);
@@ -53,6 +53,7 @@ async function stored(volume: EngineVolume, isOnThisMachine: boolean): Promise<S
       ...base,
       directory: await realpath(device).catch(() => null),
       unmovable: `its driver options bind ${device}`,
+      ...(!o.split(',').includes('rbind') && { boundAt: Mountpoint }),
     };
   const hasOptions = Object.keys(volume.Options ?? {}).length > 0;
   return { ...base, directory: Mountpoint, ...(hasOptions && { unmovable: 'it has driver options' }) };

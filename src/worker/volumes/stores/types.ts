@@ -8,6 +8,8 @@ export interface StoredVolume {
   readonly labels: Labels;
   /** Null if the daemon cannot read its files. */
   readonly directory: string | null;
+  /** Where tasks get the directory from, if that may lack the mounts below it. */
+  readonly boundAt?: string;
   /** Why its directory cannot be replaced, or read. */
   readonly unmovable?: string;
 }
