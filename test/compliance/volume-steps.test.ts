@@ -208,6 +208,21 @@ test("a mount inside a volume fails the capture, unless it is a container's own 
   );
 });
 
+test('a snapshot becomes kept data beside a volume that is in use', async () => {
+  await run('user', 'small');
+  await sh('echo old >$V/small/_data/file');
+  const snapshot = await capture('small', { mode: 'live' });
+  await sh('echo new >$V/small/_data/file');
+  const { keptAs } = await step('keep', {
+    volume: ref('small'),
+    source: { key: 'key' },
+    snapshot,
+    sizeBytes: 1,
+  });
+  assert.equal(await sh(`cat $V/${keptAs}/_data/file $V/small/_data/file`), 'old\nnew');
+  assert.doesNotMatch(await sh(`docker rm -f user; docker volume rm small ${keptAs}; ls $V`), /scratch/);
+});
+
 test('a capture that cannot be consistent fails, resumes the writers, and runs the last hook', async () => {
   await assert.rejects(capture('plain', { mode: 'stop' }), /container slow still runs on volume plain/);
   await assert.rejects(capture('plain', { maxPauseMs: 10 }, true), /within max_pause \(10ms\).*reflinks/);

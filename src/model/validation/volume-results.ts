@@ -33,6 +33,7 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
     z.object({ refusal: z.string() }),
   ]),
   setAside: kept,
+  keep: z.object({ keptAs: z.string().max(512) }),
   discard: z.null(),
   forget: z.null(),
   verify: z.object({ damage: z.string() }),

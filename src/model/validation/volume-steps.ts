@@ -24,6 +24,12 @@ const remote = z.object({
 });
 const destination = remote.extend({ mayCreate: z.boolean() });
 const item = z.object({ volume, key: nonEmptyText, remote: destination.exactOptional(), keep: snapshots });
+const stage = z.object({
+  volume,
+  source: z.union([remote, z.object({ key: nonEmptyText })]),
+  snapshot,
+  sizeBytes: number(0),
+});
 const atTarget = z.object({ volume, remote, snapshots, isWriter: z.boolean() });
 
 const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
@@ -40,12 +46,8 @@ const schemas: { readonly [N in StepName]: z.ZodType<Steps[N]['params']> } = {
     keep: snapshots,
     isUrgent: z.boolean().exactOptional(),
   }),
-  stage: z.object({
-    volume,
-    source: z.union([remote, z.object({ key: nonEmptyText })]),
-    snapshot,
-    sizeBytes: number(0),
-  }),
+  stage,
+  keep: stage,
   activate: z.object({ items: list(z.object({ volume, snapshot })) }),
   setAside: z.object({ volume }),
   discard: z.object({ volume, keepsRepository: z.boolean() }),

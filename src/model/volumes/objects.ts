@@ -76,6 +76,9 @@ export interface FileAges {
   readonly newestAt: number;
 }
 
+/** A volume whose files are all replaced again within this time has a program that does so. */
+export const REFILL_ROUTINE_DAYS = 30;
+
 export interface FormerMachine {
   readonly hostname: string;
   readonly engineId: string;
@@ -129,6 +132,8 @@ export interface ManagedVolume {
   };
   /** The id of the last backup before all its files were replaced. Retention keeps it. */
   readonly keptBackup?: string;
+  /** When all its files were last replaced, and when that last raised an alert. `keptAs` has its copy from before the alert. */
+  readonly refill?: { readonly at: number; readonly alertedAt: number; readonly keptAs?: string };
   /** A person has accepted that all its files get replaced. */
   readonly isRewritten?: true;
   /** It left a node on which a `post_backup` hook had not passed, and has had no backup since. */

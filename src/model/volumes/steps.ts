@@ -95,6 +95,8 @@ export interface Steps {
   >;
   /** On a node that does not own the volume: keeps its data under another name. It fails while something runs on it. */
   setAside: Step<{ volume: VolumeRef }, { keptAs: readonly string[] }>;
+  /** Restores a snapshot as kept data, beside the volume. */
+  keep: Step<Steps['stage']['params'], { keptAs: string }>;
   /** Deletes the staging directory, and the node's repository unless it is kept. */
   discard: Step<{ volume: VolumeRef; keepsRepository: boolean }>;
   /** Removes snapshots and their data. Only the repository's one writer may clear the locks of others. */

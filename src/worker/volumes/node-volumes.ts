@@ -192,7 +192,15 @@ export class NodeVolumes {
         );
         return null;
       },
-      stage: (params, signal, onProgress) => this.#stage(params, signal, onProgress),
+      stage: (params, signal, onProgress) => this.#stage(params, signal, onProgress).then(() => null),
+      keep: async (params, signal, onProgress) => {
+        const directory = await this.#stage(params, signal, onProgress);
+        const keptAs = await this.#switch
+          .keep(params.volume, directory, signal)
+          .finally(() => this.#unstage(params.volume));
+        await onChange();
+        return { keptAs };
+      },
       activate: async ({ items }, signal) => {
         const staged = items.map(({ volume, snapshot }) => {
           const found = this.#staged.get(volume.id);
@@ -232,7 +240,7 @@ export class NodeVolumes {
     { volume, source, snapshot, sizeBytes }: Steps['stage']['params'],
     signal: AbortSignal,
     onProgress: OnProgress,
-  ): Promise<null> {
+  ): Promise<string> {
     await this.#switch.findReplaceable(volume, signal);
     const repository =
       'key' in source
@@ -254,7 +262,7 @@ export class NodeVolumes {
       await syncFileSystem(directory, signal);
       await requireRoom(scratch, 0, purpose);
       this.#staged.set(volume.id, { snapshot, directory });
-      return null;
+      return directory;
     } catch (error) {
       // If this fails too, `discard` or the next daemon removes it.
       await this.#unstage(volume).catch(() => {});

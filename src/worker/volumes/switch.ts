@@ -34,7 +34,7 @@ async function planRename(from: string, to: string): Promise<Rename> {
 }
 
 /** Without Compose's labels, by which its `down -v` would find the volume. */
-function keptLabels(found: StoredVolume, volume: VolumeRef): Labels {
+function keptLabels(found: Pick<StoredVolume, 'labels'>, volume: VolumeRef): Labels {
   const stack = ownerOf({ Labels: found.labels }) || ownerOf({ Labels: volume.labels });
   return stack === '' ? {} : { [STACK_LABEL]: stack };
 }
@@ -139,10 +139,19 @@ export class VolumeSwitch {
     if (found === null) return [];
     await store.release(name, signal);
     await this.#ledger.write({ volumes: { [id]: { epoch: this.#ledger.epochOf(id) } } });
-    const kept = (await isEmpty(found.directory)) ? null : await this.#freeKeptName(volume, signal);
-    if (kept !== null) await move(found.directory, await store.create(kept, keptLabels(found, volume)));
+    const labels = keptLabels(found, volume);
+    const kept = (await isEmpty(found.directory))
+      ? []
+      : [await this.keep({ ...volume, labels }, found.directory, signal)];
     await store.removeIfEmpty(name);
-    return kept === null ? [] : [kept];
+    return kept;
+  }
+
+  /** Turns a directory into kept data of the volume, and returns its name. */
+  async keep(volume: VolumeRef, directory: string, signal: AbortSignal): Promise<string> {
+    const name = await this.#freeKeptName(volume, signal);
+    await move(directory, await this.#storeOf(volume.runtime).create(name, keptLabels(volume, volume)));
+    return name;
   }
 
   /** Null if the node lacks the volume. Fails if its data cannot be replaced even when its tasks have stopped. */

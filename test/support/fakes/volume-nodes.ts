@@ -169,6 +169,11 @@ export class FakeVolumeNodes<T = string> {
         disk.activated.delete(volume.id);
         return { keptAs: setAside(volume) };
       },
+      keep: async ({ volume, snapshot }) => {
+        const keptAs = `${volume.name}.kept-${++this.#count}`;
+        disk.volumes.set(keptAs, read(disk, volume, snapshot));
+        return { keptAs };
+      },
       discard: async ({ volume, keepsRepository }) => {
         disk.staged.delete(volume.id);
         if (!keepsRepository) disk.repositories.delete(volume.id);

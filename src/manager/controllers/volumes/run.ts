@@ -1,5 +1,5 @@
 /** One leader's attempt at an operation: the parts that its flows share. */
-import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import {
@@ -10,7 +10,7 @@ import {
   type VolumeOperation,
 } from '../../../model/volumes/objects.ts';
 import type { CapturePolicy } from '../../../model/volumes/policy.ts';
-import type { CaptureItem, Placed, RemoteRepository, Steps } from '../../../model/volumes/steps.ts';
+import type { Captured, CaptureItem, Placed, RemoteRepository, Steps } from '../../../model/volumes/steps.ts';
 import { repositoryOf } from '../../../model/volumes/target.ts';
 import {
   holdObstacle,
@@ -19,7 +19,7 @@ import {
   usersStopped,
 } from '../../planning/volumes/hold.ts';
 import type { StateView } from '../../state/view.ts';
-import { captureRefusal } from '../../state/volume-conditions.ts';
+import { captureRefusal, copiesOf } from '../../state/volume-conditions.ts';
 import { afterCapture } from './core/content.ts';
 import { planSuccess, withNotes } from './core/outcomes.ts';
 import { changeVolume, put, refOf, volumesOf } from './core/records.ts';
@@ -136,23 +136,24 @@ export class Run extends Job {
     this.note(...warnings);
     this.hookFailures.push(...hookFailures);
     if (pausedMs > 0) this.note(`the writers were paused for ${pausedMs} ms`);
-    const taken = volumes.map((volume, index): Taken => {
+    const taken: Taken[] = [];
+    for (const [index, volume] of volumes.entries()) {
       const one = captured[index];
       if (one === undefined) throw new SwarmdError('CORRUPT', `volume ${volume.name} was not captured`);
       const { labels, snapshot, sizeBytes } = one;
-      return {
-        volume: { ...volume, labels, ...afterCapture(this.view, volume, one) },
+      taken.push({
+        volume: { ...volume, labels, ...(await this.#afterCapture(volume, one)) },
         capture: { snapshot, sizeBytes, at, operationId },
-      };
-    });
+      });
+    }
     await this.change((stored) => {
-      const { labels, content, keptBackup } =
+      const { labels, content, keptBackup, refill } =
         taken.find(({ volume }) => volume.id === stored.id)?.volume ?? stored;
       if (keptBackup !== stored.keptBackup)
         this.note(
           `every file of ${stored.name} is new since its last capture, so backup ${keptBackup} is kept`,
         );
-      return { ...(content?.loss === undefined && { labels }), ...compact({ content, keptBackup }) };
+      return { ...(content?.loss === undefined && { labels }), ...compact({ content, keptBackup, refill }) };
     });
     const refusal = captureRefusal(this.view, this.volumes, this.#first.kind);
     if (refusal === null) return taken;
@@ -168,6 +169,29 @@ export class Run extends Job {
       }).catch(() => this.note(`snapshot ${one.capture.snapshot} is left at the target`));
     }
     throw failedPrecondition(refusal);
+  }
+
+  /** A volume that may have been refilled displaces its standby copy only once that has become kept data. */
+  async #afterCapture(volume: ManagedVolume, captured: Captured): Promise<ReturnType<typeof afterCapture>> {
+    const changes = afterCapture(this.view, volume, captured);
+    const [{ refill, ...rest }, [copy]] = [changes, copiesOf(this.view, volume)];
+    const { name, nodeId, key, content } = volume;
+    if (!copy || !content || !refill || refill.alertedAt === volume.refill?.alertedAt) return changes;
+    try {
+      const { snapshot, sizeBytes } = copy;
+      const { keptAs } = await this.step(nodeId, 'keep', {
+        volume: refOf(volume),
+        source: { key },
+        snapshot,
+        sizeBytes,
+      });
+      this.note(`every file of ${name} is new since its last capture, so its last copy is kept as ${keptAs}`);
+      return { ...rest, refill: { ...refill, keptAs } };
+    } catch (error) {
+      if (this.signal.aborted || hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'CANCELLED')) throw error;
+      this.note(`the last copy of ${name} could not be kept as a volume: ${errorMessage(error)}`);
+      return { ...rest, content: { ...content, loss: 'Refilled' } };
+    }
   }
 
   /** Has a node mirror the owner's repositories. The copies that it holds stay whole meanwhile. */

@@ -108,6 +108,34 @@ test('a volume whose files are all rewritten needs one acceptance, and none if t
   }
 });
 
+for (const [what, count, ageMs] of [
+  ['few', 1, 180_000],
+  ['young', 100, 10_000],
+] as const)
+  test(`the copy of a refilled volume with ${what} files is kept once, and copies go on`, async () => {
+    const rig = await VolumeRig.start(POLICIES.failover, [name]);
+    rig.nodes.disk(N1).files.count = count;
+    await rig.pass(ageMs, 10_000);
+    rig.nodes.disk(N1).files.count = 1;
+    for (const content of ['two', 'three']) await refill(rig, content);
+    assert.deepEqual(
+      [saved(rig), reasons(rig), rig.disk(N1).match(/kept=\w+/g)],
+      ['three', [], ['kept=one']],
+    );
+    rig.jump(31 * 86_400_000);
+    await refill(rig, 'four');
+    assert.deepEqual(rig.disk(N1).match(/kept=\w+/g), ['kept=one', 'kept=three']);
+  });
+
+test('a copy that cannot be kept is not replaced', async () => {
+  const rig = await settled(1);
+  rig.nodes.before = (_node, { step }) => assert.notEqual(step, 'keep', 'no room');
+  await refill(rig, 'fresh');
+  assert.deepEqual(reasons(rig), ['Refilled']);
+  await rig.run({ kind: 'failover', name });
+  assert.equal(rig.seen().slice(3), 'one one');
+});
+
 test('no backup begins while a volume is being deleted, and they resume if it stays', async () => {
   const rig = await VolumeRig.start(POLICIES.restore, ['data-{{.Task.Slot}}']);
   rig.cluster.scale(2);

@@ -284,3 +284,10 @@ test('a post_backup that has not passed is a condition, an alert and a fault', a
   assert.deepEqual(await warn('wal', 'shop_data'), [['BackupHookFailed Retrying'], ['hook-failed'], 'fault']);
   assert.deepEqual(await warn('shop_data2'), [[], ['hook-failed'], 'ok']);
 });
+
+test('a refill is one alert, which names the earlier data', async (t) => {
+  const { alerts, put, events } = await setUp(t, HOURLY);
+  for (const at of [1, 2]) put('managedVolume', 'v', { refill: { at, alertedAt: 1, keptAs: 'old' } });
+  assert.deepEqual(alerts(), ['refilled']);
+  assert.match(events.at(-1)?.message ?? '', /kept as volume old; .* normal work$/);
+});

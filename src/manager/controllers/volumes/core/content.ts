@@ -1,5 +1,5 @@
 /** Keeps a volume that was emptied, refilled, or deleted and created again, from displacing its copies and backups. */
-import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
+import { type ManagedVolume, REFILL_ROUTINE_DAYS } from '../../../../model/volumes/objects.ts';
 import type { Captured } from '../../../../model/volumes/steps.ts';
 import { backupsOf, lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -13,8 +13,8 @@ export function afterCapture(
   view: StateView,
   volume: ManagedVolume,
   { createdAt, sizeBytes, files }: Captured,
-): Pick<ManagedVolume, 'content' | 'keptBackup'> {
-  const { id, content: known, copies, isRewritten } = volume;
+): Pick<ManagedVolume, 'content' | 'keptBackup' | 'refill'> {
+  const { id, content: known, copies, isRewritten, refill: last } = volume;
   const before = known?.files;
   const haveLasted = files && before && files.oldestAt <= before.newestAt;
   const found = {
@@ -28,10 +28,16 @@ export function afterCapture(
     return { content: { ...known, loss: 'Recreated' } };
   if (!found.hasData) return { content: { ...known, loss: 'Emptied' } };
   if (known.loss !== undefined) return { content: known };
-  if (haveLasted !== false || before?.haveLasted === false) return { content: found };
-  const isLoss = before?.haveLasted === true && before.count >= REFILLED_FILES_MIN && !isRewritten;
-  const kept = lastGoodBackup(view, id, policyOf(view, volume)?.backup?.to);
-  return { content: isLoss ? { ...known, loss: 'Refilled' } : found, ...(kept && { keptBackup: kept.id }) };
+  if (!files || !before || haveLasted) return { content: found };
+  const isRepeated = before.haveLasted === false;
+  const backup = isRepeated ? undefined : lastGoodBackup(view, id, policyOf(view, volume)?.backup?.to);
+  const kept = compact({ keptBackup: backup?.id });
+  if (isRewritten) return { content: found, ...kept };
+  if (before.haveLasted && before.count >= REFILLED_FILES_MIN)
+    return { content: { ...known, loss: 'Refilled' }, ...kept };
+  const at = files.newestAt;
+  const isRoutine = last && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
+  return { content: found, ...kept, refill: isRoutine ? { ...last, at } : { at, alertedAt: at } };
 }
 
 /** The volume, with whatever its next capture finds as its data. */

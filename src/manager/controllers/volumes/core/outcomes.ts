@@ -209,7 +209,7 @@ function settled(
 ): ManagedVolume {
   const { createdAt = '', at = nowMs } = placed.find(({ id }) => id === after.id) ?? {};
   const before = view.get('managedVolume', after.id) ?? after;
-  const { removed: _back, awaitsRecovery: _recovered, ...volume } = after;
+  const { removed: _back, awaitsRecovery: _recovered, refill, ...volume } = after;
   const { move: _move, restore: _restore, failover: _failover, copy: _copy, ...failures } = after.failures;
   const former = view.get('node', before.nodeId);
   const known = recordsAt(view, before).find(({ machine }) => machine !== undefined)?.machine;
@@ -231,6 +231,7 @@ function settled(
   const isChosen = operation.kind !== 'move' && operation.cause === 'user' && !isStale(view, operation);
   return {
     ...(isChosen ? confirmed(volume) : volume),
+    ...(operation.kind !== 'restore' && compact({ refill })),
     copies,
     content: {
       createdAt,

@@ -4,6 +4,7 @@ import {
   type BackupTarget,
   hasEnded,
   type ManagedVolume,
+  REFILL_ROUTINE_DAYS,
   type VolumeBackup,
   type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
@@ -46,8 +47,17 @@ function conditionEvents(
 }
 
 export function volumeEvents(entry: Entry, before: ManagedVolume | null, after: ManagedVolume | null): void {
-  if (before !== null && after !== null)
-    conditionEvents(entry, subjectOf(after), before, after, () => volumeRisks(entry.view, after, entry.at));
+  if (before === null || after === null) return;
+  conditionEvents(entry, subjectOf(after), before, after, () => volumeRisks(entry.view, after, entry.at));
+  const { name, hostname, refill, keptBackup } = after;
+  if (refill === undefined || refill.alertedAt === before.refill?.alertedAt) return;
+  const parts = [
+    `every file of volume ${name} on ${hostname} is new, so it may have been emptied`,
+    ...(refill.keptAs ? [`its last copy is kept as volume ${refill.keptAs}`] : []),
+    ...(keptBackup ? [`backup ${keptBackup} is kept`] : []),
+    `if this recurs within ${REFILL_ROUTINE_DAYS} days, it counts as its program's normal work`,
+  ];
+  emit(entry, subjectOf(after), 'refilled', parts.join('; '), { alert: 'data' });
 }
 
 export function targetEvents(entry: Entry, before: BackupTarget | null, after: BackupTarget | null): void {
