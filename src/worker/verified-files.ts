@@ -74,16 +74,20 @@ export async function receiveFile(directory: string, source: AsyncIterable<Uint8
   return { path, digest: `sha256:${sum.digest('hex')}`, bytes };
 }
 
+/** A buffer that has served a whole file is in the old generation, where one for each file would pile up. */
+const spareBuffers: Buffer[] = [];
+
 export async function sendChunks(
   stream: RpcStream,
   read: (buffer: () => Buffer) => AsyncIterable<Buffer>,
 ): Promise<void> {
   // A write encodes its message at once. New buffers would cost a full garbage collection every few dozen megabytes.
-  const buffer = Buffer.allocUnsafe(MESSAGE_BYTES);
+  const buffer = spareBuffers.pop() ?? Buffer.allocUnsafe(MESSAGE_BYTES);
   for await (const chunk of read(() => buffer)) {
     await stream.write(chunk);
     countTransferred(chunk.length);
   }
+  if (spareBuffers.length < STREAMS) spareBuffers.push(buffer);
 }
 
 /** What a holder answers on a new stream. Throws TIMEOUT if it falls silent. */
