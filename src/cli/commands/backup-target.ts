@@ -183,7 +183,7 @@ function registerRemove(group: SwarmdCommand, run: Run): void {
     .sub('rm', 'remove backup targets and their keys; their files stay')
     .alias('remove')
     .argument('<name...>', 'names')
-    .flag('-f, --force', 'also forget the backups of volumes that they have');
+    .flag('-f, --force', 'also if they have backups, which the cluster forgets');
   runForEach(command, run, async (api, cli, name) => {
     await api.call('backup-target.remove', {
       name,

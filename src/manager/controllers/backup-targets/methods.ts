@@ -148,7 +148,7 @@ async function removeTarget(
   signal: AbortSignal,
 ): Promise<null> {
   const { view } = context;
-  const { id } = findTarget(view, name);
+  const { id, cluster, clusterBackup } = findTarget(view, name);
   const users = servicesWithPolicies(view)
     .filter(({ spec }) => spec.volumePolicies?.some(({ backup }) => backup?.to === id))
     .map(({ spec }) => spec.name);
@@ -169,9 +169,14 @@ async function removeTarget(
     throw failedPrecondition(
       `the ${running.kind} of volume ${running.volumes[0]?.name} may need backup target ${id}; wait for it, or cancel it`,
     );
-  if (backups.length > 0 && !force)
+  const held = [
+    ...(backups.length > 0 ? [`${counted(backups.length, 'backup')} of volumes`] : []),
+    // A save reaches the target before its record.
+    ...((cluster ?? clusterBackup) ? ['backups of the cluster'] : []),
+  ];
+  if (held.length > 0 && !force)
     throw failedPrecondition(
-      `backup target ${id} has ${counted(backups.length, 'backup')} of volumes, which nothing can read without its key; keep what "swarmd backup-target key ${id}" prints, then repeat with --force`,
+      `backup target ${id} has ${held.join(' and ')}, which nothing can read without its key; keep what "swarmd backup-target key ${id}" prints, then repeat with --force`,
     );
   const forgotten = backups.map(
     (one): Action => ({ kind: 'delete', table: 'volumeBackup', id: one.id, expect: null }),

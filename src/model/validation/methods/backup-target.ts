@@ -55,7 +55,7 @@ export const backupTargetShapes = (once: z.ZodType<string | null>) => ({
     summary: 'Removes a backup target and its key. Its files stay.',
     parameters: {
       name,
-      force: z.boolean().describe('Also forget the backups of volumes that it has.').optional(),
+      force: z.boolean().describe('Also if it has backups, which the cluster forgets.').optional(),
       once,
     },
   },

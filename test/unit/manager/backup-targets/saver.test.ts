@@ -126,3 +126,15 @@ test('the repository is verified weekly, and damage is a condition that suspends
   target.isDamaged = false;
   assert.deepEqual(await after(1), [3, 3, undefined]);
 });
+
+test("a target with only the cluster's backups goes only by force, also once it takes no more", async () => {
+  const { context } = await leader();
+  const name = 'offsite';
+  const remove = (force: boolean) =>
+    backupTargetHandlers['backup-target.remove'].run(context, { name, force }, signal);
+  await assert.rejects(remove(false), /has backups of the cluster, which nothing can read without its key/);
+  await backupTargetHandlers['backup-target.update'].run(context, { name, clusterSchedule: '' }, signal);
+  await assert.rejects(remove(false), /has backups of the cluster/);
+  await remove(true);
+  assert.equal(context.view.count('backupTarget'), 0);
+});
