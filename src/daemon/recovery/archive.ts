@@ -14,7 +14,7 @@ import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { ClusterArchive } from '../../manager/controllers/backup-targets/archive.ts';
-import { retained } from '../../manager/controllers/volumes/core/retention.ts';
+import { retained } from '../../model/volumes/retention.ts';
 import type { SnapshotInPieces } from '../../model/api.ts';
 import { backupTags, chooseBackup, tagOf, writerTag } from './saved-states.ts';
 import type { BackupTarget } from '../../model/volumes/objects.ts';

@@ -18,6 +18,7 @@ import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
 import { keepInProject } from '../../../model/stack/project.ts';
+import { keepRetention } from '../../../model/volumes/retention.ts';
 import { undeployable } from '../../../stacks/plan/diff.ts';
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
@@ -199,8 +200,14 @@ export function findRevision(view: StateView, stack: string, number: number | nu
 
 function restored(view: StateView, stack: string, number: number | null): StackDefinition {
   const definition = definitionOf(view, findRevision(view, stack, number));
+  const newestFirst = [
+    ...objectsOf(view, stack).services.map(({ spec }) => spec),
+    ...revisionsOf(view, stack)
+      .reverse()
+      .flatMap((one) => servicesOf(view, one)),
+  ];
   const services = definition.services.map((spec) =>
-    keepInProject(spec, view.byName('service', spec.name)?.spec ?? spec),
+    keepRetention(keepInProject(spec, view.byName('service', spec.name)?.spec ?? spec), newestFirst),
   );
   return { ...definition, services };
 }

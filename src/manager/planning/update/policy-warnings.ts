@@ -1,8 +1,10 @@
 /** What a command says when its change takes a protection from a volume, or asks for one in vain. */
 import type { Service } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
-import { DEFAULT_RETENTION, type Retention, type VolumePolicy } from '../../../model/volumes/policy.ts';
-import { servicesWithPolicies } from '../../state/managed-volumes.ts';
+import { DEFAULT_RETENTION, type VolumePolicy } from '../../../model/volumes/policy.ts';
+import { namesOf } from '../../../model/volumes/policy-rules.ts';
+import { loweredRules, policyAtTarget, retained } from '../../../model/volumes/retention.ts';
+import { backupsOf, liveVolumes, servicesWithPolicies } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 
 /** Of each list, only the first loss is reported. */
@@ -22,16 +24,31 @@ function weakenings(before: VolumePolicy, after: VolumePolicy): string[] {
   const texts: string[] = [];
   // Retention applies only at the policy's target.
   if (before.backup !== undefined && before.backup.to === after.backup?.to) {
-    const [was, is] = [before.backup.keep ?? DEFAULT_RETENTION, after.backup.keep ?? DEFAULT_RETENTION];
-    const lowered = (Object.keys(was) as (keyof Retention)[])
-      .filter((rule) => (is[rule] ?? 0) < (was[rule] ?? 0))
-      .map((rule) => `${rule} from ${was[rule]} to ${is[rule] ?? 0}`);
+    const lowered = loweredRules(before.backup, after.backup).map(
+      ({ rule, from, to }) => `${rule} from ${from} to ${to}`,
+    );
     if (lowered.length > 0)
       texts.push(`keeps fewer backups (${lowered.join(', ')}); its next backup deletes the others`);
   }
   if (after.capture?.mode === 'live' && before.capture?.mode !== 'live')
     texts.push('is now captured while its writers run, so its files may disagree');
   return texts;
+}
+
+/** A new policy also rules the backups that its target has already. */
+function surplusWarnings(view: StateView, service: Service): string[] {
+  return (service.spec.volumePolicies ?? []).flatMap((policy) => {
+    const current = servicesWithPolicies(view).map(({ spec }) => spec);
+    if (policy.backup === undefined || policyAtTarget(current, policy) !== undefined) return [];
+    const { to, keep = DEFAULT_RETENTION } = policy.backup;
+    const volumes = [...namesOf(service, policy.source)].flatMap((name) => liveVolumes(view, name));
+    return volumes.flatMap(({ id, name }) => {
+      const backups = backupsOf(view, id).filter(({ target }) => target === to);
+      const { size } = retained(backups, keep);
+      if (size === backups.length) return [];
+      return `volume ${name} has ${backups.length} backups at ${to}, and "keep" covers ${size}; its next backup deletes the others`;
+    });
+  });
 }
 
 /** For services that are about to be stored or removed. */
@@ -43,7 +60,8 @@ export function policyWarnings(
   const before = [...services, ...removed].flatMap(
     ({ id }) => view.get('service', id)?.spec.volumePolicies ?? [],
   );
-  if (before.length === 0) return [];
+  const surplus = new Set(services.flatMap((one) => surplusWarnings(view, one)));
+  if (before.length === 0) return [...surplus];
   const next = new Map([...servicesWithPolicies(view), ...services].map((one) => [one.id, one]));
   const after = [...next.values()].flatMap((one) =>
     removed.some(({ id }) => id === one.id) ? [] : (one.spec.volumePolicies ?? []),
@@ -57,7 +75,7 @@ export function policyWarnings(
       (text) => `volume ${policy.source} ${text}`,
     );
   });
-  return [...new Set(warnings)];
+  return [...new Set(warnings), ...surplus];
 }
 
 /** A copy goes only to a node that could run the tasks. */

@@ -13,6 +13,7 @@ import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { isJob, isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { keepInProject } from '../../../model/stack/project.ts';
+import { keepRetention } from '../../../model/volumes/retention.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
 import { laterThan } from '../orchestrator/deadline.ts';
@@ -117,12 +118,16 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, 
   }
 }
 
+function restoredSpec(previous: ServiceSpec, current: ServiceSpec): ServiceSpec {
+  return keepRetention(keepScaledReplicas(keepInProject(previous, current), current), [current]);
+}
+
 /** The service as rolled back to its previous spec. The two specs swap, so a second rollback undoes the first. */
 export function startRollback(service: Service, nowMs: number): Result<Service> {
   if (service.previousSpec === undefined) {
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
   }
-  const spec = keepScaledReplicas(keepInProject(service.previousSpec, service.spec), service.spec);
+  const spec = restoredSpec(service.previousSpec, service.spec);
   const swapped = abandoned(service, holdChange(service, withSpec(service, spec, nowMs), 'rollback'));
   return ok(withRejectedDigest(service, { ...swapped, updateStatus: manualRollback(service, nowMs) }));
 }
@@ -150,7 +155,7 @@ function rolledBack(service: Service, message: string, nowMs: number, analysis?:
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
   return withRejectedDigest(service, {
     ...abandoned(service, rest, analysis),
-    spec: keepScaledReplicas(keepInProject(service.previousSpec, service.spec), service.spec),
+    spec: restoredSpec(service.previousSpec, service.spec),
     specVersion: service.specVersion + 1,
     updateStatus: {
       state: 'rollback_started',

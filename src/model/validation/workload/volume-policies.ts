@@ -28,6 +28,7 @@ import {
   secondWriterProblem,
   writesSource,
 } from '../../volumes/policy-rules.ts';
+import { keptTotal } from '../../volumes/retention.ts';
 import { isFenced } from '../../workload/exclusivity.ts';
 import { timeZoneProblem } from '../schedule.ts';
 import { parseCron } from '../../cron.ts';
@@ -74,7 +75,7 @@ function rangeProblem(what: string, ms: number | undefined, min: number, max: nu
 }
 
 function backupProblem({ schedule, timeZone, keep }: BackupPolicy): string | null {
-  const total = keep && Object.values<number>({ ...keep }).reduce((sum, count) => sum + count, 0);
+  const total = keep && keptTotal(keep);
   if (total !== undefined && (total < 1 || total > KEPT_BACKUPS_MAX))
     return `it must keep from 1 to ${KEPT_BACKUPS_MAX} backups, not ${total}`;
   if (schedule === undefined) return timeZone === undefined ? null : 'a time zone needs a schedule';

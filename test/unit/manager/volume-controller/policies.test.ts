@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
-import { planForgetting, retained } from '../../../../src/manager/controllers/volumes/core/retention.ts';
+import { planForgetting } from '../../../../src/manager/controllers/volumes/core/retention.ts';
 import { planAbandonment } from '../../../../src/manager/planning/scheduler/volume-abandon.ts';
 import { backupsOf } from '../../../../src/manager/state/managed-volumes.ts';
 import { utcText } from '../../../../src/model/cron.ts';
 import type { BackupTarget } from '../../../../src/model/volumes/objects.ts';
 import { NEW_META } from '../../../../src/model/meta.ts';
 import { KEPT_BACKUPS_MAX, type Retention } from '../../../../src/model/volumes/policy.ts';
+import { retained } from '../../../../src/model/volumes/retention.ts';
 import { N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
 import { current, DAY_MS, place, removeNode } from '../../../support/fixtures/volumes.ts';
 

@@ -38,11 +38,11 @@ test('adding, changing and dropping a backup restarts no task, and the diff name
   assert.deepEqual(tasks(), before);
 });
 
-test('a change or rollback that will delete backups, or end their consistency, says so', async () => {
+test('a change that will delete backups, or end their consistency, says so', async () => {
   const cluster = await running(BACKUP);
   const longer = BACKUP.replace(' }', ', keep: { last: 10, daily: 30, weekly: 4, monthly: 6, yearly: 5 } }');
   assert.deepEqual((await cluster.apply(withVolume(longer))).warnings, []);
-  assert.deepEqual((await cluster.rollBack(1)).warnings, [
+  assert.deepEqual((await cluster.apply(withVolume(BACKUP))).warnings, [
     'volume shop_data keeps fewer backups (daily from 30 to 7, yearly from 5 to 0); its next backup deletes the others',
   ]);
   assert.deepEqual((await cluster.apply(withVolume(`${BACKUP}, x-capture: { mode: live }`))).warnings, [

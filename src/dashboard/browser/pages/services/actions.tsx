@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { ServiceView } from '../../../../model/api.ts';
 import { keepScaledReplicas } from '../../../../model/autoscale.ts';
+import { keepRetention } from '../../../../model/volumes/retention.ts';
 import { serviceFields } from '../../../../stacks/plan/fields.ts';
 import { usePlan } from '../../api/actions.ts';
 import { href, useParameter } from '../../app/location.ts';
@@ -123,7 +124,7 @@ function RollbackChanges({
 }: {
   readonly service: ServiceView;
 }): JSX.Element {
-  const fields = serviceFields(spec, keepScaledReplicas(previousSpec, spec));
+  const fields = serviceFields(spec, keepRetention(keepScaledReplicas(previousSpec, spec), [spec]));
   return (
     <ChangeList
       changes={fields.length === 0 ? [] : [{ kind: 'service', name: spec.name, action: 'update', fields }]}

@@ -1,38 +1,14 @@
-/** Which backups go. Periods count only if they have a backup, so time alone never removes one. */
-import { utcText } from '../../../../model/cron.ts';
+/** Which backups go. */
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
-import { DEFAULT_RETENTION, LEFTOVER_BACKUPS_MAX, type Retention } from '../../../../model/volumes/policy.ts';
+import { DEFAULT_RETENTION, LEFTOVER_BACKUPS_MAX } from '../../../../model/volumes/policy.ts';
+import { retained } from '../../../../model/volumes/retention.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf, lastGoodBackup, openOperations, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { changeVolume, remove } from './records.ts';
 
-const DAY_MS = 86_400_000;
 /** The most snapshots that wait for a target to delete them. Beyond it, their records stay too. */
 const EXPIRED_MAX = 200;
-
-const periodOf: Readonly<Record<keyof Retention, (at: number, rank: number) => number | string>> = {
-  last: (_at, rank) => rank,
-  hourly: (at) => Math.floor(at / 3_600_000),
-  daily: (at) => Math.floor(at / DAY_MS),
-  // Weeks start on Monday, and 1970 on a Thursday.
-  weekly: (at) => Math.floor((at / DAY_MS + 3) / 7),
-  monthly: (at) => utcText(at).slice(0, 7),
-  yearly: (at) => utcText(at).slice(0, 4),
-};
-
-/** Those that stay, which the first one always does. */
-export function retained<T extends { readonly at: number }>(
-  newestFirst: readonly T[],
-  keep: Retention,
-): Set<T> {
-  const kept = new Set(newestFirst.slice(0, 1));
-  for (const rule of Object.keys(periodOf) as (keyof Retention)[]) {
-    const periods = Map.groupBy(newestFirst, ({ at }, rank) => periodOf[rule](at, rank));
-    for (const [newest] of periods.values().take(keep[rule] ?? 0)) kept.add(newest as T);
-  }
-  return kept;
-}
 
 function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
   const all = backupsOf(view, volume.id);

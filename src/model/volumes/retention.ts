@@ -1,0 +1,72 @@
+/** The rules of `keep`. Periods count only if they have a backup, so time alone never removes one. */
+import { utcText } from '../cron.ts';
+import type { ServiceSpec } from '../spec.ts';
+import {
+  type BackupPolicy,
+  DEFAULT_RETENTION,
+  KEPT_BACKUPS_MAX,
+  type Retention,
+  type VolumePolicy,
+} from './policy.ts';
+
+const DAY_MS = 86_400_000;
+
+const periodOf: Readonly<Record<keyof Retention, (at: number, rank: number) => number | string>> = {
+  last: (_at, rank) => rank,
+  hourly: (at) => Math.floor(at / 3_600_000),
+  daily: (at) => Math.floor(at / DAY_MS),
+  // Weeks start on Monday, and 1970 on a Thursday.
+  weekly: (at) => Math.floor((at / DAY_MS + 3) / 7),
+  monthly: (at) => utcText(at).slice(0, 7),
+  yearly: (at) => utcText(at).slice(0, 4),
+};
+
+/** Those that stay, which the first one always does. */
+export function retained<T extends { readonly at: number }>(
+  newestFirst: readonly T[],
+  keep: Retention,
+): Set<T> {
+  const kept = new Set(newestFirst.slice(0, 1));
+  for (const rule of Object.keys(periodOf) as (keyof Retention)[]) {
+    const periods = Map.groupBy(newestFirst, ({ at }, rank) => periodOf[rule](at, rank));
+    for (const [newest] of periods.values().take(keep[rule] ?? 0)) kept.add(newest as T);
+  }
+  return kept;
+}
+
+export function keptTotal(keep: Retention): number {
+  return Object.values<number>({ ...keep }).reduce((sum, count) => sum + count, 0);
+}
+
+export function loweredRules(
+  { keep: before = DEFAULT_RETENTION }: BackupPolicy,
+  { keep: after = DEFAULT_RETENTION }: BackupPolicy,
+): { rule: keyof Retention; from: number; to: number }[] {
+  return (Object.keys(before) as (keyof Retention)[])
+    .map((rule) => ({ rule, from: before[rule] ?? 0, to: after[rule] ?? 0 }))
+    .filter(({ from, to }) => to < from);
+}
+
+/** The first policy of `specs` for the same volume and target. Retention applies only at a policy's own target. */
+export function policyAtTarget(
+  specs: readonly ServiceSpec[],
+  { source, backup }: VolumePolicy,
+): BackupPolicy | undefined {
+  return specs
+    .flatMap(({ volumePolicies = [] }) => volumePolicies)
+    .find((one) => one.source === source && one.backup?.to === backup?.to)?.backup;
+}
+
+/** The target of a rollback, with no rule lower than it last was: nobody has asked to delete backups. */
+export function keepRetention(target: ServiceSpec, newestFirst: readonly ServiceSpec[]): ServiceSpec {
+  const volumePolicies = target.volumePolicies?.map((policy): VolumePolicy => {
+    const last = policyAtTarget(newestFirst, policy);
+    if (!last || !policy.backup || loweredRules(last, policy.backup).length === 0) return policy;
+    const { keep: _lower, ...backup } = policy.backup;
+    const raised = loweredRules(policy.backup, last).map(({ rule, from }) => [rule, from] as const);
+    const both = { ...(last.keep ?? DEFAULT_RETENTION), ...Object.fromEntries(raised) };
+    const keep = raised.length > 0 && keptTotal(both) <= KEPT_BACKUPS_MAX ? both : last.keep;
+    return { ...policy, backup: { ...backup, ...(keep && { keep }) } };
+  });
+  return volumePolicies === undefined ? target : { ...target, volumePolicies };
+}
