@@ -34,6 +34,7 @@ const TEMPLATE = '{{';
 export const managedVolumesNamed = lookup('managedVolume', ({ name }) => [name]);
 /** The volumes that a node owns. */
 export const managedVolumesOn = lookup('managedVolume', ({ nodeId }) => [nodeId]);
+export const backupsOfCapture = lookup('volumeBackup', ({ operationId }) => [operationId]);
 
 const backups = lookup('volumeBackup', ({ volumeId }) => [volumeId]);
 const operations = lookup('volumeOperation', (one) =>

@@ -7,6 +7,7 @@
 import { assert } from '../../../base/assert.ts';
 import { counted } from '../../../base/counted.ts';
 import type { Random } from '../../../base/random.ts';
+import { utcText } from '../../../model/cron.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
@@ -20,7 +21,7 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isOfProject, parseAnonymous, PIN, withPins } from '../../../model/stack/project.ts';
 import type { BackupSource } from '../../../model/volumes/target.ts';
-import type { BackupTarget } from '../../../model/volumes/objects.ts';
+import type { BackupTarget, ManagedVolume, VolumeBackup } from '../../../model/volumes/objects.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { holdStart } from '../../planning/orchestrator/hold.ts';
 import { newPlanBuilder } from '../../planning/orchestrator/plan-builder.ts';
@@ -29,10 +30,11 @@ import { ownerOf } from '../../planning/scheduler/volume-data.ts';
 import { volumeGroup, volumesOn } from '../../planning/volumes/group.ts';
 import { nodeRemoval } from '../../cluster/membership/removal.ts';
 import type { Action } from '../../state/actions.ts';
-import { backupsOf, lastGoodBackup, managedVolume } from '../../state/managed-volumes.ts';
+import { backupsOf, managedVolume } from '../../state/managed-volumes.ts';
 import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
+import { commonBackup, recoveryBackup } from '../volumes/core/lookup.ts';
 import { put, remove } from '../volumes/core/records.ts';
 
 export interface Origin {
@@ -65,6 +67,7 @@ export function withoutFormerMachines(
   const former = store.all('node').filter(({ id }) => id !== own.id);
   apply(resetVolumes(store, nowMs));
   const ties = tiesOf(store, former);
+  const moments = new Set(store.all('managedVolume').flatMap((one) => momentNotes(store, one)));
   const builder = newPlanBuilder({ nowMs, random });
   for (const service of store.all('service'))
     if (isOfProject(service.spec)) changePins(builder, store, service, repinning(service, own, ties));
@@ -80,6 +83,7 @@ export function withoutFormerMachines(
   );
   const notes = [
     ...origin.notes,
+    ...moments,
     ...dataNotes(store),
     ...store.all('service').flatMap((one) => serviceNotes(one, own, ties)),
   ];
@@ -175,6 +179,34 @@ function startAnew(view: StateView, service: Service): Action[] {
   ];
 }
 
+function plannedBackup(view: StateView, volume: ManagedVolume | undefined): VolumeBackup | undefined {
+  return volume?.awaitsRecovery && (recoveryBackup(view, volume) ?? backupsOf(view, volume.id)[0]);
+}
+
+/** Says if a volume does not come from its newest backup, or not from the moment of those that tasks use with it. */
+function momentNotes(view: StateView, volume: ManagedVolume): string[] {
+  const own = plannedBackup(view, volume);
+  if (own === undefined) return [];
+  const notes: string[] = [];
+  if (own !== backupsOf(view, volume.id)[0])
+    notes.push(
+      `volume ${volume.name} is not restored from its newest backup: that, or one made with it, is damaged`,
+    );
+  const { names } = volumeGroup(view, [volume.name], volume.nodeId);
+  const group = names.map((name) => managedVolume(view, name, volume.nodeId));
+  const backups = group.map((one) => plannedBackup(view, one));
+  if (backups.every((one) => one?.operationId === own.operationId)) return notes;
+  const origins = backups.map(
+    (one, index) => `${names[index]} ${one ? `is from ${utcText(one.at)}` : 'has no backup'}`,
+  );
+  const [first = volume, ...others] = group.flatMap((one) => one ?? []);
+  const common = backups.includes(undefined) ? undefined : commonBackup(view, first, others);
+  const advice = common
+    ? `; for all as of ${utcText(common.at)}, run "swarmd volume restore ${first.name} --backup ${common.id.slice(0, 12)}"`
+    : '';
+  return [...notes, `volumes that tasks use together may disagree: ${origins.join(', ')}${advice}`];
+}
+
 function dataNotes(view: StateView): string[] {
   const volumes = [...view.all('volume')]
     .filter(
@@ -234,11 +266,9 @@ function recoveredTarget(view: StateView, target: BackupTarget, origin: Origin, 
     backup,
     notes,
   } = origin;
-  const volumes = [...view.all('managedVolume')].flatMap(({ id, name, awaitsRecovery }) => {
-    const newest = lastGoodBackup(view, id) ?? backupsOf(view, id)[0];
-    return newest !== undefined && awaitsRecovery === true
-      ? { name, at: newest.at, target: newest.target }
-      : [];
+  const volumes = [...view.all('managedVolume')].flatMap((one) => {
+    const planned = plannedBackup(view, one);
+    return planned === undefined ? [] : { name: one.name, at: planned.at, target: planned.target };
   });
   const tables = ['stack', 'service', 'secret', 'config', 'certificate'] as const;
   const more =

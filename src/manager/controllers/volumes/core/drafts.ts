@@ -16,7 +16,6 @@ import { chooseDestination, destinationRefusal } from '../../../planning/volumes
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import {
   backupsOf,
-  lastGoodBackup,
   managedVolume,
   managedVolumesNamed,
   managedVolumesOn,
@@ -25,7 +24,7 @@ import type { StateView } from '../../../state/view.ts';
 import { copiesOf, recoveryOf, usableCopies } from '../../../state/volume-conditions.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
-import { type BackupChoice, findBackup, predecessorsOf } from './lookup.ts';
+import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
 import { hostnameOf, nodeRefusal } from './records.ts';
 import { anonymousHolders } from '../../../state/anonymous-volumes.ts';
 
@@ -211,6 +210,11 @@ export function draftFailover(drafting: Drafting, { to, within }: FailoverChoice
       ({ at }) =>
         `the copy on node ${hostnameOf(view, toNode)} is from ${timeText(at, nowMs)}; later writes are lost`,
     );
+  const [newest] = copiesOf(view, volume);
+  if (newest !== undefined && copies.some(({ nodeId, at }) => nodeId === toNode && at < newest.at))
+    notes.push(
+      `the copy on node ${hostnameOf(view, newest.nodeId)} is newer, from ${timeText(newest.at, nowMs)}, and this gives it up`,
+    );
   notes.push(...unreportedNotes(drafting));
   for (const other of leftOut(drafting, volumes))
     notes.push(`volume ${other}, which the same tasks use, has no copy${leftOutAdvice(drafting, other)}`);
@@ -242,9 +246,9 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
     const match = [one, ...predecessorsOf(view, one)]
       .flatMap(({ id }) => backupsOf(view, id))
       .find(({ operationId }) => operationId === backup.operationId);
-    // A recovery gives each volume its newest backup, as its report says.
-    const hasNewer = cause === 'recovery' && (lastGoodBackup(view, one.id) ?? match) !== match;
-    if (match !== undefined && one !== volume && !hasNewer) backupIds.set(one.id, match.id);
+    // A recovery gives each volume the backup that its report names.
+    const hasOther = cause === 'recovery' && (recoveryBackup(view, one) ?? match) !== match;
+    if (match !== undefined && one !== volume && !hasOther) backupIds.set(one.id, match.id);
     return backupIds.has(one.id);
   });
   for (const one of volumes) {
@@ -264,7 +268,10 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   for (const name of leftOut(drafting, volumes)) {
     const lead = `volume ${name}, which the same tasks use, is not in this backup`;
     if (!staysOnOwner && !isOwnerLost) reject(`${lead}; restore on node ${volume.hostname}, then move`);
-    notes.push(lead + (staysOnOwner ? ' and stays as it is' : leftOutAdvice(drafting, name)));
+    notes.push(
+      lead +
+        (staysOnOwner ? ' and stays as it is, so their data may disagree' : leftOutAdvice(drafting, name)),
+    );
   }
   const toNode = staysOnOwner ? volume.nodeId : destination(drafting, volumes, choice.to);
   const labelled = volumes.map((one) => {

@@ -12,6 +12,7 @@ import type { PlanTime } from '../../../state/planner.ts';
 import type { StateView } from '../../../state/view.ts';
 import { usableCopies } from '../../../state/volume-conditions.ts';
 import { nodesWith, presentVolume, recordsAt } from './adoption.ts';
+import { recoveryBackup } from './lookup.ts';
 import type { VolumeRequest } from './requests.ts';
 
 /** The delay after a failure. It doubles with each further one. */
@@ -67,7 +68,7 @@ export function needsRecovery(
 
 /** A node that suits it may join at any time. */
 function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due | null {
-  const { id, name, nodeId, failures } = volume;
+  const { name, nodeId, failures } = volume;
   // Volumes that tasks use together take turns, so the later ones follow to the same node.
   const { names } = volumeGroup(view, [name], nodeId);
   const busy = openOperations(view).flatMap(({ fromNode, volumes }) => (fromNode === nodeId ? volumes : []));
@@ -80,7 +81,7 @@ function recoveryDue(view: StateView, volume: ManagedVolume, nowMs: number): Due
       name,
       node: nodeId,
       cause: 'recovery',
-      backupId: lastGoodBackup(view, id)?.id,
+      backupId: recoveryBackup(view, volume)?.id,
     },
   };
 }

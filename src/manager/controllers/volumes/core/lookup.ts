@@ -4,6 +4,8 @@ import type { Random } from '../../../../base/random.ts';
 import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/objects.ts';
 import {
   backupsOf,
+  backupsOfCapture,
+  lastGoodBackup,
   managedVolume,
   managedVolumesNamed,
   openOperationOf,
@@ -98,4 +100,25 @@ export function findBackup(view: StateView, volume: ManagedVolume, choice: Backu
   if (view.get('backupTarget', backup.target) === undefined)
     throw failedPrecondition(`backup target ${backup.target}, which has that backup, was removed`);
   return backup;
+}
+
+/** The volume's newest backup of a capture that is intact for it and for all `others`. */
+export function commonBackup(
+  view: StateView,
+  volume: ManagedVolume,
+  others: readonly ManagedVolume[],
+): VolumeBackup | undefined {
+  const intact = ({ id }: ManagedVolume): VolumeBackup[] =>
+    backupsOf(view, id).filter(({ verified }) => !verified?.error);
+  const captures = others.map((one) => new Set(intact(one).map(({ operationId }) => operationId)));
+  return intact(volume).find(({ operationId }) => captures.every((ids) => ids.has(operationId)));
+}
+
+/** Damage takes the volumes of a capture back together. One whose backups ended earlier takes no other back. */
+export function recoveryBackup(view: StateView, volume: ManagedVolume): VolumeBackup | undefined {
+  const newest = lastGoodBackup(view, volume.id);
+  const partners = backupsOfCapture(view, newest?.operationId ?? '')
+    .flatMap(({ volumeId }) => view.get('managedVolume', volumeId) ?? [])
+    .filter(({ removed }) => removed !== true);
+  return commonBackup(view, volume, partners) ?? newest;
 }

@@ -198,13 +198,19 @@ function draftBackup(drafting: Drafting, named: string | undefined): Draft {
     throw invalidArgument(
       `volume ${volume.name} has no x-backup; ${only ? `name a target with --to${second ? '' : ` ${only.id}`}` : 'create a target with "swarmd backup-target create", and name it with --to'}`,
     );
-  const volumes = groupOf(drafting).filter(
-    (one) => stated(volume) === undefined || stated(one) !== undefined,
-  );
+  const group = groupOf(drafting);
+  const volumes = group.filter((one) => stated(volume) === undefined || stated(one) !== undefined);
   for (const target of volumes.map((one) => named ?? stated(one) ?? ''))
     if (view.get('backupTarget', target) === undefined)
       throw new SwarmdError('NOT_FOUND', `backup target not found: ${target}`);
-  if (named === undefined) return { volumes };
+  const others = group.flatMap((one) => (volumes.includes(one) ? [] : one.name)).join(', ');
+  const omission =
+    others === ''
+      ? []
+      : [
+          `this leaves out ${others}, which the same tasks use without x-backup, so their data may disagree after a restore`,
+        ];
+  if (named === undefined) return { volumes, notes: omission };
   const notes = volumes
     .filter((one) => stated(one) !== named)
     .map(({ id, name }) => {
@@ -213,7 +219,7 @@ function draftBackup(drafting: Drafting, named: string | undefined): Draft {
         throw new SwarmdError('RESOURCE_EXHAUSTED', `the limit of ${KEPT_BACKUPS_MAX} is reached: ${note}`);
       return note;
     });
-  return { volumes, target: named, notes };
+  return { volumes, target: named, notes: [...omission, ...notes] };
 }
 
 /** The safest mode and the shortest pause that any of the volumes asks for. One without a policy is not read live. */

@@ -8,6 +8,7 @@ import {
   type VolumeBackup,
   type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
+import { backupsOf } from '../../../state/managed-volumes.ts';
 import { type Risk, targetRisks, volumeRisks } from '../../../state/volume-conditions.ts';
 import { isInDoubt } from '../../../state/volume-holds.ts';
 import { emit, type Entry, type Subject } from './entry.ts';
@@ -101,7 +102,9 @@ export function operationEvents(
   const place = `${fromNode === toNode ? 'on' : 'to'} ${nodeName ?? toNode}`;
   const isResolved = hasEnded(after) && isInDoubt(entry.view, after);
   const hasLoss = kind === 'failover' && step === 'completed' && after.isInPlace !== true;
-  for (const { id: objectId, name } of after.volumes) {
+  for (const { id: objectId, name, backupId } of after.volumes) {
+    const isEarlier =
+      cause === 'recovery' && step === 'completed' && backupId !== backupsOf(entry.view, objectId)[0]?.id;
     const subject: Subject = {
       kind: 'volume',
       objectId,
@@ -110,7 +113,7 @@ export function operationEvents(
       nodeId: toNode,
       nodeName,
     };
-    const text = `${kind === 'verify' ? 'check of the backups' : kind} of volume ${name} ${place} ${step}${isResolved ? ` after a recovery of the cluster; "swarmd volume ls" shows whether another node has data of it` : ''}`;
+    const text = `${kind === 'verify' ? 'check of the backups' : kind} of volume ${name} ${place} ${step}${isEarlier ? ' from an earlier backup, because of damage' : ''}${isResolved ? ` after a recovery of the cluster; "swarmd volume ls" shows whether another node has data of it` : ''}`;
     emit(
       entry,
       subject,
@@ -118,7 +121,7 @@ export function operationEvents(
       hasLoss ? `${text}, without the writes since its last copy` : text,
       {
         attributes: { operation: id, trigger: cause },
-        alert: isResolved || (hasLoss && cause === 'policy') ? 'data' : undefined,
+        alert: isResolved || isEarlier || (hasLoss && cause === 'policy') ? 'data' : undefined,
       },
     );
   }

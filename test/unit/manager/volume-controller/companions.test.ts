@@ -1,0 +1,104 @@
+/** Volumes that tasks use together come back from one moment, or the user is told. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withoutFormerMachines } from '../../../../src/manager/controllers/backup-targets/recovery.ts';
+import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
+import { VolumeRig } from '../../../support/fixtures/volume-controller.ts';
+import { source } from '../backup-targets/fixtures.ts';
+
+const backup = { to: 'offsite' };
+const [BACKUP, RESTORE] = [
+  { kind: 'backup', name: 'data' },
+  { kind: 'restore', name: 'data' },
+] as const;
+
+function backUpOnlyData({ cluster }: VolumeRig): void {
+  const service = cluster.service();
+  cluster.apply([
+    put('service', { ...service, spec: { ...service.spec, volumePolicies: [{ source: 'data', backup }] } }),
+  ]);
+}
+
+/** The backups have `one`, then `two`. */
+async function backedUpTwice(between?: (rig: VolumeRig) => void): Promise<VolumeRig> {
+  const rig = await VolumeRig.start({ backup });
+  assert.doesNotMatch((await rig.run(BACKUP)).notes.join(), /wal/);
+  between?.(rig);
+  rig.write('two');
+  await rig.run(BACKUP);
+  return rig;
+}
+
+/** Returns the notes of the report. */
+async function recover(rig: VolumeRig): Promise<string> {
+  rig.join('new');
+  await rig.controller.stop();
+  const origin = { source, target: 'offsite', backup: { at: 1, snapshot: 's' }, images: [], notes: [] };
+  rig.view.load(
+    withoutFormerMachines(rig.view.contents(), rig.cluster.node('new'), origin, { uint32: () => 7 }),
+  );
+  rig.changeLeader();
+  await rig.pass(180_000);
+  return String(rig.view.get('backupTarget', 'offsite')?.recovery?.notes);
+}
+
+function alertsOf({ view }: VolumeRig): string[] {
+  const changes = view
+    .all('volumeOperation')
+    .map((after) => ({ table: 'volumeOperation', id: after.id, before: null, after }) as const);
+  return deriveEvents(view, changes, { index: view.index, at: 0 }).flatMap(({ alert, message }) =>
+    alert ? message : [],
+  );
+}
+
+test('a backup, a restore and a recovery name the volume without x-backup', async () => {
+  const rig = await VolumeRig.start();
+  backUpOnlyData(rig);
+  for (const [request, note] of [
+    [BACKUP, /leaves out wal, which the same tasks use without x-backup/],
+    [
+      RESTORE,
+      /wal, which the same tasks use, is not in this backup and stays as it is, so their data may disagree/,
+    ],
+  ] as const) {
+    const planned = rig.plan(request);
+    assert.match(String(planned.ok && planned.value.operation.notes), note);
+    assert.match((await rig.run(request)).notes.join(), note);
+  }
+  assert.match(await recover(rig), /may disagree: data is from \S+Z, wal has no backup/);
+  assert.equal(rig.seen(), '');
+});
+
+test('a recovery from one capture has nothing to say', async () => {
+  const rig = await backedUpTwice();
+  assert.deepEqual([await recover(rig), rig.seen(), alertsOf(rig)], ['', 'new two two', []]);
+});
+
+test('a recovery from different moments says so, and names the backup that has both', async () => {
+  const rig = await backedUpTwice(backUpOnlyData);
+  const [, backupId] =
+    /may disagree: data is from \S+, wal is from .*volume restore data --backup (\w+)/.exec(
+      await recover(rig),
+    ) ?? assert.fail();
+  assert.equal(rig.seen(), 'new two one');
+  await rig.run({ ...RESTORE, backupId });
+  assert.equal(rig.seen(), 'new one one');
+});
+
+for (const name of ['data', 'wal'])
+  for (const isKnown of [true, false])
+    test(`${isKnown ? 'known' : 'new'} damage to ${name} takes both volumes to the capture before, with an alert`, async () => {
+      const rig = await backedUpTwice();
+      const [newest = assert.fail()] = rig.backups(name);
+      if (isKnown) rig.cluster.apply([put('volumeBackup', { ...newest, verified: { at: 0, error: 'bad' } })]);
+      rig.nodes.before = (_node, request) => {
+        if (request.step === 'stage' && request.params.snapshot === newest.snapshot)
+          throw new SwarmdError('CORRUPT', 'bad');
+      };
+      const notes = await recover(rig);
+      assert.equal(rig.seen(), 'new one one');
+      assert.equal(/not restored from its newest backup/.test(notes), isKnown);
+      assert.equal(alertsOf(rig).filter((text) => /from an earlier backup/.test(text)).length, 2);
+    });
