@@ -7,6 +7,7 @@ import { type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.ts';
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
 import { nodeRemoval } from '../cluster/membership/removal.ts';
+import { copiesGivenUp } from '../controllers/volumes/core/copies.ts';
 import { createUnlockKey } from '../../pki/unlock-key.ts';
 import { shownNode } from '../access/shown.ts';
 import { listOf } from '../access/visibility.ts';
@@ -111,7 +112,9 @@ export async function removeNode(
   const raftId = node.manager?.raftId ?? 0;
   if (node.manager !== undefined) requireRemovable(context, node, params.force);
   const left = dataLeftOn(view, node, removeNodeVolumes(view, node).left);
-  const warnings = removalWarnings(view, node);
+  const copies = copiesGivenUp(view, node.id, params.force);
+  if (!copies.ok) throw failedPrecondition(copies.reason);
+  const warnings = [...removalWarnings(view, node), ...copies.value];
   await context.leaving.during(raftId, async () => {
     if (node.manager !== undefined) await context.removeMember(raftId, signal);
     // Not cancellable: the member would be added back although its node is gone.

@@ -193,7 +193,7 @@ export interface RemovedNode {
     /** The operation that can bring it to another node, from a standby copy or a backup. */
     readonly recovery?: 'failover' | 'restore';
   }[];
-  /** About exclusive tasks that the machine may still run. */
+  /** About exclusive tasks that the machine may still run, and about its standby copies. */
   readonly warnings?: readonly string[];
 }
 

@@ -260,7 +260,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .sub('rm', 'remove nodes that have left')
     .alias('remove')
     .argument('<node...>', 'names or ids')
-    .flag('-f, --force', 'remove a node even if it is not down');
+    .flag('-f, --force', 'remove a node even if it is not down, or has the last copy of a volume');
   withConnectionFlags(command).run(run, (refs, self) => {
     const { cli } = run;
     const force = self.opts<{ force?: boolean }>().force === true;

@@ -154,6 +154,28 @@ test("the cluster's backup becomes overdue too, but none that is only on demand"
   assert.deepEqual([alerts(), events.at(-1)?.kind], [['backup-overdue'], 'backup-target']);
 });
 
+test("a failed verification of the cluster's backups is one alert and a finding, until one passes", async (t) => {
+  const { pass, alerts, put, events, elect, cluster } = await setUp(t, '');
+  const verify = async (error: string) => {
+    const at = cluster.log.nowMs;
+    put('backupTarget', 'offsite', {
+      cluster: { schedule: '@daily', keep: { last: 1 } },
+      clusterBackup: { at, index: 1, snapshot: 's' },
+      clusterVerified: { at, error },
+    });
+    await pass(1);
+    return [alerts(), dataChecks(cluster.store, at).map(({ status }) => status)];
+  };
+  assert.deepEqual(await verify(''), [[], ['ok']]);
+  assert.deepEqual(await verify('private'), [['backup-overdue'], ['fault']]);
+  assert.match(events.at(-1)?.message ?? '', /cluster at offsite are damaged.*backup-target save offsite/);
+  await elect();
+  assert.deepEqual(await verify('private'), [['backup-overdue'], ['fault']]);
+  assert.deepEqual(await verify(''), [['backup-overdue'], ['ok']]);
+  assert.equal(events.at(-1)?.action, 'resolved');
+  assert.doesNotMatch(JSON.stringify(events), /private/);
+});
+
 test('the first copy has an hour before its alert, and a later one two intervals', async (t) => {
   const { pass, alerts, begin, copy, conditions } = await setUp(t, 'x-copies: { every: 5m }');
   begin('copy');
@@ -201,6 +223,17 @@ test('whatif names what would be left, and so does the alert of a loss, until th
   await cluster.call('volume.abandon', { name: 'shop_data', node: null });
   assert.deepEqual(await conditions(), []);
 });
+
+for (const isLost of [false, true])
+  test(`removing the node with the copy of a volume that is ${isLost ? 'lost needs force' : 'intact warns'}`, async (t) => {
+    const { copy, cluster, put } = await setUp(t, 'x-copies: {}');
+    copy();
+    for (const id of isLost ? [N1, N2] : [N2])
+      put('node', id, { status: { ...aNode(id).status, state: 'down' } });
+    const remove = (force: boolean) => cluster.call('node.remove', { ref: N2, force });
+    if (isLost) await assert.rejects(remove(false), /newest standby copy of lost volume shop_data/);
+    assert.match(String((await remove(isLost))?.warnings), /standby copy of volume shop_data .* is given up/);
+  });
 
 test('operations are events without their errors, and an automatic failover is an alert', async (t) => {
   const { begin, put, events, alerts } = await setUp(t, HOURLY);

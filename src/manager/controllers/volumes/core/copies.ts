@@ -1,12 +1,14 @@
 /** Which nodes hold standby copies, and who may read a node's repository. */
-import type { Result } from '../../../../base/result.ts';
+import { ok, refuse, type Result } from '../../../../base/result.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
+import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { chooseDestination } from '../../../planning/volumes/destination.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { nodeRefusal } from './records.ts';
+import { copiesOf } from '../../../state/volume-conditions.ts';
+import { hostnameOf, nodeRefusal } from './records.ts';
 
 /** Volumes that tasks use together have the same holders. */
 export function copiesWanted(view: StateView, names: readonly string[]): number {
@@ -41,6 +43,25 @@ export function nextHolder(
     ),
     among,
   );
+}
+
+/** The warnings for the removal of a node. It needs force if a copy there may be all that is left of some writes. */
+export function copiesGivenUp(view: StateView, nodeId: NodeId, isForced: boolean): Result<string[]> {
+  const hostname = hostnameOf(view, nodeId);
+  const warnings: string[] = [];
+  for (const volume of view.all('managedVolume')) {
+    const { name, removed, content } = volume;
+    const copies = copiesOf(view, volume);
+    const held = copies.find((one) => one.nodeId === nodeId);
+    if (held === undefined) continue;
+    const isNeeded = !removed && (isLost(view.get('node', volume.nodeId)) || content?.loss !== undefined);
+    if (isNeeded && !isForced && copies.every((one) => one === held || one.at < held.at))
+      return refuse(
+        `node ${hostname} has the newest standby copy of lost volume ${name}; bring it back and run "swarmd volume failover ${name}", or give the copy up with --force`,
+      );
+    warnings.push(`the standby copy of volume ${name} on ${hostname} is given up`);
+  }
+  return ok(warnings.sort());
 }
 
 /** Whether an operation has `reader` pull the volume's repository from `owner`. */

@@ -78,10 +78,13 @@ export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
 function wantsNoCopies(view: StateView, volume: ManagedVolume): boolean {
   if (volume.copies.length === 0 || volume.removed === true || copiesWanted(view, [volume.name]) > 0)
     return false;
+  const { names } = volumeGroup(view, [volume.name], volume.nodeId);
   return (
     runningUser(view, volume) !== undefined &&
     recordsAt(view, volume).every((one) => ownerOf(view, one) !== undefined) &&
-    copiesWanted(view, volumeGroup(view, [volume.name], volume.nodeId).names) === 0
+    copiesWanted(view, names) === 0 &&
+    // They may be all that is left of an emptied volume.
+    !names.some((name) => presentVolume(view, { ...volume, name })?.content?.loss)
   );
 }
 
