@@ -10,6 +10,7 @@ import { findReachableTask, originOf, runningTasks } from '../calls/task-lookup.
 import { findService } from '../calls/lookup.ts';
 import { requestStats } from '../calls/node-stats.ts';
 import type { Handlers } from './handler.ts';
+import { hostnameOf } from '../state/hostname.ts';
 
 export async function taskStats(
   context: NodeApiContext,
@@ -30,7 +31,7 @@ export async function taskStats(
           if (task !== undefined) tasks.push({ ...use, ...originOf(view, task) });
         }
       } catch (error) {
-        const hostname = view.get('node', nodeId)?.description.hostname ?? nodeId;
+        const hostname = hostnameOf(view, nodeId);
         missing.push({ nodeId, hostname, reason: errorMessage(error) });
       }
     }),

@@ -4,6 +4,7 @@ import type { TaskOrigin } from '../../model/api.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { podContainers } from '../../model/pod.ts';
 import type { StateView } from '../state/view.ts';
+import { hostnameOf } from '../state/hostname.ts';
 import { findService, findTask } from './lookup.ts';
 
 /** Limit on the task names listed in an error. */
@@ -12,7 +13,7 @@ const NAMES_SHOWN_MAX = 5;
 /** Identifies the task that logs or stats come from. */
 export function originOf(view: StateView, task: Task): TaskOrigin {
   const { id: taskId, serviceId, slot, nodeId, serviceAnnotations } = task;
-  const hostname = view.get('node', nodeId)?.description.hostname ?? nodeId;
+  const hostname = hostnameOf(view, nodeId);
   return { taskId, serviceId, serviceName: serviceAnnotations.name, slot, nodeId, hostname };
 }
 

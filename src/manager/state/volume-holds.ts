@@ -12,6 +12,7 @@ import { sharerIndex } from './sharer-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText, pendingDoubt, seemsMoved } from './volume-doubts.ts';
+import { hostnameOf } from './hostname.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -60,7 +61,7 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
     const operation = openOperationOf(view, volume.id);
     // On every node, since the owner's machine may have a new id.
     if (operation !== undefined && isInDoubt(view, operation))
-      return `node ${view.get('node', operation.toNode)?.description.hostname ?? operation.toNode} may have newer data of ${volume.name}, from a ${operation.kind} before the cluster's recovery; to go on without that, run "swarmd volume cancel ${volume.name}"`;
+      return `node ${hostnameOf(view, operation.toNode)} may have newer data of ${volume.name}, from a ${operation.kind} before the cluster's recovery; to go on without that, run "swarmd volume cancel ${volume.name}"`;
     if (operation !== undefined && closes(operation, volume, nodeId))
       return `the ${operation.kind} of ${volume.name} is in progress`;
     const doubt = doubtOf(view, volume);

@@ -17,6 +17,7 @@ import { compareTaskStates } from '../../../model/task-state.ts';
 import type { RpcConnection, RpcStream } from '../../../rpc/types.ts';
 import type { ChangeListener } from '../../state/state-machine.ts';
 import type { StateView } from '../../state/view.ts';
+import { hostnameOf } from '../../state/hostname.ts';
 import { findLogSource, hasContainer, originOf, requireContainer } from '../../calls/task-lookup.ts';
 import { selectsTask } from '../../../model/network/selection.ts';
 
@@ -156,7 +157,7 @@ class NodeLogs {
   }
 
   #hostname(): string {
-    return this.#sources.view.get('node', this.#nodeId)?.description.hostname ?? this.#nodeId;
+    return hostnameOf(this.#sources.view, this.#nodeId);
   }
 
   #notice(taskId: string, message: string): Promise<void> {

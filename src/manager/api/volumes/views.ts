@@ -15,7 +15,7 @@ import type { CallerScope } from '../../access/caller-scope.ts';
 import { backupsOf, lastGoodBackup, openOperationOf, policyOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { volumeConditions } from '../../state/volume-conditions.ts';
-import { hostnameOf } from '../../controllers/volumes/core/records.ts';
+import { hostnameOf } from '../../state/hostname.ts';
 
 export function operationView(view: StateView, operation: VolumeOperation): VolumeOperationView {
   const { id, kind, cause, phase, phaseSince, error, notes, volumes } = operation;

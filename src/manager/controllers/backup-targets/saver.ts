@@ -1,8 +1,8 @@
 /**
  * Saves the cluster to its backup targets, for one term of leadership.
- * Invariants: a target has one save at a time, and at most one waiting; without a target there is no timer.
+ * Invariants: a target has one save at a time, and at most one waiting; without a target no timer is set.
  */
-import type { Clock, Timer } from '../../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { SnapshotInPieces } from '../../../model/api.ts';
@@ -10,6 +10,7 @@ import type { BackupTarget } from '../../../model/volumes/objects.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Action, Change } from '../../state/actions.ts';
+import { Rounds } from '../rounds.ts';
 import type { ClusterArchive } from './archive.ts';
 import { isVerificationDue, saveDueAt } from './schedule.ts';
 
@@ -38,12 +39,13 @@ export class ClusterSaver {
   readonly #prunedAt = new Map<string, number>();
   /** The targets whose waiting save ends with a verification. */
   readonly #toVerify = new Set<string>();
-  #timer: Timer | null = null;
+  readonly #rounds: Rounds;
 
   constructor(context: ApiContext, dependencies: SaverDependencies) {
     this.archive = dependencies.archive;
     this.#context = context;
     this.#dependencies = dependencies;
+    this.#rounds = new Rounds(dependencies.clock, () => this.#saveDue());
     this.#arm();
   }
 
@@ -53,7 +55,7 @@ export class ClusterSaver {
 
   async stop(): Promise<void> {
     this.#abort.abort(new SwarmdError('NO_LEADER', 'this manager is not the leader any more; try again'));
-    this.#timer?.cancel();
+    await this.#rounds.stop();
     await Promise.all(this.#busy.values());
   }
 
@@ -84,18 +86,22 @@ export class ClusterSaver {
     });
   }
 
-  #arm(): void {
+  /** The next save of each idle target. */
+  #upcoming(): { readonly id: string; readonly inMs: number }[] {
     const { view, nowMs } = this.#context;
-    this.#timer?.cancel();
-    const due = [...view.all('backupTarget')]
+    return [...view.all('backupTarget')]
       .filter(({ id, cluster }) => cluster !== undefined && !this.#busy.has(id))
-      .map((target) => ({ id: target.id, at: saveDueAt(view, target) }));
-    if (due.length === 0 || this.#abort.signal.aborted) return;
-    const delayMs = Math.min(SLEEP_MAX_MS, ...due.map(({ at }) => at - nowMs()));
-    this.#timer = this.#dependencies.clock.setTimer(Math.max(SLEEP_MIN_MS, delayMs), () => {
-      for (const { id, at } of due) if (at <= nowMs() && !this.#busy.has(id)) void this.save(id);
-      this.#arm();
-    });
+      .map((target) => ({ id: target.id, inMs: saveDueAt(view, target) - nowMs() }));
+  }
+
+  #arm(): void {
+    for (const { inMs } of this.#upcoming())
+      this.#rounds.runWithin(Math.min(Math.max(inMs, SLEEP_MIN_MS), SLEEP_MAX_MS));
+  }
+
+  #saveDue(): void {
+    for (const { id, inMs } of this.#upcoming()) if (inMs <= 0) void this.save(id);
+    this.#arm();
   }
 
   async #save(name: string): Promise<void> {

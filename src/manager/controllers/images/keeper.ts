@@ -2,7 +2,7 @@
  * The driver of plan.ts, for one term of leadership: proposes its actions, and has nodes fetch their copies.
  * Invariant: without cluster images there is no timer and no request.
  */
-import type { Clock, Timer } from '../../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { NodeId } from '../../../model/ids.ts';
@@ -10,6 +10,7 @@ import { SYNC_METHOD } from '../../../model/images/messages.ts';
 import type { RpcConnection } from '../../../rpc/types.ts';
 import type { Change, Proposer } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
+import { Rounds } from '../rounds.ts';
 import { planImages } from './plan.ts';
 
 export interface ImageKeeperDependencies {
@@ -36,11 +37,17 @@ export class ImageKeeper {
   readonly #copying = new Map<string, Promise<void>>();
   /** By `DIGEST NODE`, the monotonic time until which the node is passed over. */
   readonly #failed = new Map<string, number>();
-  #timer: { readonly timer: Timer; readonly atMs: number } | null = null;
-  #planning: Promise<void> = Promise.resolve();
+  readonly #rounds: Rounds;
 
   constructor(dependencies: ImageKeeperDependencies) {
     this.#dependencies = dependencies;
+    const { clock, log } = dependencies;
+    this.#rounds = new Rounds(clock, () =>
+      this.#plan().catch((error: unknown) => {
+        if (!this.#abort.signal.aborted) log.warn('failed to plan images', { error: errorMessage(error) });
+        this.#planIn(RETRY_MS);
+      }),
+    );
     // Nodes need a moment to connect to a new leader.
     this.#planIn(BATCH_MS);
   }
@@ -61,32 +68,16 @@ export class ImageKeeper {
 
   async stop(): Promise<void> {
     this.#abort.abort(new Error('no longer the leader'));
-    this.#timer?.timer.cancel();
-    await this.#planning;
+    await this.#rounds.stop();
     await Promise.all(this.#copying.values());
   }
 
   #planIn(delayMs: number): void {
-    const { clock, view, log } = this.#dependencies;
-    if (view.count('image') === 0 || this.#abort.signal.aborted) return;
-    const atMs = clock.monotonicMs() + delayMs;
-    if (this.#timer !== null && this.#timer.atMs <= atMs) return;
-    this.#timer?.timer.cancel();
-    const timer = clock.setTimer(delayMs, () => {
-      this.#timer = null;
-      this.#planning = this.#planning
-        .then(() => this.#plan())
-        .catch((error: unknown) => {
-          if (!this.#abort.signal.aborted) log.warn('failed to plan images', { error: errorMessage(error) });
-          this.#planIn(RETRY_MS);
-        });
-    });
-    this.#timer = { timer, atMs };
+    if (this.#dependencies.view.count('image') > 0) this.#rounds.runWithin(delayMs);
   }
 
   async #plan(): Promise<void> {
     const { view, proposer, clock } = this.#dependencies;
-    if (this.#abort.signal.aborted) return;
     for (const [key, untilMs] of this.#failed) if (untilMs <= clock.monotonicMs()) this.#failed.delete(key);
     const nowMs = clock.nowMs();
     const hasFailed = (digest: string, nodeId: NodeId): boolean => this.#failed.has(`${digest} ${nodeId}`);

@@ -2,7 +2,7 @@
  * The leader's upkeep of stacks: it concludes atomic deployments, and collects abandoned chunks and the revisions of
  * stacks that other commands removed. It holds no state, so a new leader continues where the last one stopped.
  */
-import type { Clock, Timer } from '../../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 import { type ErrorCode, errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
@@ -11,6 +11,7 @@ import type { AtomicDeployment, Stack } from '../../../model/stack/objects.ts';
 import { commit } from '../../calls/commit.ts';
 import type { StackContext } from '../../calls/context.ts';
 import type { Change } from '../../state/actions.ts';
+import { Rounds } from '../rounds.ts';
 import { atomicVerdict } from './atomic.ts';
 import { stackAction } from './deployment.ts';
 import { deploy } from './methods.ts';
@@ -37,18 +38,16 @@ const PERMANENT: ReadonlySet<ErrorCode> = new Set([
 
 export class StackSupervisor {
   readonly #context: StackContext;
-  readonly #clock: Clock;
   readonly #log: Logger;
   readonly #abort = new AbortController();
-  #timer: { readonly timer: Timer; readonly dueMs: number } | null = null;
-  #rounds: Promise<void> = Promise.resolve();
+  readonly #rounds: Rounds;
   #isWatching = false;
   /** An object was removed, so a stack may have lost its last one. */
   #mayBeAbandoned = true;
 
   constructor(context: StackContext, { clock, log }: { readonly clock: Clock; readonly log: Logger }) {
     this.#context = context;
-    this.#clock = clock;
+    this.#rounds = new Rounds(clock, () => this.#round());
     this.#log = log;
     this.#wakeAfter(0);
   }
@@ -69,28 +68,19 @@ export class StackSupervisor {
 
   async stop(): Promise<void> {
     this.#abort.abort(new SwarmdError('CANCELLED', 'no longer the leader'));
-    this.#timer?.timer.cancel();
-    await this.#rounds;
+    await this.#rounds.stop();
   }
 
   #wakeAfter(delayMs: number): void {
     const { view } = this.#context;
-    const dueMs = this.#clock.monotonicMs() + delayMs;
-    if (this.#abort.signal.aborted || view.count('stack') + view.count('chunk') === 0) return;
-    if (this.#timer !== null && this.#timer.dueMs <= dueMs) return;
-    this.#timer?.timer.cancel();
-    const timer = this.#clock.setTimer(delayMs, () => {
-      this.#rounds = this.#rounds.then(() => this.#round());
-    });
-    this.#timer = { timer, dueMs };
+    if (view.count('stack') + view.count('chunk') > 0) this.#rounds.runWithin(delayMs);
   }
 
   /** Never rejects. The write lock stalls other calls, so it is taken only if there is something to write. */
   async #round(): Promise<void> {
     const { signal } = this.#abort;
-    this.#timer = null;
     try {
-      if (!signal.aborted && this.#work().length > 0) {
+      if (this.#work().length > 0) {
         await this.#context.withLocks('all', async () => {
           // One stack that cannot be written must not hold up the others.
           for (const step of this.#work()) await step(signal).catch((error: unknown) => this.#failed(error));

@@ -3,7 +3,7 @@
  * Invariants: without managed volumes, policies and such drains there is no timer; a volume is in one run at a time.
  */
 import { backoffMs } from '../../../base/backoff.ts';
-import { sleep, type Timer } from '../../../base/clock.ts';
+import { sleep } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import {
   hasEnded,
@@ -23,6 +23,7 @@ import {
   servicesWithPolicies,
 } from '../../state/managed-volumes.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
+import { Rounds } from '../rounds.ts';
 import { planAdoptions, runningUser } from './core/adoption.ts';
 import { type Due, nextDue, RETRY_MAX_MS } from './core/due.ts';
 import { obstacle, planFailure, planPruning } from './core/outcomes.ts';
@@ -72,11 +73,13 @@ export class VolumeController {
   /** By `VOLUME NODE`, the chores that failed, with monotonic times. */
   readonly #postponed = new Map<string, { readonly failures: number; readonly untilMs: number }>();
   readonly #pending = new Set<Promise<void>>();
-  #timer: { readonly timer: Timer; readonly atMs: number } | null = null;
-  #planning: Promise<void> = Promise.resolve();
+  readonly #rounds: Rounds;
 
   constructor(dependencies: VolumeDependencies) {
     this.#dependencies = dependencies;
+    this.#rounds = new Rounds(dependencies.clock, () =>
+      this.#plan().catch((error: unknown) => this.#onError(error)),
+    );
     this.#planIn(0);
   }
 
@@ -98,9 +101,8 @@ export class VolumeController {
 
   async stop(): Promise<void> {
     this.#abort.abort(new Error('no longer the leader'));
-    this.#timer?.timer.cancel();
     for (const job of this.#jobs()) job.abort('no longer the leader');
-    await this.#planning;
+    await this.#rounds.stop();
     await Promise.all(this.#pending);
   }
 
@@ -109,22 +111,13 @@ export class VolumeController {
   }
 
   #planIn(delayMs: number): void {
-    const { clock, view } = this.#dependencies;
+    const { view } = this.#dependencies;
     const isUsed =
       view.count('managedVolume') + view.count('volumeOperation') > 0 ||
       servicesWithPolicies(view).length > 0 ||
       isRecovering(view) ||
       hasMovingNodes(view);
-    if (!isUsed || this.#abort.signal.aborted) return;
-    const atMs = clock.monotonicMs() + delayMs;
-    if (this.#timer !== null && this.#timer.atMs <= atMs) return;
-    this.#timer?.timer.cancel();
-    const timer = clock.setTimer(delayMs, () => {
-      this.#planning = this.#planning
-        .then(() => this.#plan())
-        .catch((error: unknown) => this.#onError(error));
-    });
-    this.#timer = { timer, atMs };
+    if (isUsed) this.#rounds.runWithin(delayMs);
   }
 
   #onError(error: unknown): void {
@@ -135,8 +128,6 @@ export class VolumeController {
 
   async #plan(): Promise<void> {
     const { view, clock, random } = this.#dependencies;
-    this.#timer = null;
-    this.#abort.signal.throwIfAborted();
     this.#planIn(SLEEP_MAX_MS);
     if (this.#dependencies.isReady?.() === false) return;
     this.#beginRuns();

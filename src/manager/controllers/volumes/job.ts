@@ -14,8 +14,9 @@ import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
 import type { PlanTime } from '../../state/planner.ts';
+import { hostnameOf } from '../../state/hostname.ts';
 import { callStep, type StepConnection } from './call-step.ts';
-import { hostnameOf, nodeRefusal } from './core/records.ts';
+import { nodeRefusal } from './core/records.ts';
 
 export interface VolumeDependencies extends ApiContext {
   readonly clock: Clock;
@@ -27,7 +28,7 @@ export interface VolumeDependencies extends ApiContext {
 }
 
 /** A step fails if its node says nothing for this long. */
-export const SILENCE_MAX_MS = 120_000;
+const SILENCE_MAX_MS = 120_000;
 /** While others wait, it also fails if it reports the same progress for this long. */
 const STALL_MAX_MS = 15 * 60_000;
 /** How long a step waits for its node to connect, as after an election. */

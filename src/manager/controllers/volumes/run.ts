@@ -27,7 +27,7 @@ import { Job, type VolumeDependencies } from './job.ts';
 import { compact } from '../../../base/compact.ts';
 
 /** How long an operation waits for a job, an image or a disruption budget. Its tasks run meanwhile. */
-export const OBSTACLE_MAX_MS = 10 * 60_000;
+const OBSTACLE_MAX_MS = 10 * 60_000;
 /** How much longer than their grace period tasks may take to stop. */
 const STOP_MARGIN_MS = 120_000;
 const MEASURE_MS = 5_000;

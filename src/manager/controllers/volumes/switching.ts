@@ -12,9 +12,10 @@ import { isLost } from '../../planning/orchestrator/node-fit.ts';
 import { relocationRefusal, usersStopped } from '../../planning/volumes/hold.ts';
 import { intactText } from './core/drafts.ts';
 import { mayHaveActivated, planSuccess, STALE_TEXT } from './core/outcomes.ts';
-import { hostnameOf, put, refOf, withNodes } from './core/records.ts';
+import { put, refOf, withNodes } from './core/records.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
 import { recordCheck } from './saving.ts';
+import { hostnameOf } from '../../state/hostname.ts';
 
 /** What changes during a longer pass is copied by another, and not while the tasks are stopped. */
 const SHORT_PASS_MS = 30_000;

@@ -15,6 +15,7 @@ import { drainHold } from '../replacement/budgets.ts';
 import { volumeWarnings } from '../scheduler/volume-records.ts';
 import type { Action, Refusal } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
+import { hostnameOf } from '../../state/hostname.ts';
 import { settle } from './settle.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import { type Preemptor, preemptedText } from '../../../model/placement/priority.ts';
@@ -138,10 +139,6 @@ function notePreemption(view: StateView, action: Action, preemptors: Map<string,
   const service = view.get('service', task?.serviceId ?? '');
   if (task !== undefined && service !== undefined)
     preemptors.set(placeKey(service, task), action.patch.preemptedBy);
-}
-
-function hostnameOf(view: StateView, id: NodeId | ''): string {
-  return id === '' ? '' : (view.get('node', id)?.description.hostname ?? id);
 }
 
 function isWaiting(place: Placement): boolean {

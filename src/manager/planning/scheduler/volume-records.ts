@@ -53,6 +53,7 @@ import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { requiredOf } from './filters.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
+import { hostnameOf } from '../../state/hostname.ts';
 
 export function writeRecord(before: VolumeLocation | undefined, object: VolumeLocation): Action {
   return before === undefined
@@ -292,7 +293,7 @@ export function retireRecord(
 export function recordReleasedClaim(view: StateView, name: string, holder: Task): Action {
   const id = removedId(locationId(name, '', 0));
   const nodeId = holder.nodeId as NodeId;
-  const removedFrom = view.get('node', nodeId)?.description.hostname ?? nodeId;
+  const removedFrom = hostnameOf(view, nodeId);
   return writeRecord(view.get('volume', id), {
     id,
     meta: NEW_META,

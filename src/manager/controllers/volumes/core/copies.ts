@@ -8,7 +8,8 @@ import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { openOperationOf, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { copiesOf } from '../../../state/volume-conditions.ts';
-import { hostnameOf, nodeRefusal } from './records.ts';
+import { hostnameOf } from '../../../state/hostname.ts';
+import { nodeRefusal } from './records.ts';
 
 /** Volumes that tasks use together have the same holders. */
 export function copiesWanted(view: StateView, names: readonly string[]): number {

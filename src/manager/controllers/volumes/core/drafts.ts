@@ -25,8 +25,9 @@ import { copiesOf, recoveryOf, usableCopies } from '../../../state/volume-condit
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
 import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
-import { hostnameOf, nodeRefusal } from './records.ts';
+import { nodeRefusal } from './records.ts';
 import { anonymousHolders } from '../../../state/anonymous-volumes.ts';
+import { hostnameOf } from '../../../state/hostname.ts';
 
 export interface Drafting {
   readonly view: StateView;

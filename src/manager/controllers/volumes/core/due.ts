@@ -16,7 +16,7 @@ import { recoveryBackup } from './lookup.ts';
 import type { VolumeRequest } from './requests.ts';
 
 /** The delay after a failure. It doubles with each further one. */
-export const RETRY_MIN_MS = 10_000;
+const RETRY_MIN_MS = 10_000;
 export const RETRY_MAX_MS = 30 * 60_000;
 /** How far the clocks of two leaders may differ before a time in the future counts as wrong. */
 const SKEW_MS = 60_000;

@@ -250,7 +250,7 @@ function settled(
 
 /** Ended operations stay this long for whoever waits for them, and then only the last few of each volume. */
 const RECENT_MS = 60_000;
-export const OPERATIONS_KEPT = 10;
+const OPERATIONS_KEPT = 10;
 
 export function planPruning(view: StateView, nowMs: number): Action[] {
   const past = [...view.all('volumeOperation')].filter(hasEnded);

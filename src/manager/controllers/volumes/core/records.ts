@@ -13,6 +13,7 @@ import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import type { Action } from '../../../state/actions.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
+import { hostnameOf } from '../../../state/hostname.ts';
 
 /** Creates the object, or replaces the version from which it was derived. */
 export function put<T extends TableName>(table: T, object: Tables[T]): Action {
@@ -38,10 +39,6 @@ export function volumesOf(view: StateView, operation: VolumeOperation): ManagedV
 
 export function refOf({ id, name, runtime, labels, epoch }: ManagedVolume): VolumeRef {
   return { id, name, runtime, labels, epoch };
-}
-
-export function hostnameOf(view: StateView, nodeId: string): string {
-  return view.get('node', nodeId)?.description.hostname ?? nodeId;
 }
 
 export function withNodes(nodes: readonly NodeId[] | undefined, ...more: readonly NodeId[]): NodeId[] {

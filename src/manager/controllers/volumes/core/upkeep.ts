@@ -21,9 +21,10 @@ import {
 import { copiesWanted } from './copies.ts';
 import { needsRecovery } from './due.ts';
 import { withNotes } from './outcomes.ts';
-import { changeVolume, hostnameOf, put, nodeRefusal, remove, withNodes } from './records.ts';
+import { changeVolume, put, nodeRefusal, remove, withNodes } from './records.ts';
 import { compareJoins, joinedSince } from '../../../state/join-order.ts';
 import { confirmed, doubtOf } from '../../../state/volume-doubts.ts';
+import { hostnameOf } from '../../../state/hostname.ts';
 
 /** Removed nodes whose machines are still expected back. */
 const REMOVED_NODES_MAX = 8;
