@@ -3,6 +3,7 @@ import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import type { ManagedVolumeView } from '../../../model/volumes/views.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
 import { type VolumeFate, volumeFates } from '../../../stacks/plan/project/deletion.ts';
@@ -43,14 +44,29 @@ export async function announceVolumes(
     images: [],
   });
   const fates = volumeFates(stack, declared, deployed, inventory, inactive);
-  for (const { name, hostname, keptBecause } of fates) {
+  for (const fate of fates) {
+    const { name, hostname, keptBecause } = fate;
+    const managed = keptBecause === null ? await managedOf(api, fate) : undefined;
+    const standby = (managed?.isRemoved === false ? managed.copies : []).map(
+      (one) => `, and its standby copy on ${one.hostname}`,
+    );
     const copy = `volume ${name} on ${hostname}`;
     printLine(
       cli,
-      escapeValue(keptBecause === null ? `Will delete ${copy}` : `Keeping ${copy}: ${keptBecause}`),
+      escapeValue(
+        keptBecause === null ? `Will delete ${copy}${standby.join('')}` : `Keeping ${copy}: ${keptBecause}`,
+      ),
     );
   }
   return fates.filter(({ keptBecause }) => keptBecause === null);
+}
+
+async function managedOf(
+  api: ApiConnection,
+  { name, nodeId }: VolumeFate,
+): Promise<ManagedVolumeView | undefined> {
+  const [listed] = (await api.call('volume.list', { name })).volumes;
+  return listed?.managed?.find((one) => one.nodeId === nodeId);
 }
 
 /** False if one of them remains. */
@@ -66,8 +82,7 @@ export async function deleteVolumes(
       await deleteVolume(cli, api, volume, stack);
       deleted.push(volume);
       printLine(cli, escapeValue(`Deleted volume ${volume.name} on ${volume.hostname}`));
-      const [listed] = (await api.call('volume.list', { name: volume.name })).volumes;
-      const managed = listed?.managed?.find(({ nodeId }) => nodeId === volume.nodeId);
+      const managed = await managedOf(api, volume);
       for (const text of leftoverTexts(volume.name, managed)) printLine(cli, escapeValue(`Keeping ${text}`));
     } catch (error) {
       if (!(error instanceof SwarmdError) || !hasCode(error, 'FAILED_PRECONDITION')) throw error;

@@ -8,6 +8,7 @@ import { SwarmdError } from '../../../../src/base/errors.ts';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
 import { planImages, UNUSED_NAMED_MS } from '../../../../src/manager/controllers/images/plan.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
+import { newVolume } from '../../../../src/manager/controllers/volumes/core/adoption.ts';
 import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';
 import { mayOverlap } from '../../../../src/manager/planning/replacement/replace.ts';
 import { OFFER_METHOD, SYNC_METHOD } from '../../../../src/model/images/messages.ts';
@@ -413,9 +414,19 @@ test("down -v names and deletes only the project's own volumes, and forgets thei
     'source=shop_lent,target=/l',
     'x',
   );
+  const managed = newVolume(store, 'shop_data', store.get('node', 'far'), 0, { uint32: () => 7 });
+  const copy = {
+    snapshot: 's',
+    at: 1,
+    sizeBytes: 1,
+    operationId: 'o',
+    nodeId: cli.node.nodeId,
+    epoch: managed.epoch,
+  };
+  cli.node.log.apply([{ kind: 'create', table: 'managedVolume', object: { ...managed, copies: [copy] } }]);
   assert.match(
     await down(0, '-v'),
-    /Will delete volume shop_data on far[^]*Removing service[^]*Deleted volume shop_data on far/,
+    /Will delete volume shop_data on far, and its standby copy on vm[^]*Removing service[^]*Deleted volume shop_data on far/,
   );
   assert.deepEqual(
     [...far.volumes.keys(), ...vm.volumes.keys()],
