@@ -1,4 +1,6 @@
 /** A `required` local volume that has had data starts empty only after the operator has abandoned or removed it. */
+import { parseAnonymous } from '../../../../src/model/stack/project.ts';
+import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
@@ -25,6 +27,19 @@ function mayLoseAnonymous({ abandoned }: Ledger, last: Run, next: Run, source: s
   );
 }
 
+/** Whether a person's command said that this anonymous volume starts empty. An unreported one has only its service's name. */
+function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record, machine }: Run): boolean {
+  const unreported = `the anonymous volumes of ${record.task.serviceAnnotations.name} on node ${machine.name} `;
+  return (
+    cause === 'user' &&
+    parseAnonymous(source) !== null &&
+    notes.some(
+      (note) =>
+        /starts? empty/.test(note) && (note.startsWith(`volume ${source},`) || note.startsWith(unreported)),
+    )
+  );
+}
+
 export function neverEmpty(ledger: Ledger): PromiseCheck {
   /** The last writer of each slot's data. */
   const written = new Map<string, Run>();
@@ -35,14 +50,20 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   return {
     // A restore or failover goes back in time. From then on, its data stands for the last writer's.
     committed(_store, changes) {
-      for (const { kind, phase, volumes, fromNode, toNode } of endedOperations(changes)) {
+      for (const operation of endedOperations(changes)) {
+        const { kind, phase, volumes, fromNode, toNode } = operation;
         const [from, machine] = [ledger.machineOf(fromNode), ledger.machineOf(toNode)];
         if (phase !== 'done' || !machine || !['move', 'restore', 'failover'].includes(kind)) continue;
         for (const [key, run] of written) {
-          const volume = volumes.find(({ name }) => name === key.split(' ')[0]);
-          if (volume === undefined || run.machine.engineId !== from?.engineId) continue;
-          written.set(key, { ...run, machine });
-          if (kind !== 'move') machine.engine.volumes.get(volume.name)?.writers.add(run.container.taskId);
+          const [source = ''] = key.split(' ');
+          if (run.machine.engineId !== from?.engineId) continue;
+          if (volumes.some(({ name }) => name === source)) {
+            written.set(key, { ...run, machine });
+            if (kind !== 'move') machine.engine.volumes.get(source)?.writers.add(run.container.taskId);
+          } else if (kind !== 'move' && isAnnounced(operation, source, run)) {
+            written.delete(key);
+            ledger.count('check.anonymousAnnounced');
+          }
         }
       }
     },
