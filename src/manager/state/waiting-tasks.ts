@@ -11,17 +11,24 @@ export class WaitingTasks implements Follower {
   readonly new = new Map<string, Task>();
   /** Tasks in PENDING, which wait for a node. */
   readonly pending = new Map<string, Task>();
+  /** The pending tasks that wait for room on a certain node. */
+  readonly nominated = new Map<string, Task>();
 
   constructor(view: StateView) {
-    for (const task of view.all('task')) this.#mapOf(task)?.set(task.id, task);
+    for (const task of view.all('task')) this.#move(task.id, null, task);
   }
 
   changed(change: Change): void {
-    if (change.table !== 'task') return;
-    const was = this.#mapOf(change.before);
-    const is = this.#mapOf(change.after);
-    if (was !== is) was?.delete(change.id);
-    is?.set(change.id, change.after as Task);
+    if (change.table === 'task') this.#move(change.id, change.before, change.after);
+  }
+
+  #move(id: string, before: Task | null, after: Task | null): void {
+    const was = this.#mapOf(before);
+    const is = this.#mapOf(after);
+    if (was !== is) was?.delete(id);
+    is?.set(id, after as Task);
+    if (is === this.pending && after?.status.nominatedNodeId !== undefined) this.nominated.set(id, after);
+    else if (was === this.pending) this.nominated.delete(id);
   }
 
   #mapOf(task: Task | null): Map<string, Task> | undefined {

@@ -82,6 +82,8 @@ interface Draft {
   readonly replaced: Map<ServiceId, ReadonlyMap<string, number>>;
   /** Tasks that found no node. They are explained after all others are placed, so that the reason is final. */
   readonly unplaced: Unplaced[];
+  /** Tasks that fit on a node but wait for a volume. They would preempt a lower task that took their room. */
+  readonly delayed: [NodeInfo, Task][];
   /** The groups that earlier plans found unschedulable. */
   readonly cached: ReadonlyMap<string, UnschedulableResult>;
   readonly preempt: Preempt | undefined;
@@ -142,6 +144,7 @@ export function planScheduling(
     records: new Set(),
     replaced: new Map(),
     unplaced: [],
+    delayed: [],
     cached: new Map(usage.unschedulable),
     preempt: preemptor?.(view, context),
     assigned: 0,
@@ -153,6 +156,8 @@ export function planScheduling(
     let previous = Infinity;
     for (const [priority, tier] of byPriority(view, pending.values())) {
       holdForRetries(view, usage, priority, previous);
+      draft.held += draft.delayed.length;
+      for (const [info, task] of draft.delayed.splice(0)) usage.place(info, task);
       planTier(draft, tier, placeSharing);
       previous = priority;
     }
@@ -292,7 +297,15 @@ function placeGang(draft: Draft, key: string, tasks: readonly Task[]): void {
   }
   const parts = groupTasks(view, tasks, false).free;
   const written = { volumes: new Map(draft.volumes), records: new Set(draft.records) };
-  const trial: Draft = { ...draft, ...written, actions: [], arrivals: new Map(), unplaced: [], assigned: 0 };
+  const trial: Draft = {
+    ...draft,
+    ...written,
+    actions: [],
+    arrivals: new Map(),
+    unplaced: [],
+    delayed: [],
+    assigned: 0,
+  };
   const refusal = usage.attempt(() => {
     for (const [part, members] of parts) {
       placeGroup(trial, part, members);
@@ -312,7 +325,15 @@ function placeGang(draft: Draft, key: string, tasks: readonly Task[]): void {
     explainTasks(draft, tasks, reason, refusal.untilMs, tasks.every(needsFreedCapacity) ? key : null);
   } else if (trial.assigned === tasks.length)
     for (const [part, members] of parts) placeGroup(draft, part, members);
-  else for (const task of tasks) setWaitingMessage(draft, task, AWAITS_GANG_MESSAGE);
+  else {
+    for (const task of tasks) setWaitingMessage(draft, task, AWAITS_GANG_MESSAGE);
+    draft.delayed.push(...trial.delayed);
+    for (const action of trial.actions) {
+      if (action.kind !== 'patch-task') continue;
+      const info = usage.get(action.patch.nodeId ?? '');
+      if (info !== undefined) draft.delayed.push([info, view.get('task', action.id) as Task]);
+    }
+  }
 }
 
 /**
@@ -342,14 +363,13 @@ function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
  */
 function awaitsVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
   const hold = volumeHold(draft.view, task, info.node.id);
-  if (hold !== null) {
-    setWaitingMessage(draft, task, `${VOLUME_HELD_MESSAGE}: ${hold}`);
-    return true;
-  }
   const awaited = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
   const old = stoppingUser(draft.view, task, info, awaited);
-  if (old !== undefined) setWaitingMessage(draft, task, `${AWAITS_VOLUME_MESSAGE}: task ${old.id}`);
-  return old !== undefined;
+  if (hold !== null) setWaitingMessage(draft, task, `${VOLUME_HELD_MESSAGE}: ${hold}`);
+  else if (old !== undefined) setWaitingMessage(draft, task, `${AWAITS_VOLUME_MESSAGE}: task ${old.id}`);
+  else return false;
+  draft.delayed.push([info, task]);
+  return true;
 }
 
 /**

@@ -30,6 +30,7 @@ import {
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { holdsPlace, isTerminalState } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
+import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { requiredOf } from './filters.ts';
 import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from '../../state/volume-index.ts';
 
@@ -57,6 +58,13 @@ export function isInForce(view: StateView, record: VolumeLocation): boolean {
   // A successor may have been placed before that task ended.
   for (const task of view.tasksOfNode(record.nodeId))
     if (holdsPlace(task) && recordedVolumes(view, task).some(({ id }) => id === record.id)) return true;
+  // A task that followed the record here may have preempted its user, and would otherwise turn to the next node.
+  for (const task of view.derived(waitingTasks).nominated.values())
+    if (
+      task.status.nominatedNodeId === record.nodeId &&
+      localVolumes(task).some(({ name }) => name === record.name)
+    )
+      return true;
   if (state !== 'orphaned') return false;
   // The task may have run on a node that could no longer report it.
   const node = view.get('node', record.nodeId);

@@ -355,6 +355,17 @@ test('a victim with a local volume waits for its node as after any other stop', 
   }
 });
 
+test('a preemptor that follows the volume of its victim stays on that node, although the victim never ran', () => {
+  const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly: false }] as const;
+  const task = makeTaskSpec({ container: { mounts }, placement: { volumeAffinity: 'required' } });
+  const cluster = clusterOf(2);
+  cluster.fate = ({ serviceId }) => (serviceId === 'low' ? 'hang' : 'run');
+  run(cluster, { low: spec(0, 1, 2, { task }) });
+  const first = cluster.tasks('low').find(({ slot }) => slot === 1);
+  run(cluster, { top: spec(1, 4, 1, { task }) });
+  assert.deepEqual([victims(cluster), cluster.up('top')[0]?.nodeId], [['low'], first?.nodeId]);
+});
+
 test('an update whose starting task is preempted takes no further slot meanwhile, and completes later', () => {
   for (const order of ['stop-first', 'start-first'] as const) {
     const update = { ...defaultUpdateConfig, order };

@@ -400,3 +400,19 @@ test('removing the former owner abandons nothing', () => {
   assert.equal(removeNode(site, N3), null);
   assert.deepEqual(places(site), [N2]);
 });
+
+for (const gang of [false, true])
+  test(`${gang ? 'a gang' : 'a task'} that waits for a hold keeps its room from lower priorities`, () => {
+    const site = new Site({ svc: using(['data-1']) });
+    const { nanoCpus } = site.node(N3).description.resources;
+    const part = (share: number) =>
+      ({ placement: pinned, resources: { reservations: { nanoCpus: nanoCpus * share } } }) as const;
+    site.create({ ...using([], part(0.5)), priority: -1 }, 'low');
+    site.hold({ kind: 'backup', toNode: N3 }, ['data-1']);
+    const mode = { ...job, maxConcurrent: 2, totalCompletions: 2, gang: true } as const;
+    site.create({ ...using(['data-{{.Task.Slot}}'], part(gang ? 0.5 : 1)), ...(gang && { mode }) }, 'top');
+    site.advance(60_000);
+    assert.equal(site.tasks('low').filter(({ preemptedBy }) => preemptedBy).length, 1);
+    site.change('volumeOperation', 'op', { phase: 'done' });
+    assert.equal(site.tasks('top').filter(({ status }) => status.state === 'running').length, gang ? 2 : 1);
+  });
