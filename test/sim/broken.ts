@@ -76,6 +76,8 @@ export const mixDefects = {
   'ignore-emptied': /^good copies: .* emptied/,
   'ignore-recreated': /^good copies: .* recreated/,
   'recover-without-data': /^recovery: .* starts on an empty/,
+  'order-joins-by-time': /rejoined: /,
+  'trust-restored-state': /^(data|never empty): .* starts on/,
 } as const;
 
 export type BrokenVariant = keyof typeof hunts | keyof typeof mixDefects;
@@ -186,6 +188,9 @@ function breakCluster(broken: BrokenVariant | null): () => void {
       return captureWith(({ sizeBytes, ...rest }) => ({ ...rest, sizeBytes: sizeBytes || 1 }));
     case 'ignore-recreated':
       return captureWith((one) => ({ ...one, createdAt: '' }));
+    case 'trust-restored-state':
+      // A recovery doubts no removed volume.
+      return planWith('recovery', 'managedVolume', (volume) => ({ ...volume, removed: true }));
     case 'recover-without-data':
       return patch(Store.prototype, 'contents', (contents) => {
         return function (this: Store) {

@@ -2,6 +2,9 @@
  * The machines of a simulated cluster, as nodes join, leave and change roles. The steps of a join before the node is in
  * the state (token, certificate) are not simulated.
  */
+import { LEVEL_0_3 } from '../../src/base/feature-level.ts';
+import { clusterLevel } from '../../src/manager/state/feature-levels.ts';
+import type { ClusterNode } from '../../src/model/objects.ts';
 import { newId, type NodeId, type TaskId } from '../../src/model/ids.ts';
 import { parseAnonymous } from '../../src/model/stack/project.ts';
 import { encodeBatch } from '../../src/manager/state/codec.ts';
@@ -28,6 +31,8 @@ export interface MachineEvents {
   rewound(survivor: ManagerHost, committed: number): void;
   /** The cluster continues on new machines from `saved`, with a log that begins after `index`. */
   recovered?(saved: StoreContents, index: number): void;
+  /** Likewise, but only the manager is new. */
+  restored?(saved: StoreContents, index: number): void;
 }
 
 /** The proposal that adds a node was definitely not applied. */
@@ -147,7 +152,7 @@ export class ClusterMachines implements Machines {
   async #join(name: string): Promise<void> {
     const host = this.#addManager(name);
     try {
-      await this.#propose([createNode(host.member.nodeId, host.name, host.member)]);
+      await this.#addNode(newNode(host.member.nodeId, host.name, host.member));
     } catch (error) {
       if (error instanceof Refused) {
         this.retireManager(host);
@@ -162,21 +167,27 @@ export class ClusterMachines implements Machines {
     if (this.#world.draws.managersWork) this.#addWorker(host.name, host.member.nodeId as NodeId).start();
   }
 
-  #succeed(old: WorkerHost): WorkerHost {
+  #succeed(old: WorkerHost, nodeId?: NodeId): WorkerHost {
     old.crash();
     old.isRetired = true;
     this.workers.splice(this.workers.indexOf(old), 1);
-    return this.#addWorker(old.name, newId<NodeId>(this.#world.dice.random));
+    return this.#addWorker(old.name, nodeId ?? newId<NodeId>(this.#world.dice.random));
   }
 
-  async rejoinWorker(old: WorkerHost): Promise<void> {
+  /** The same machine as another node. */
+  #renew(old: WorkerHost, nodeId?: NodeId): WorkerHost {
     old.reboot();
-    const host = this.#succeed(old);
+    const host = this.#succeed(old, nodeId);
     this.#world.note(`${old.name} rejoins as ${host.nodeId.slice(0, 5)}`);
     host.engineId = old.engineId;
     host.engine.volumes = old.engine.volumes;
     host.engine.pruned = old.engine.pruned;
-    await this.#propose([createNode(host.nodeId, host.name, null)]);
+    return host;
+  }
+
+  async rejoinWorker(old: WorkerHost, behindMs: number): Promise<void> {
+    const host = this.#renew(old);
+    await this.#addNode(newNode(host.nodeId, host.name, null), behindMs);
     host.start();
   }
 
@@ -190,7 +201,7 @@ export class ClusterMachines implements Machines {
     // The reinstallation has deleted the machine's named volumes.
     for (const name of [...old.engine.pruned, ...old.engine.volumes.keys()])
       if (parseAnonymous(name) === null) host.engine.pruned.add(name);
-    await this.#propose([createNode(host.nodeId, host.name, null)]);
+    await this.#addNode(newNode(host.nodeId, host.name, null));
     host.start();
   }
 
@@ -217,34 +228,59 @@ export class ClusterMachines implements Machines {
   }
 
   async recoverFromBackup(saved: StoreContents, origin: Origin): Promise<void> {
-    const { dice, note, time } = this.#world;
+    const { dice, note } = this.#world;
     note(`all machines are lost; the cluster comes back from entry ${saved.index}`);
-    // The checks take a term to have one leader, in whichever cluster.
-    const term = Math.max(...this.managers.map(({ disk }) => disk.memory.hardState.term)) + FORCED_TERM_LEAP;
-    this.tidy();
-    for (const old of this.managers.splice(0)) this.retireManager(old);
     for (const old of this.workers.splice(0)) {
       old.isRetired = true;
       old.reboot();
     }
     const host = this.#addManager(`m${++this.#names}`);
+    await this.#restore(host, saved, (restored, own) => {
+      const state = withoutFormerMachines(restored, own, origin, dice.random);
+      this.#events.recovered?.(saved, state.index);
+      return state;
+    });
+    this.#startJoined(host);
+  }
+
+  async restoreSnapshot(saved: StoreContents, old: ManagerHost): Promise<void> {
+    this.#world.note(`all managers are lost; ${old.name} restores entry ${saved.index}`);
+    const host = this.#addManager(old.name);
+    host.member = { ...host.member, address: old.member.address };
+    await this.#restore(host, saved, (state) => {
+      this.#events.restored?.(saved, state.index);
+      return state;
+    });
+    host.start();
+    const own = this.workers.find(({ nodeId }) => nodeId === old.member.nodeId);
+    if (own !== undefined) this.#renew(own, host.member.nodeId as NodeId).start();
+  }
+
+  /** Makes `host` the only manager, and writes its log. */
+  async #restore(
+    host: ManagerHost,
+    saved: StoreContents,
+    adapt: (state: StoreContents, own: ClusterNode) => StoreContents,
+  ): Promise<void> {
+    // The checks take a term to have one leader, in whichever cluster.
+    const term = Math.max(...this.managers.map(({ disk }) => disk.memory.hardState.term)) + FORCED_TERM_LEAP;
+    this.tidy();
+    for (const old of this.managers.filter((one) => one !== host)) this.retireManager(old);
     const { id: raftId, nodeId, address } = host.member;
-    const at = Math.floor(EPOCH_MS + time.nowMs);
+    const at = Math.floor(EPOCH_MS + this.#world.time.nowMs);
     const meta = { version: saved.index + 1, createdAt: at, updatedAt: at };
     const own = { ...newNode(nodeId, host.name, host.member), meta };
-    const state = withoutFormerMachines(restoredState(saved, own, saved.index), own, origin, dice.random);
-    this.#events.recovered?.(saved, state.index);
+    const state = adapt(restoredState(saved, own, saved.index), own);
     await writeLog(
       new MemoryStorage(host.disk.memory),
       { raftId, nodeId, address, index: state.index, term },
       state,
     );
-    this.#startJoined(host);
   }
 
   async addWorker(name: string): Promise<void> {
     const nodeId = newId<NodeId>(this.#world.dice.random);
-    await this.#propose([createNode(nodeId, name, null)]);
+    await this.#addNode(newNode(nodeId, name, null));
     this.#addWorker(name, nodeId).start();
   }
 
@@ -261,12 +297,21 @@ export class ClusterMachines implements Machines {
     for (const host of this.#leftBehind.splice(0)) host.crash();
   }
 
-  async #propose(actions: readonly Action[]): Promise<void> {
+  /** Writes what a join does. */
+  #addNode(node: ClusterNode, behindMs = 0): Promise<void> {
+    const store = this.leader()?.state?.store;
+    const isOrdered =
+      store && clusterLevel(store) >= LEVEL_0_3 && this.#world.broken !== 'order-joins-by-time';
+    const object = isOrdered ? { ...node, joinIndex: store.index + 1 } : node;
+    return this.#propose([{ kind: 'create', table: 'node', object }], behindMs);
+  }
+
+  async #propose(actions: readonly Action[], behindMs = 0): Promise<void> {
     const { time, bounded } = this.#world;
     const raft = this.leader()?.raft;
     if (raft === undefined || raft === null) throw new Refused('nobody leads');
     const at = Math.floor(this.leader()?.clock?.nowMs() ?? EPOCH_MS + time.nowMs);
-    const data = encodeBatch({ at, actions });
+    const data = encodeBatch({ at: at - behindMs, actions });
     const outcome = await bounded(20_000, (signal) => raft.propose(data, signal));
     if (outcome.kind === 'refused') throw new Refused(outcome.reason);
   }

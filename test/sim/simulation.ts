@@ -149,6 +149,7 @@ class Simulation {
         const index = this.#raftChecks.agreedTo(survivor);
         this.#rewind(index, committed);
       },
+      restored: (saved, index) => this.#rewind(saved.index, index),
       recovered: (saved, index) => {
         this.#rewind(saved.index, index);
         this.#mix?.recovered(saved);

@@ -23,12 +23,14 @@ export interface Machines {
   /** Stops a manager for good. */
   retireManager(old: ManagerHost): void;
   replaceWorker(old: WorkerHost): Promise<void>;
-  /** The machine ends its tasks, and joins as a new node with its engine and volumes. */
-  rejoinWorker(old: WorkerHost): Promise<void>;
+  /** The machine ends its tasks, and joins as a new node with its engine and volumes. The leader's clock may be behind. */
+  rejoinWorker(old: WorkerHost, behindMs: number): Promise<void>;
   /** Forces a new cluster on this manager, after all others were lost. */
   forceNewCluster(survivor: ManagerHost): void;
   /** All machines are lost, and a new manager starts from the saved state, as by `init --from-backup`. */
   recoverFromBackup(saved: StoreContents, origin: Origin): Promise<void>;
+  /** All managers are lost, and a new one starts on the machine of `old`, as after `snapshot restore`. */
+  restoreSnapshot(saved: StoreContents, old: ManagerHost): Promise<void>;
   /** One more worker, on a new machine. */
   addWorker(name: string): Promise<void>;
 }

@@ -2,11 +2,12 @@
 import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../src/model/api.ts';
 import type { Machines } from '../faults/membership.ts';
+import type { Archive } from '../world/archive.ts';
 import type { Ledger } from './ledger.ts';
 import type { Patch } from './recipe.ts';
 import { TARGET } from './service-settings.ts';
-import { openOperationOf, policyOf } from '../../../src/manager/state/managed-volumes.ts';
-import { holdsTasks } from '../../../src/model/volumes/objects.ts';
+import { backupsOf, openOperationOf, policyOf } from '../../../src/manager/state/managed-volumes.ts';
+import { holdsTasks, type ManagedVolume } from '../../../src/model/volumes/objects.ts';
 
 export const dataActionNames = [
   'backUp',
@@ -17,12 +18,18 @@ export const dataActionNames = [
   'loseOwner',
   'wipe',
   'loseCluster',
+  'restoreSnapshot',
+  'chooseOwner',
+  'dropLeftovers',
+  'loseRepository',
 ] as const;
 export type DataActions = Record<(typeof dataActionNames)[number], () => Promise<unknown>>;
 
 const VIEWER: Caller = { name: 'guest', role: 'viewer', stacks: null, via: 'socket', from: 'sim' };
+const OPERATOR: Caller = { ...VIEWER, name: 'ops', role: 'operator' };
 
 interface Means {
+  readonly archive: Archive;
   readonly ledger: Ledger;
   readonly machines: () => Machines;
   readonly call: <M extends ApiMethod>(
@@ -34,7 +41,7 @@ interface Means {
   readonly anyCaller: () => Caller | undefined;
 }
 
-export function dataActions({ ledger, machines, call, anyCaller }: Means): DataActions {
+export function dataActions({ archive, ledger, machines, call, anyCaller }: Means): DataActions {
   const { dice, time, violation } = ledger.world;
   const sleep = (maxMs: number): Promise<void> => time.sleep(dice.below(maxMs), null, 'client');
   const anyNode = (): string | undefined => dice.pick(machines().workers)?.nodeId;
@@ -74,12 +81,101 @@ export function dataActions({ ledger, machines, call, anyCaller }: Means): DataA
   const accept = async (volume: ReturnType<typeof anyVolume>): Promise<void> => {
     const caller = dice.chance(150) ? VIEWER : anyCaller();
     if (caller !== VIEWER) ledger.accepted.add(volume.name);
-    await call('volume.accept', volume, caller);
+    const { kind } = await call('volume.accept', volume, caller);
     if (caller === VIEWER) violation('data: a viewer may accept a loss');
+    else if (caller !== undefined && kind === 'failover') violation('data: a deployer may choose an owner');
     else if (caller !== undefined) ledger.count('check.deployerAccepts');
+  };
+  const records = (): readonly ManagedVolume[] => ledger.store?.all('managedVolume') ?? [];
+  /** Mostly the node with the newest data. */
+  const chooseOwner = async (): Promise<void> => {
+    for (const { name, nodeId } of records().filter(({ isUnconfirmed }) => isUnconfirmed)) {
+      const holders = machines().workers.filter(
+        ({ engine }) => engine.volumes.get(name)?.isOutdated === false,
+      );
+      const node = dice.chance(800) ? dice.pick(holders)?.nodeId : anyNode();
+      await accept({ name, node: node ?? nodeId }).catch(() => {});
+    }
+  };
+  /** Its tasks go on without its data, which leaves its copies and backups behind. */
+  const giveUp = async ({ id, name, nodeId }: ManagedVolume): Promise<void> => {
+    const host = machines().workers.find((one) => one.nodeId === nodeId);
+    if (host === undefined || machines().managers.some((one) => one.name === host.name)) return;
+    host.reboot();
+    await call('node.remove', { ref: nodeId, force: true });
+    if (machines().workers.includes(host))
+      await machines()
+        .replaceWorker(host)
+        .catch(() => {});
+    if (dice.chance(300)) {
+      ledger.removals.add(`data ${name} ${nodeId}`);
+      await call('volume.remove', { name, node: nodeId }).catch(() => {});
+    }
+    for (const lost of host.engine.volumes.keys()) {
+      ledger.abandoned.add(lost);
+      await call('volume.abandon', { name: lost, node: nodeId }).catch(() => {});
+    }
+    await until(() => ledger.store?.get('managedVolume', id)?.removed === true);
   };
   let isClusterLost = false;
   return {
+    chooseOwner,
+    // Once in a run. The snapshot is older than a move, whose source may not have heard of its end.
+    restoreSnapshot: async () => {
+      await until(() => records().length > 0);
+      const [leader, volume] = [machines().leader(), dice.pick(records())];
+      const saved = leader?.state?.store.contents();
+      if (isClusterLost || !leader || !saved || !volume) return;
+      isClusterLost = true;
+      const { id, name, nodeId } = volume;
+      const isMoving = (): boolean => (ledger.store && openOperationOf(ledger.store, id))?.kind === 'move';
+      for (const { nodeId: to } of machines().workers.filter((one) => one.nodeId !== nodeId))
+        if (!isMoving()) await call('volume.move', { name, node: nodeId, to }).catch(() => {});
+      for (let round = 0; round < 200 && isMoving(); round++) await sleep(200);
+      const source = machines().workers.find((one) => one.nodeId === nodeId);
+      if (dice.chance(600)) source?.crash();
+      await sleep(dice.oneOf(1, 3_000));
+      if (!machines().managers.includes(leader)) return;
+      await machines()
+        .restoreSnapshot(saved, leader)
+        .catch((error: unknown) => violation(`recovery: ${String(error)}`));
+      source?.start();
+      await sleep(30_000);
+      await chooseOwner();
+    },
+    dropLeftovers: async () => {
+      if (backedUp().length === 0) await backUpSome();
+      const kept = records().filter(({ id }) => [...copied(), ...backedUp()].includes(id));
+      const volume = kept.find(({ removed }) => removed) ?? dice.pick(kept);
+      if (volume === undefined) return;
+      if (!volume.removed && dice.chance(600)) await giveUp(volume);
+      const { id, name, nodeId } = volume;
+      const [leftovers, caller] = [dice.oneOf('copies', 'backups'), anyCaller() ?? OPERATOR];
+      if (caller === OPERATOR) ledger.removals.add(`${leftovers} ${name} ${nodeId}`);
+      const before = ledger.store?.get('managedVolume', id);
+      await call('volume.remove', { name, node: nodeId, leftovers }, caller);
+      if (caller !== OPERATOR) violation('leftovers: a deployer may delete them');
+      const after = ledger.store?.get('managedVolume', id);
+      if (!before?.removed) ledger.count('check.leftovers.live');
+      else if (ledger.store && after?.removed && after.nodeId === nodeId) {
+        const left = leftovers === 'copies' ? after.copies : backupsOf(ledger.store, id);
+        if (left.length > 0) violation(`leftovers: the ${leftovers} of ${name} are still recorded`);
+      }
+    },
+    // Only an admin's `--new-repository` replaces it, and an acknowledged save is in it.
+    loseRepository: async () => {
+      if (dice.chance(500)) archive.isGone = true;
+      await sleep(5_000);
+      const [newRepository, caller] = [dice.chance(600), dice.chance(200) ? OPERATOR : anyCaller()];
+      archive.mayCreate ||= newRepository && caller === undefined;
+      const [{ isGone }, index] = [archive, ledger.store?.index ?? 0];
+      const { clusterBackup } = await call('backup-target.save', { name: TARGET.id, newRepository }, caller);
+      if (caller !== undefined) violation(`archive: the role ${caller.role} may save the cluster`);
+      if (isGone) ledger.count('check.newRepository');
+      const isRewound = isClusterLost || ledger.hasLostEntries;
+      if ((archive.saved.get(clusterBackup?.snapshot ?? '') ?? -1) < (isRewound ? 0 : index))
+        violation(`archive: an acknowledged save lacks entry ${index}`);
+    },
     wipe: async () => {
       if (copied().length + backedUp().length === 0) await backUpSome();
       const id = dice.pick([...copied(), ...backedUp()]) ?? '';

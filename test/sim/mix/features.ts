@@ -105,6 +105,9 @@ const dataThemes: typeof themes = [
   ['copies', 'wipe', 'move', 'rollback', 'drain'],
   ['backup', 'copies', 'wipe', 'loseCluster'],
   ['backup', 'slotVolume', 'loseCluster', 'rollback', 'drain'],
+  ['backup', 'copies', 'dropLeftovers', 'loseRepository'],
+  ['copies', 'restoreSnapshot', 'chooseOwner', 'bounce'],
+  ['backup', 'slotVolume', 'restoreSnapshot', 'chooseOwner', 'rejoin'],
 ];
 const dataFeatures: readonly string[] = [...Object.keys(dataSettings), ...dataActionNames, 'evacuate', 'pin'];
 

@@ -40,6 +40,8 @@ export interface Run {
 export interface PromiseCheck {
   /** It also holds after a forced new cluster has lost entries. */
   readonly outlastsLoss?: true;
+  /** Entries were lost. It comes before the first commit after that. */
+  rewound?(store: Store): void;
   committed?(store: Store, changes: readonly Change[]): void;
   started?(run: Run): void;
   stopping?(run: Run): void;
@@ -75,13 +77,18 @@ export class Ledger {
   readonly abandoned = new Set<string>();
   /** The volumes for which the operator has called `volume accept`. */
   readonly accepted = new Set<string>();
+  /** The permitted calls of `volume rm`, as `data|copies|backups NAME NODE`. */
+  readonly removals = new Set<string>();
+  /** The volumes whose promises outlast a loss of entries. */
+  readonly knownVolumes = new Set<string>();
   /** Backups that a saved state names, and that retention had deleted before the cluster came back from it. */
   readonly expiredBackups = new Set<string>();
   /** The newest committed state. */
   store: Store | null = null;
-  /** A forced new cluster lost entries. Most promises do not cover what the managers never heard of. */
+  /** A forced or restored cluster lost entries. Most promises do not cover what the managers never heard of. */
   hasLostEntries = false;
   #index = 0;
+  #isRewound = false;
 
   constructor(world: MixWorld) {
     this.world = world;
@@ -89,6 +96,10 @@ export class Ledger {
 
   count(what: string): void {
     this.seen[what] = (this.seen[what] ?? 0) + 1;
+  }
+
+  covers(volume: string): boolean {
+    return !this.hasLostEntries || this.knownVolumes.has(volume);
   }
 
   /** The node's machine, which may have rejoined as another. */
@@ -112,6 +123,7 @@ export class Ledger {
   /** The cluster continues after entry `index`. */
   rewind(index: number): void {
     this.hasLostEntries ||= index < this.#index;
+    this.#isRewound ||= index < this.#index;
     this.#index = Math.min(index, this.#index);
   }
 
@@ -120,6 +132,8 @@ export class Ledger {
     if (store.index <= this.#index || changes === null) return;
     this.#index = store.index;
     this.store = store;
+    if (this.#isRewound && this.hasLostEntries) for (const check of this.checks) check.rewound?.(store);
+    this.#isRewound = false;
     for (const change of changes) this.#record(store, change);
     for (const check of this.checks) check.committed?.(store, changes);
   }

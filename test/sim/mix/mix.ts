@@ -11,11 +11,14 @@ import { neverEmpty } from './promises/never-empty.ts';
 import { noTrial } from './promises/no-trial.ts';
 import { oneWriter } from './promises/one-writer.ts';
 import { quotas } from './promises/quotas.ts';
-import { stalePins } from './promises/rejoined.ts';
+import { stalePins, staleRecords } from './promises/rejoined.ts';
 import { unsettled } from './promises/settled.ts';
 import { stops } from './promises/stops.ts';
 import { VolumeSteps } from '../world/volume-steps.ts';
 import { backupContent, keptData, unfinishedData } from './promises/data.ts';
+import { Archive } from '../world/archive.ts';
+import { knownVolumes } from './promises/known-volumes.ts';
+import { leftovers } from './promises/leftovers.ts';
 import { goodCopies } from './promises/good-copies.ts';
 import { recoveredData } from './promises/recovered-data.ts';
 import type { StoreContents } from '../../../src/manager/state/store.ts';
@@ -27,13 +30,15 @@ export class Mix {
   readonly ledger: Ledger;
   readonly operator: Operator;
   readonly #steps: VolumeSteps;
+  readonly #archive: Archive;
   readonly #machines: () => Machines;
 
   constructor(world: MixWorld, machines: () => Machines) {
     this.ledger = new Ledger(world);
     this.#steps = new VolumeSteps(world);
+    this.#archive = new Archive(world);
     this.#beginChecks();
-    this.operator = new Operator(this.ledger, machines);
+    this.operator = new Operator(this.ledger, machines, this.#archive);
     this.#machines = machines;
   }
 
@@ -51,6 +56,8 @@ export class Mix {
   #beginChecks(): void {
     this.ledger.checks.length = 0;
     this.ledger.checks.push(
+      knownVolumes(this.ledger),
+      leftovers(this.ledger),
       keptData(this.ledger, this.#steps),
       goodCopies(this.ledger, this.#steps),
       ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts, sharedImages].map(
@@ -59,9 +66,10 @@ export class Mix {
     );
   }
 
-  get hooks(): Pick<World, 'observe' | 'repositories' | 'volumeSteps'> {
+  get hooks(): Pick<World, 'observe' | 'repositories' | 'volumeSteps' | 'archive'> {
     return {
       observe: (machine) => this.#observe(machine),
+      archive: (process) => this.#archive.serve(process),
       repositories: this.operator.repository,
       volumeSteps: (machine, process) => this.#steps.serve(machine, process),
     };
@@ -86,6 +94,7 @@ export class Mix {
       ...leftOneOffs(state.store),
       ...unfinishedData(state.store, clock.nowMs()),
       ...stalePins(this.ledger, state.store, machines.workers),
+      ...staleRecords(this.ledger, state.store, machines.workers),
       ...missingCopies(this.ledger, state.store, machines.workers),
       ...unsettled(this.ledger, state.store, clock.nowMs()),
     ];

@@ -10,6 +10,7 @@ import { oneOffSpec } from '../../../src/stacks/plan/project/one-off.ts';
 import type { Dice } from '../draws.ts';
 import type { Machines } from '../faults/membership.ts';
 import type { Client } from '../keyed-changes.ts';
+import type { Archive } from '../world/archive.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
 import { clusterSettings, nodeSettings } from './cluster-settings.ts';
 import { type ActionName, drawFeatures, type Features } from './features.ts';
@@ -47,7 +48,7 @@ export class Operator {
   readonly #dataActions: DataActions;
   #client!: Client;
 
-  constructor(ledger: Ledger, machines: () => Machines) {
+  constructor(ledger: Ledger, machines: () => Machines, archive: Archive) {
     this.#dice = ledger.world.dice;
     this.#ledger = ledger;
     this.#machines = machines;
@@ -59,6 +60,7 @@ export class Operator {
     this.#dataActions = dataActions({
       ledger,
       machines,
+      archive,
       call: (method, params, caller) => this.#call(method, params, caller),
       anyCaller: () => this.#anyCaller(),
     });
@@ -302,6 +304,7 @@ export class Operator {
     if (params === undefined) return;
     if (this.#dice.chance(200)) await this.#call('stack.remove', { stack: STACK });
     const caller = this.#anyCaller();
+    if (caller === undefined) this.#ledger.removals.add(`data ${params.name} ${params.node}`);
     await checkRemoval(this.#ledger, params.name, () => this.#call('volume.remove', params, caller));
     if (caller === DEPLOYER) this.#ledger.world.violation('removal: a deployer may delete a volume');
   }
@@ -374,7 +377,7 @@ export class Operator {
     if (removal === 'before' && this.#plainWorkers().includes(host)) await remove();
     if (!this.#plainWorkers().includes(host)) return;
     await this.#machines()
-      .rejoinWorker(host)
+      .rejoinWorker(host, dice.oneOf(0, 3_600_000))
       .catch(() => {});
     if (removal !== 'after') return;
     await this.#client.sleep(dice.below(20_000));

@@ -31,6 +31,7 @@ export const TARGET: BackupTarget = {
   url: '/backups',
   key: 'key',
   credentials: {},
+  cluster: { schedule: '0 0 * * *', keep: { last: 1 } },
 };
 /** Where a slot's own volume is mounted. */
 export const SLOT_PATH = '/slot';

@@ -9,6 +9,7 @@ import type { Clock } from '../../../src/base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../src/base/errors.ts';
 import type { Logger } from '../../../src/base/log.ts';
 import type { Repositories } from '../../../src/manager/calls/repositories.ts';
+import type { ClusterArchive } from '../../../src/manager/controllers/backup-targets/archive.ts';
 import { Manager } from '../../../src/manager/manager.ts';
 import type { ManagerOptions, OpenRaft } from '../../../src/manager/options.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
@@ -49,6 +50,7 @@ export interface World {
   /** If present, machines run containers and pods too, and report to it. */
   readonly observe?: (machine: Machine) => EngineObserver;
   readonly volumeSteps?: (machine: Machine, process: Process) => StepRunner;
+  readonly archive?: (process: Process) => ClusterArchive;
   readonly repositories?: Repositories;
   /** A check failed. */
   violation(what: string): void;
@@ -183,6 +185,7 @@ export class ManagerHost {
             ? Promise.resolve(false)
             : isListening(network, { host: this.name, process }, address),
         ...(world.repositories && { repositories: world.repositories }),
+        ...(world.archive && { archive: world.archive(process) }),
         onFatal: (error) => this.#onFatal(process, error),
       },
     );

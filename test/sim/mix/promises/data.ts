@@ -51,9 +51,9 @@ export function backupContent(
 }
 
 export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
-  const violation = (what: string): void => {
-    if (!ledger.hasLostEntries) ledger.world.violation(`data: ${what}`);
-  };
+  const violation = (what: string): void => ledger.world.violation(`data: ${what}`);
+  /** The snapshots and operations of a recovered state. Lost entries may have deleted or ended them. */
+  const inherited = new Set<string>();
   /** By the id of a backup, or `VOLUME NODE` of a copy. */
   const saved = new Map<string, readonly string[]>();
 
@@ -61,22 +61,22 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     for (const backup of store.all('volumeBackup')) {
       const [{ id }, content] = [backup, backupContent(steps, backup)];
       if (ledger.expiredBackups.has(id)) continue;
-      if (content === undefined) violation(`backup ${id} is recorded, and not at its target`);
-      else saved.set(id, content);
+      if (content !== undefined) saved.set(id, content);
+      else if (!inherited.has(backup.snapshot)) violation(`backup ${id} is recorded, and not at its target`);
     }
     for (const { id, name, copies } of store.all('managedVolume')) {
       for (const { nodeId, snapshot } of copies) {
         // What a rejoined machine keeps is recorded under its new id.
         if (ledger.machineOf(nodeId)?.nodeId !== nodeId) continue;
         const content = steps.disk(nodeId).repositories.get(id)?.get(snapshot);
-        if (content === undefined) violation(`a copy of ${name} is recorded, and not on its node`);
-        else saved.set(`${id} ${nodeId}`, content);
+        if (content !== undefined) saved.set(`${id} ${nodeId}`, content);
+        else if (!inherited.has(snapshot)) violation(`a copy of ${name} is recorded, and not on its node`);
       }
     }
   }
 
   function checkSwitch(
-    { kind, cause, volumes }: VolumeOperation,
+    { id: operationId, kind, cause, volumes, isInPlace }: VolumeOperation,
     from: Machine,
     to: Machine,
     toNode: string,
@@ -85,6 +85,7 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
       const [old, next] = [from, to].map(({ engine }) => engine.volumes.get(name));
       if (old !== undefined) old.isOutdated = true;
       if (next !== undefined) next.isOutdated = false;
+      if (isInPlace || inherited.has(operationId)) continue;
       if (isWritten(from, name) && (kind === 'move' || cause === 'policy' || from === to))
         violation(`the ${kind} of ${name} is done while ${from.name} writes it`);
       const expected = kind === 'move' ? old && [...old.writers] : saved.get(backupId ?? `${id} ${toNode}`);
@@ -98,6 +99,12 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
   }
 
   return {
+    outlastsLoss: true,
+    rewound(store) {
+      const copies = store.all('managedVolume').flatMap((one) => one.copies);
+      for (const { snapshot } of [...store.all('volumeBackup'), ...copies]) inherited.add(snapshot);
+      for (const { id } of store.all('volumeOperation')) inherited.add(id);
+    },
     committed(store, changes) {
       for (const operation of endedOperations(changes)) {
         const { kind, cause, phase, fromNode, toNode, epoch, heldSince, volumes } = operation;
@@ -120,14 +127,17 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     started(run) {
       // A lost node may still start the task that it had been given.
       if (run.record.wasLost && !isWanted(run.record.task)) return;
-      for (const { source } of namedVolumes(run.container))
+      for (const { source } of namedVolumes(run.container)) {
+        if (!ledger.covers(source)) continue;
+        if (ledger.hasLostEntries) ledger.count('check.dataAfterRecovery');
         if (run.machine.engine.volumes.get(source)?.isOutdated === true)
           violation(`${describeRun(run)} starts on a ${source} that is not the volume's data`);
+      }
     },
     settingAside({ nodeId, name: host, engine }, name) {
       ledger.count('check.setAside');
       const { store } = ledger;
-      if (store === null || engine.volumes.get(name)?.isOutdated === true) return;
+      if (store === null || !ledger.covers(name) || engine.volumes.get(name)?.isOutdated === true) return;
       const isRestored = [...store.all('volumeOperation')].some(
         (one) =>
           one.phase === 'switching' &&

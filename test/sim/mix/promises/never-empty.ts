@@ -48,6 +48,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       if (run.machine.engineId === machine.engineId && key.split(' ')[0] === volume) written.delete(key);
   };
   return {
+    outlastsLoss: true,
     // A restore or failover goes back in time. From then on, its data stands for the last writer's.
     committed(_store, changes) {
       for (const operation of endedOperations(changes)) {
@@ -59,7 +60,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           if (run.machine.engineId !== from?.engineId) continue;
           if (volumes.some(({ name }) => name === source)) {
             written.set(key, { ...run, machine });
-            if (kind !== 'move') machine.engine.volumes.get(source)?.writers.add(run.container.taskId);
+            if (kind !== 'move' && !operation.isInPlace)
+              machine.engine.volumes.get(source)?.writers.add(run.container.taskId);
           } else if (kind !== 'move' && isAnnounced(operation, source, run)) {
             written.delete(key);
             ledger.count('check.anonymousAnnounced');
@@ -80,7 +82,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           continue;
         }
         if (!readOnly) written.set(key, run);
-        if (last === undefined) continue;
+        if (last === undefined || !ledger.covers(source)) continue;
         const isAnonymous = target === ANONYMOUS_PATH;
         if (isAnonymous && mayLoseAnonymous(ledger, last, run, source)) continue;
         if (last.machine !== run.machine && last.machine.engineId === run.machine.engineId)

@@ -1,4 +1,6 @@
 /** In the healed cluster, a project's service that was pinned to a machine has followed it to its new node. */
+import { holderOf } from '../../../../src/manager/planning/scheduler/volume-data.ts';
+import { volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { isOfProject, isPinnedTo } from '../../../../src/model/stack/project.ts';
 import type { Machine } from '../../world/manager-host.ts';
@@ -20,5 +22,17 @@ export function stalePins(ledger: Ledger, store: Store, present: readonly Machin
     return now === pinned || wouldRunAgain || !isKnown
       ? []
       : `rejoined: ${spec.name} still waits for the former node of ${now.name}`;
+  });
+}
+
+/** The records of volumes have followed too, whatever the leader's clock showed at the join. */
+export function staleRecords(ledger: Ledger, store: Store, present: readonly Machine[]): string[] {
+  return store.all('volume').flatMap((record) => {
+    const [name, now] = [volumeName(record), ledger.machineOf(record.nodeId)];
+    if (!now || now.nodeId === record.nodeId || !present.includes(now) || !store.get('node', now.nodeId))
+      return [];
+    if (record.unused || record.abandoned || now.engine.volumes.get(name)?.isLocal !== true) return [];
+    ledger.count('check.rejoinedRecord');
+    return holderOf(store, record)?.id === now.nodeId ? [] : `rejoined: ${name} is not found on ${now.name}`;
   });
 }
