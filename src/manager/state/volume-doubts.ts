@@ -50,7 +50,7 @@ export function rivalsOf(view: StateView, name: string): ClusterNode[] {
     .sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
-function isSetAside(view: StateView, place: Place): boolean {
+export function isSetAside(view: StateView, place: Place): boolean {
   const names = holderAt(view, place)?.description.volumes?.local ?? [];
   return !names.includes(place.name) && names.some((one) => keptFrom(one) === place.name);
 }

@@ -1,4 +1,5 @@
 /** Disks and backup targets in memory, behind the real ordering and epoch checks of a node's steps. */
+import { keptName } from '../../../src/model/volumes/kept.ts';
 import { failedPrecondition, SwarmdError } from '../../../src/base/errors.ts';
 import type {
   CaptureItem,
@@ -102,7 +103,10 @@ export class FakeVolumeNodes<T = string> {
       if (this.isInUse(nodeId, name)) throw failedPrecondition(`volume ${name} is in use`);
     };
     const setAside = ({ name }: VolumeRef): string[] => {
-      const [content, keptAs] = [disk.volumes.get(name), `${name}.kept-${++this.#count}`];
+      const [content, keptAs] = [
+        disk.volumes.get(name),
+        keptName(name, new Date(++this.#count * 1_000).toISOString()),
+      ];
       if (content === undefined) return [];
       disk.volumes.set(keptAs, content).delete(name);
       return [keptAs];
@@ -170,7 +174,7 @@ export class FakeVolumeNodes<T = string> {
         return { keptAs: setAside(volume) };
       },
       keep: async ({ volume, snapshot }) => {
-        const keptAs = `${volume.name}.kept-${++this.#count}`;
+        const keptAs = keptName(volume.name, new Date(++this.#count * 1_000).toISOString());
         disk.volumes.set(keptAs, read(disk, volume, snapshot));
         return { keptAs };
       },

@@ -66,6 +66,13 @@ test('tasks wait for a node that may have newer data, until a person goes on wit
   assert.equal(rig.seen(), 'n1 one one');
 });
 
+test('a node that has set its data aside is not chosen over one that has data, and otherwise with a warning', async () => {
+  const choice = { kind: 'accept', name, node: 'host-n1' } as const;
+  assert.match((await forget('move', POLICY)).refusal(choice), /host-n1 has set volume data aside.*host-n2/);
+  const { notes } = await (await forget('move', POLICY, N2)).run(choice);
+  assert.match(notes.join(), /host-n1 has set volume data aside/);
+});
+
 test('if nothing has moved, tasks start without a person', async () => {
   assert.equal((await forget(null, POLICY)).seen(), 'n1 one one');
   assert.equal((await forget(null, undefined, N3)).seen(), 'n1 one one');

@@ -5,7 +5,7 @@ import type { ManagedVolume, VolumeOperation } from '../../../../model/volumes/o
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { liveVolumes } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { confirmed, doubtOf, doubtText, rivalsOf } from '../../../state/volume-doubts.ts';
+import { confirmed, doubtOf, doubtText, isSetAside, rivalsOf } from '../../../state/volume-doubts.ts';
 import { newVolume, presentVolume } from './adoption.ts';
 import type { Draft, Drafting } from './drafts.ts';
 import type { VolumeChoice } from './lookup.ts';
@@ -28,6 +28,17 @@ export function findUnconfirmed(view: StateView, choice: VolumeChoice): ManagedV
   );
 }
 
+/** The choice is final, so an owner without data is refused while a node with data can be chosen. */
+function setAsideNotes(view: StateView, volume: ManagedVolume): string[] {
+  if (!isSetAside(view, volume)) return [];
+  const lead = `node ${volume.hostname} has set volume ${volume.name} aside`;
+  const [rival] = rivalsOf(view, volume.name);
+  const moved = liveVolumes(view, volume.name).filter((one) => one.isUnconfirmed && isSetAside(view, one));
+  if (rival !== undefined && moved.length === 1)
+    throw failedPrecondition(`${lead}; choose a node that has it, such as ${rival.description.hostname}`);
+  return [`${lead}, so its tasks wait for a restore or start empty; "swarmd volume ls" shows the kept data`];
+}
+
 export function draftConfirmation(
   { view, volume, nowMs, random }: Drafting,
   node: string | undefined,
@@ -41,6 +52,7 @@ export function draftConfirmation(
   ];
   if (rival === undefined) {
     const volumes = names.flatMap((name) => presentVolume(view, { name, nodeId }) ?? []).map(confirmed);
+    notes.push(...volumes.flatMap((one) => setAsideNotes(view, one)));
     return { volumes, notes, isInPlace: true, phase: 'done' };
   }
   const owner = view.get('node', nodeId);
