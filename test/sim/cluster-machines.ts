@@ -182,6 +182,7 @@ export class ClusterMachines implements Machines {
     host.engineId = old.engineId;
     host.engine.volumes = old.engine.volumes;
     host.engine.pruned = old.engine.pruned;
+    host.engine.kept = old.engine.kept;
     return host;
   }
 

@@ -90,10 +90,10 @@ export function dataActions({ archive, ledger, machines, call, anyCaller }: Mean
   /** Mostly the node with the newest data. */
   const chooseOwner = async (): Promise<void> => {
     for (const { name, nodeId } of records().filter(({ isUnconfirmed }) => isUnconfirmed)) {
-      const holders = machines().workers.filter(
-        ({ engine }) => engine.volumes.get(name)?.isOutdated === false,
-      );
-      const node = dice.chance(800) ? dice.pick(holders)?.nodeId : anyNode();
+      const holders = machines().workers.filter(({ engine }) => engine.volumes.has(name));
+      const current = holders.filter(({ engine }) => !engine.volumes.get(name)?.isOutdated);
+      const best = current.find((one) => one.nodeId === nodeId) ?? dice.pick(current);
+      const node = dice.chance(800) ? best?.nodeId : dice.oneOf(nodeId, anyNode());
       await accept({ name, node: node ?? nodeId }).catch(() => {});
     }
   };

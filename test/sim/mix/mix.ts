@@ -21,6 +21,7 @@ import { knownVolumes } from './promises/known-volumes.ts';
 import { leftovers } from './promises/leftovers.ts';
 import { goodCopies } from './promises/good-copies.ts';
 import { recoveredData } from './promises/recovered-data.ts';
+import { doubtOf } from '../../../src/manager/state/volume-doubts.ts';
 import type { StoreContents } from '../../../src/manager/state/store.ts';
 
 /** The events under faults, unless a run says otherwise. */
@@ -90,6 +91,10 @@ export class Mix {
     const machines = this.#machines();
     const { state, clock } = machines.leader() ?? {};
     if (!state || !clock) return ['nobody leads'];
+    if (state.store.all('managedVolume').some((one) => doubtOf(state.store, one)?.reason === 'Moved')) {
+      this.operator.chooseOwner();
+      return ['data: "volume accept --node" does not end the doubt about an owner'];
+    }
     const problems = [
       ...leftOneOffs(state.store),
       ...unfinishedData(state.store, clock.nowMs()),

@@ -47,6 +47,7 @@ export class Operator {
   readonly #recipes = new Map<string, Recipe<ServiceSpec>>();
   readonly #dataActions: DataActions;
   #client!: Client;
+  #choice: Promise<unknown> | undefined;
 
   constructor(ledger: Ledger, machines: () => Machines, archive: Archive) {
     this.#dice = ledger.world.dice;
@@ -76,6 +77,11 @@ export class Operator {
     const action = this.#dice.oneOf('update', ...choices);
     await { ...this.#actions, ...this.#dataActions }[action](name);
     this.#ledger.count(`action.${action}`);
+  }
+
+  /** Answers the healed cluster when it asks whose data counts. */
+  chooseOwner(): void {
+    this.#choice ??= this.#dataActions.chooseOwner().finally(() => (this.#choice = undefined));
   }
 
   readonly #actions: Readonly<

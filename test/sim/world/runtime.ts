@@ -99,6 +99,8 @@ export class Engine {
   volumes = new Map<string, Volume>();
   /** The names of the volumes that were ever deleted. */
   pruned = new Set<string>();
+  /** The names under which data was set aside. */
+  kept = new Set<string>();
   observer: EngineObserver | null = null;
   /** False once the machine's watchdog has fenced the task. */
   mayStart: (taskId: TaskId) => boolean = () => true;

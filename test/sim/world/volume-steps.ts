@@ -29,7 +29,10 @@ class EngineVolumes extends Map<string, Content> {
   }
 
   override set(name: string, content: Content): this {
-    if (name.includes('.kept-')) return super.set(name, content);
+    if (name.includes('.kept-')) {
+      this.machine.engine.kept.add(name);
+      return super.set(name, content);
+    }
     this.machine.engine.volumes.set(name, {
       isLocal: true,
       writers: new Set(content),

@@ -173,7 +173,11 @@ export class WorkerHost {
         runtimes: ['docker', 'process'],
         engineVersion: '28.0.0',
         engineRuntimes: this.name === 'w1' ? ['runc'] : ['runc', 'nvidia'],
-        volumes: { engineId: this.engineId, local: names(true), other: names(false) },
+        volumes: {
+          engineId: this.engineId,
+          local: [...names(true), ...this.engine.kept].sort(),
+          other: names(false),
+        },
       }),
     };
   }
