@@ -10,7 +10,7 @@ import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { clusterLevel } from './feature-levels.ts';
 import { liveVolumes } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
-import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
+import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from './volume-index.ts';
 import { isDesired } from '../../model/task-state.ts';
 
 type Place = Pick<ManagedVolume, 'name' | 'nodeId'>;
@@ -39,6 +39,8 @@ export function rivalsOf(view: StateView, name: string): ClusterNode[] {
     nodeId,
     holderAt(view, { name, nodeId })?.id,
   ]);
+  for (const record of index.records(name))
+    if (view.get('node', record.nodeId) === undefined) known.push(rejoinedHolder(view, record)?.id);
   // Global services may have no records.
   const isUsedOn = (id: ClusterNode['id']): boolean =>
     [...view.tasksOfNode(id)].some(
@@ -48,6 +50,14 @@ export function rivalsOf(view: StateView, name: string): ClusterNode[] {
     .get(name)
     .filter(({ id }) => !known.includes(id) && !isUsedOn(id))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+/** Whether a person has yet to say if what the node has is another node's volume. */
+export function isContested(view: StateView, { name, nodeId }: Place): boolean {
+  return (
+    liveVolumes(view, name).some((one) => one.isUnconfirmed) &&
+    rivalsOf(view, name).some(({ id }) => id === nodeId)
+  );
 }
 
 export function isSetAside(view: StateView, place: Place): boolean {

@@ -121,8 +121,13 @@ function misfit(view: StateView, { users, nodeId }: VolumeGroup, info: NodeInfo)
   });
 }
 
-/** Why the group cannot go to the node; null if it can. */
-export function destinationRefusal(view: StateView, group: VolumeGroup, nodeId: NodeId): string | null {
+/** Why the group cannot go to the node; null if it can. Data that is in place there need not suit its tasks. */
+export function destinationRefusal(
+  view: StateView,
+  group: VolumeGroup,
+  nodeId: NodeId,
+  isInPlace = false,
+): string | null {
   const info = view.derived(clusterUsage).get(nodeId);
   if (info === undefined) return `node ${nodeId} is not in the cluster`;
   const { node } = info;
@@ -131,11 +136,11 @@ export function destinationRefusal(view: StateView, group: VolumeGroup, nodeId: 
   const tie = tieOf(view, group);
   if (tie !== null) return tie;
   if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
-  if (!info.takesTasks) return `${subject} has the availability ${node.spec.availability}`;
+  if (!info.takesTasks && !isInPlace) return `${subject} has the availability ${node.spec.availability}`;
   if (reportedLevel(node) < LEVEL_0_3) return tooOld(node);
   const taken = takenName(view, group, node);
   if (taken !== undefined) return `${subject} has a volume ${taken} of another replica or service`;
-  return splitOf(view, group, nodeId) ?? misfit(view, group, info);
+  return splitOf(view, group, nodeId) ?? (isInPlace ? null : misfit(view, group, info));
 }
 
 /** The first of `among` that can take the group. By default, holders of copies come first, then the least busy nodes. */

@@ -81,6 +81,7 @@ export function relocationRefusal(view: StateView, operation: VolumeOperation): 
   if (rejoined !== undefined)
     return `node ${rejoined.description.hostname} has joined again; repeat the ${kind}`;
   const group = volumeGroup(view, names, fromNode);
+  if (operation.isInPlace) return destinationRefusal(view, { ...group, names }, toNode, true);
   const added = kind === 'move' ? group.names.find((name) => !names.includes(name)) : undefined;
   if (added !== undefined) return `its tasks now also use volume ${added}; move it again`;
   for (const { prepull, serviceAnnotations } of usersOf(view, operation))

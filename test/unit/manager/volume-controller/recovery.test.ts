@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { recovering } from '../../../../src/manager/planning/replacement/recovery.ts';
+import { rivalsOf } from '../../../../src/manager/state/volume-doubts.ts';
 import { N1, N2, N3, type Policy, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
-import { listing, report } from '../../../support/fixtures/volumes.ts';
+import { listing, removeNode, report } from '../../../support/fixtures/volumes.ts';
 
 const name = 'data';
 const POLICY: Policy = { backup: { to: 'offsite' }, copies: { count: 1, everyMs: 60_000 } };
@@ -71,6 +72,32 @@ test('a node that has set its data aside is not chosen over one that has data, a
   assert.match((await forget('move', POLICY)).refusal(choice), /host-n1 has set volume data aside.*host-n2/);
   const { notes } = await (await forget('move', POLICY, N2)).run(choice);
   assert.match(notes.join(), /host-n1 has set volume data aside/);
+});
+
+test('the node with the data can be chosen while it takes no tasks', async () => {
+  const rig = await forget('move', POLICY);
+  rig.cluster.setNode(N2, 'ready', 'drain');
+  assert.equal((await rig.run({ kind: 'accept', name, node: 'host-n2' })).error, '');
+  assert.equal(rig.volume().nodeId, N2);
+});
+
+test('if the former owner has rejoined with a part of a group, each part is accepted by itself', async () => {
+  const rig = await forget('move', POLICY, N1);
+  rig.nodes.disk(N1).volumes.set('wal', 'one');
+  rig.join('n4', N1);
+  await rig.pass(10_000);
+  for (const part of ['data', 'wal'])
+    assert.equal((await rig.run({ kind: 'accept', name: part, node: 'host-n2' })).error, '');
+  assert.equal(rig.seen(), 'n2 newer newer');
+});
+
+test('the machine of a removed node is no rival for its own volume', async () => {
+  const rig = await forget(null, POLICY, N1);
+  removeNode(rig.cluster, N1);
+  rig.cluster.addNode('n4', { description: { hostname: 'host-n1' } });
+  rig.changeNode('n4', () => ({ joinIndex: rig.view.index }));
+  report(rig.cluster, 'n4', listing([name]));
+  assert.deepEqual(rivalsOf(rig.view, name), []);
 });
 
 test('if nothing has moved, tasks start without a person', async () => {

@@ -6,6 +6,7 @@ import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { liveVolumes } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { confirmed, doubtOf, doubtText, isSetAside, rivalsOf } from '../../../state/volume-doubts.ts';
+import { currentHolder } from '../../../state/volume-index.ts';
 import { newVolume, presentVolume } from './adoption.ts';
 import type { Draft, Drafting } from './drafts.ts';
 import type { VolumeChoice } from './lookup.ts';
@@ -56,8 +57,16 @@ export function draftConfirmation(
     return { volumes, notes, isInPlace: true, phase: 'done' };
   }
   const owner = view.get('node', nodeId);
-  const volumes = names
-    .filter((name) => rivalsOf(view, name).some(({ id }) => id === rival.id))
+  const moved = names.filter((name) => rivalsOf(view, name).some(({ id }) => id === rival.id));
+  // Those with which the machine has rejoined belong to its new node.
+  const apart = moved.filter((name) => name !== own && owner && currentHolder(view, owner, name) !== owner);
+  notes.push(
+    ...apart.map(
+      (name) => `this leaves out volume ${name}, with which node ${hostname} has rejoined; accept it too`,
+    ),
+  );
+  const volumes = moved
+    .filter((name) => !apart.includes(name))
     .flatMap(
       (name) =>
         presentVolume(view, { name, nodeId }) ?? (owner ? newVolume(view, name, owner, nowMs, random) : []),

@@ -22,6 +22,7 @@ import {
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { copiesOf, recoveryOf, usableCopies } from '../../../state/volume-conditions.ts';
+import { isContested } from '../../../state/volume-doubts.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
 import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
@@ -75,6 +76,7 @@ export function groupOf(drafting: Drafting): ManagedVolume[] {
   return namesOfGroup(drafting).flatMap((name) => {
     if (name === volume.name) return volume;
     const place = { name, nodeId: volume.nodeId };
+    if (isContested(view, place)) return [];
     const exists = node !== undefined && (nodesWith(view, name).includes(node) || runningUser(view, place));
     return (
       presentVolume(view, place) ??
