@@ -11,8 +11,8 @@ const SEEDS = [
   9, 41, 80, 83, 93, 107, 138, 139, 160, 161, 163, 173, 176, 177, 178, 192, 199, 202, 205, 207, 209, 211, 223,
   239, 244, 269, 317, 340, 349, 368, 371, 416, 432, 441, 443, 471, 489,
 ];
-/** These operate on volumes. */
-const DATA_SEEDS = [22, 62, 70, 74, 82, 162, 166, 182, 214, 314, 358, 374, 446, 466, 13018];
+/** These operate on volumes. Those that catch the mutants come first. */
+const DATA_SEEDS = [22, 62, 142, 270, 454, 14, 94, 154, 162, 210, 246, 390, 494, 506, 570, 578, 886, 934];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',
@@ -63,6 +63,14 @@ const OCCASIONS = [
   'bucket.started',
   'bucket.drain',
   'bucket.rollback',
+  'accept.owner',
+  'accept.rival',
+  'dataAfterRecovery',
+  'rejoinedRecord',
+  'leftovers.backups',
+  'leftovers.copies',
+  'leftovers.live',
+  'newRepository',
 ];
 const options = { mix: true, events: MIX_EVENTS };
 
