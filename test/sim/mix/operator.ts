@@ -47,7 +47,7 @@ export class Operator {
   readonly #recipes = new Map<string, Recipe<ServiceSpec>>();
   readonly #dataActions: DataActions;
   #client!: Client;
-  #choice: Promise<unknown> | undefined;
+  #isChoosing = false;
 
   constructor(ledger: Ledger, machines: () => Machines, archive: Archive) {
     this.#dice = ledger.world.dice;
@@ -81,7 +81,9 @@ export class Operator {
 
   /** Answers the healed cluster when it asks whose data counts. */
   chooseOwner(): void {
-    this.#choice ??= this.#dataActions.chooseOwner().finally(() => (this.#choice = undefined));
+    if (this.#isChoosing) return;
+    this.#isChoosing = true;
+    void this.#dataActions.chooseOwner().finally(() => (this.#isChoosing = false));
   }
 
   readonly #actions: Readonly<
