@@ -40,7 +40,7 @@ import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
 import { awaitsRecovery } from '../replacement/recovery.ts';
 import { withCompanions } from '../replacement/companions.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { Groups } from '../sharing/groups.ts';
+import { Groups } from '../replacement/groups.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { containersOf } from '../../../model/pod.ts';

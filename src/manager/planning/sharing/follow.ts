@@ -10,7 +10,7 @@ import { replaceTasks, stopTask } from '../replacement/replace.ts';
 import { emptyPlan, type Plan, type PlanContext } from '../../state/planner.ts';
 import { groupSpec, sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { Groups, usableTask } from './groups.ts';
+import { Groups, usableTask } from '../replacement/groups.ts';
 
 /** Plans the replacement of every task whose provider is gone. */
 export function planFollowing(view: StateView, context: PlanContext): Plan {

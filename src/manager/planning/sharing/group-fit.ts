@@ -22,7 +22,7 @@ import { clusterUsage } from '../scheduler/usage.ts';
 import { describeWait, type VolumeBinding, volumeBinding } from '../scheduler/volume-affinity.ts';
 import { earlier, type PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { type Groups, type Member, memberName, usableTask } from './groups.ts';
+import { type Groups, type Member, memberName, usableTask } from '../replacement/groups.ts';
 
 /** The most members and reasons that a status names. */
 const NAMED_MAX = 4;

@@ -26,7 +26,7 @@ import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { explainFit, type GroupFit, innerConflict, withGroupFit } from './group-fit.ts';
 import { GroupRanking } from './group-ranking.ts';
-import { Groups, type Member, memberName, usableTask } from './groups.ts';
+import { Groups, type Member, memberName, usableTask } from '../replacement/groups.ts';
 import { isPulled } from '../../state/prepulls.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isGang } from '../../../model/workload/jobs.ts';

@@ -20,7 +20,7 @@ import { preparePipeline } from '../scheduler/pipeline.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
 import { holderOf, locatesData } from '../scheduler/volume-data.ts';
 import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
-import { Groups } from '../sharing/groups.ts';
+import { Groups } from '../replacement/groups.ts';
 import { recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
 
 /** The most nodes whose refusals an error quotes. */

@@ -12,7 +12,7 @@ import type { StateView } from '../../state/view.ts';
 import { isOutdatedOn, mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { newTask } from '../replacement/task-factory.ts';
 import { holderOf, locatesData, ownerOf } from '../scheduler/volume-data.ts';
-import { Groups } from '../sharing/groups.ts';
+import { Groups } from '../replacement/groups.ts';
 import { nodesOfMachine, reportsVolume } from '../../state/volume-index.ts';
 
 /** A slot that has data on the node, or shares with one that has. It may have no task now. */
