@@ -230,10 +230,16 @@ function engineFlags(daemon: Daemon): string[] {
 }
 
 /** The vote tasks that are meant to run on the second host. */
+/** At least two. An engine that was slow to return in an earlier test has lost its tasks, so they are spread again. */
 async function votersOfSecond(): Promise<Task[]> {
-  const own = new Set((await containersOf(nodes[1])).map(({ Id }) => Id));
-  const tasks = await manager.waitForRunning('voting_vote', 4);
-  return tasks.filter(({ status }) => own.has(status.container?.containerId ?? ''));
+  const { nodeId } = await nodes[1].daemon.call('info', {});
+  for (let round = 0; ; round++) {
+    const own = (await manager.waitForRunning('voting_vote', 4)).filter((task) => task.nodeId === nodeId);
+    if (own.length >= 2) return own;
+    assert.ok(round < 3, 'the second host gets no tasks');
+    for (const count of [0, 4]) await manager.run('service', 'scale', `voting_vote=${count}`);
+    await converged({ ...STACK, voting_vote: 4 });
+  }
 }
 
 /** Waits until both hosts route to exactly `count` tasks and `gone` are reported unhealthy, yet not replaced. */
@@ -305,6 +311,7 @@ async function untilNodeIs(state: string, nodeId: string): Promise<void> {
 test('a partitioned host: its tasks are replaced and leave DNS, and nothing is duplicated when it returns', async (t) => {
   const [one, two] = nodes;
   const { nodeId } = await two.daemon.call('info', {});
+  await votersOfSecond();
   const heal = await partition(t, two);
   // The lost node cannot report, so only tasks elsewhere count.
   const elsewhere = await waitFor('replacements', async () => {

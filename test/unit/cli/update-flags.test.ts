@@ -115,5 +115,5 @@ test('deploying an export changes nothing after flags, unless an order has a mea
   await update('--expand-variables --secret-rm s2');
   const expanding = (await run('stack export stack')).stdout;
   assert.equal(planned(expanding), 'unchanged');
-  assert.equal(planned(expanding.replace(/( +Z:.*\n)( +A:.*\n)/, '$2$1')), 'update');
+  assert.equal(planned(expanding.replace(/( +- Z=.*\n)( +- A=.*\n)/, '$2$1')), 'update');
 });
