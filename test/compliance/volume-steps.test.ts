@@ -1,7 +1,7 @@
 /**
  * A node's volume steps with restic and an engine, whose volumes are on XFS. A volume that binds a directory of another
  * file system is captured without reflinks.
- * @needs hosts docker restic xfs
+ * @needs hosts docker restic xfs btrfs
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -203,6 +203,10 @@ test("a mount inside a volume fails the capture, unless it is a container's own 
   await assert.rejects(capture('rbind'), /mounted at \S+\/bound\/sub,/);
   await sh('mkdir "$V/outer/_data/a b"; mount --bind $V/inner/_data "$V/outer/_data/a b"');
   await assert.rejects(capture('outer'), /mounted at \S+\/outer\/_data\/a b,/);
+  await assert.rejects(
+    step('stage', { volume: ref('outer', 2), snapshot: 'any', source: { key: 'key' }, sizeBytes: 1 }),
+    /a b, which would go with the replaced data/,
+  );
   await sh(
     'docker rm -f nested; umount bound/sub "$V/outer/_data/a b"; docker volume rm outer inner bind rbind',
   );
@@ -221,6 +225,17 @@ test('a snapshot becomes kept data beside a volume that is in use', async () => 
   });
   assert.equal(await sh(`cat $V/${keptAs}/_data/file $V/small/_data/file`), 'old\nnew');
   assert.doesNotMatch(await sh(`docker rm -f user; docker volume rm small ${keptAs}; ls $V`), /scratch/);
+});
+
+test('a volume may be a btrfs subvolume, but not contain one', async () => {
+  await sh(`mkdir btrfs; truncate -s 128M btrfs.img; mkfs.btrfs -q btrfs.img; mount -o loop btrfs.img btrfs
+    btrfs subvolume create btrfs/top; mkdir btrfs/top/d; echo x >btrfs/top/d/file
+    docker volume create -o type=none -o o=bind -o device=$PWD/btrfs/top top`);
+  const snapshot = await capture('top');
+  assert.equal(await sh(`restic --no-cache -r ${repository('top')} dump ${snapshot} /data/d/file`), 'x');
+  await sh('btrfs subvolume create btrfs/top/d/inner');
+  await assert.rejects(capture('top'), /btrfs subvolume at \S+\/top\/d\/inner,/);
+  await sh('docker volume rm top; umount btrfs');
 });
 
 test('a capture that cannot be consistent fails, resumes the writers, and runs the last hook', async () => {

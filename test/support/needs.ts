@@ -255,6 +255,7 @@ const checks = {
     commands([{ command: 'mkfs.xfs', from: 'xfsprogs' }]),
     condition((machine) => machine.hasFile('/dev/loop-control'), 'loop devices: modprobe loop'),
   ],
+  btrfs: [commands([{ command: 'mkfs.btrfs', from: 'btrfs-progs' }])],
   postgres: [
     condition(
       (machine) => machine.hasFile(`${POSTGRES_HOME}/bin/postgres`),

@@ -10,6 +10,7 @@ import { RESERVED_BYTES } from '../verified-files.ts';
 export const TOOLS_PATH = '/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin:/run/current-system/sw/bin';
 /** For cleaning up, which an aborted step must still do. */
 export const NEVER: AbortSignal = new AbortController().signal;
+export const BTRFS_MAGIC = 0x9123683e;
 const OUTPUT_MAX = 4_096;
 const ROOM_POLL_MS = 100;
 
@@ -54,6 +55,14 @@ export async function mountBelow(directory: string): Promise<string | undefined>
     )
     .find((point) => point?.startsWith(prefix))
     ?.slice(prefix.length);
+}
+
+/** A btrfs subvolume below the directory, relative to it. `cp`, `find` and `du` take one for another file system. */
+export async function subvolumeBelow(directory: string, signal: AbortSignal): Promise<string | undefined> {
+  if ((await statfs(directory)).type >>> 0 !== BTRFS_MAGIC) return undefined;
+  // The root of every subvolume has this inode number.
+  const root = ['-mindepth', '1', '-type', 'd', '-inum', '256', '-printf', '%P', '-quit'];
+  return (await runTool(['find', directory, '-xdev', ...root], signal, true)) || undefined;
 }
 
 export async function removeTree(path: string): Promise<void> {

@@ -12,7 +12,15 @@ import type { Logger } from '../../base/log.ts';
 import type { Placed, StepHandlers, Steps, VolumeRef } from '../../model/volumes/steps.ts';
 import { birthTime, Capture, type CaptureContext } from './capture/capture.ts';
 import { Pauses } from './capture/pause.ts';
-import { removeTree, requireRoom, roomBytes, syncFileSystem, usedBytes, withinRoom } from './disk.ts';
+import {
+  mountBelow,
+  removeTree,
+  requireRoom,
+  roomBytes,
+  syncFileSystem,
+  usedBytes,
+  withinRoom,
+} from './disk.ts';
 import { Ledger } from './ledger.ts';
 import { adoptRepository, Mirror, type MirrorDependencies, ownRepository } from './mirror.ts';
 import { Restic } from './restic/restic.ts';
@@ -241,7 +249,12 @@ export class NodeVolumes {
     signal: AbortSignal,
     onProgress: OnProgress,
   ): Promise<string> {
-    await this.#switch.findReplaceable(volume, signal);
+    const replaced = await this.#switch.findReplaceable(volume, signal);
+    const mount = replaced && (await mountBelow(replaced.directory));
+    if (mount)
+      throw failedPrecondition(
+        `volume ${volume.name} has another file system mounted at ${join(replaced.directory, mount)}, which would go with the replaced data; unmount it first`,
+      );
     const repository =
       'key' in source
         ? {

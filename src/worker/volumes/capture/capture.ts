@@ -11,6 +11,7 @@ import {
 import type { Logger } from '../../../base/log.ts';
 import type { Captured, CaptureItem, Steps, VolumeRef } from '../../../model/volumes/steps.ts';
 import {
+  BTRFS_MAGIC,
   fileAges,
   inodeOf,
   mountBelow,
@@ -19,6 +20,7 @@ import {
   requireRoom,
   roomBytes,
   runTool,
+  subvolumeBelow,
   syncFileSystem,
   usedBytes,
   withinRoom,
@@ -32,7 +34,7 @@ import { type QuietWork, type VolumeSet, whileQuiet } from './quiet.ts';
 import { Series, type SeriesContext } from './series.ts';
 
 /** The magic numbers of XFS, btrfs, bcachefs and ZFS. */
-const MAY_HAVE_REFLINKS = [0x58465342, 0x9123683e, 0xca451a4e, 0x2fc12fc1];
+const MAY_HAVE_REFLINKS = [0x58465342, BTRFS_MAGIC, 0xca451a4e, 0x2fc12fc1];
 /** Each leaves less for the pause. */
 const LIVE_PASSES_MAX = 3;
 const PURPOSE = 'to capture a volume';
@@ -86,6 +88,11 @@ export class Capture {
       if (mount !== undefined)
         throw failedPrecondition(
           `volume ${name} has another file system mounted at ${join(found.directory, mount)}, whose files would be left out; unmount it, and give the service a separate volume for it`,
+        );
+      const subvolume = await subvolumeBelow(found.directory, signal);
+      if (subvolume !== undefined)
+        throw failedPrecondition(
+          `volume ${name} has a btrfs subvolume at ${join(found.directory, subvolume)}, whose files would be left out; replace it with a directory`,
         );
       this.#sources.push({ ...found, directory: found.directory, item });
     }
