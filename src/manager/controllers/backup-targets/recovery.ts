@@ -34,6 +34,7 @@ import { backupsOf, managedVolume } from '../../state/managed-volumes.ts';
 import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
+import { refillNotes } from '../volumes/core/content.ts';
 import { commonBackup, recoveryBackup } from '../volumes/core/lookup.ts';
 import { put, remove } from '../volumes/core/records.ts';
 
@@ -187,7 +188,7 @@ function plannedBackup(view: StateView, volume: ManagedVolume | undefined): Volu
 function momentNotes(view: StateView, volume: ManagedVolume): string[] {
   const own = plannedBackup(view, volume);
   if (own === undefined) return [];
-  const notes: string[] = [];
+  const notes = refillNotes(view, volume, own);
   if (own !== backupsOf(view, volume.id)[0])
     notes.push(
       `volume ${volume.name} is not restored from its newest backup: that, or one made with it, is damaged`,

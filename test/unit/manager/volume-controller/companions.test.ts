@@ -76,6 +76,14 @@ test('a recovery from one capture has nothing to say', async () => {
   assert.deepEqual([await recover(rig), rig.seen(), alertsOf(rig)], ['', 'new two two', []]);
 });
 
+test('a recovery names the backup from before a refill', async () => {
+  const rig = await backedUpTwice();
+  const keptBackup = rig.backups()[1]?.id ?? assert.fail();
+  const content = { createdAt: '', hasData: true, loss: 'Refilled' } as const;
+  rig.cluster.apply([put('managedVolume', { ...rig.volume(), content, keptBackup })]);
+  assert.match(await recover(rig), new RegExp(`may lack them too.*restore data --backup ${keptBackup}`));
+});
+
 test('a recovery from different moments says so, and names the backup that has both', async () => {
   const rig = await backedUpTwice(backUpOnlyData);
   const [, backupId] =

@@ -97,6 +97,14 @@ for (const kind of ['restore', 'failover'] as const)
     assert.equal(rig.seen().slice(3), 'one one');
   });
 
+test('a restore does not give up the copy of a refilled volume for a later backup, unless that is named', async () => {
+  const rig = await settled(100);
+  await refill(rig, 'fresh');
+  assert.match(rig.refusal({ kind: 'restore', name }), /has its earlier files.*volume failover data/);
+  const { notes } = await rig.run({ kind: 'restore', name, backupId: rig.backups()[0]?.id });
+  assert.match(notes.join(), /may lack them too.*a restore deletes it/);
+});
+
 test('a volume whose files are all rewritten needs one acceptance, and none if they are few', async () => {
   for (const count of [1, 100]) {
     const rig = await settled(count);

@@ -1,5 +1,9 @@
 /** Keeps a volume that was emptied, refilled, or deleted and created again, from displacing its copies and backups. */
-import { type ManagedVolume, REFILL_ROUTINE_DAYS } from '../../../../model/volumes/objects.ts';
+import {
+  type ManagedVolume,
+  REFILL_ROUTINE_DAYS,
+  type VolumeBackup,
+} from '../../../../model/volumes/objects.ts';
 import type { Captured } from '../../../../model/volumes/steps.ts';
 import { backupsOf, lastGoodBackup, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -38,6 +42,16 @@ export function afterCapture(
   const at = files.newestAt;
   const isRoutine = last && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
   return { content: found, ...kept, refill: isRoutine ? { ...last, at } : { at, alertedAt: at } };
+}
+
+/** A refilled volume's backups go on, and a restore ends its condition whichever it takes. */
+export function refillNotes(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string[] {
+  const kept = view.get('volumeBackup', volume.keptBackup ?? '');
+  if (volume.content?.loss !== 'Refilled' || (kept && backup.at <= kept.at)) return [];
+  const advice = kept ? `; for those, run "swarmd volume restore ${volume.name} --backup ${kept.id}"` : '';
+  return [
+    `volume ${volume.name} was found with none of its earlier files, and the restored backup may lack them too${advice}`,
+  ];
 }
 
 /** The volume, with whatever its next capture finds as its data. */

@@ -25,6 +25,7 @@ import { copiesOf, recoveryOf, usableCopies } from '../../../state/volume-condit
 import { isContested } from '../../../state/volume-doubts.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
+import { refillNotes } from './content.ts';
 import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
 import { nodeRefusal } from './records.ts';
 import { anonymousHolders } from '../../../state/anonymous-volumes.ts';
@@ -256,8 +257,11 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   });
   for (const one of volumes) {
     const [copy] = copiesOf(view, one);
-    if (copy === undefined || copy.at <= backup.at) continue;
-    const loss = `volume ${one.name}: the standby copy on node ${hostnameOf(view, copy.nodeId)} is newer than this backup, and a restore deletes it`;
+    const refills = refillNotes(view, one, backup);
+    notes.push(...refills);
+    if (copy === undefined || (copy.at <= backup.at && refills.length === 0)) continue;
+    const value = copy.at > backup.at ? 'is newer than this backup' : 'has its earlier files';
+    const loss = `volume ${one.name}: the standby copy on node ${hostnameOf(view, copy.nodeId)} ${value}, and a restore deletes it`;
     // The copy may be all that is left of those writes.
     if (cause === 'user' && choice.backupId === undefined && !isIntact(view, one))
       reject(
