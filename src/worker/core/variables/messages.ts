@@ -13,6 +13,7 @@ function concealedText(
   text: string,
   spec: TaskSpec | undefined,
   tables: Pick<AssignmentTables, 'secret' | 'config'>,
+  more: readonly string[] = [],
 ): string {
   const payloads = (spec === undefined ? [] : containersOf(spec)).flatMap((container) =>
     (['secret', 'config'] as const).flatMap((kind) =>
@@ -24,7 +25,8 @@ function concealedText(
   // A restarted daemon has no payloads until it reaches the managers. Only the start of a message is swarmd's own.
   if (payloads.includes(undefined)) return text.replace(/: .*/s, `: ${MASK}`);
   const values = payloads.map((data = '') => Buffer.from(data, 'base64').toString());
-  return withoutValues(text, [indexValues(values)]);
+  // In one search: a value that has a mask inside is no longer recognized.
+  return withoutValues(text, [indexValues([...values, ...more])]);
 }
 
 /** The leader stores a backup hook's failure as it is. Mounted secrets and sent files are not searched, so the output goes. */
@@ -37,7 +39,7 @@ export function concealedHookFailure(
     volumeProviders(spec).length > 0 ||
     containersOf(spec).some(({ secrets }) => secrets.some(({ variable }) => variable !== true));
   const shown = text.replace(/(?<=exit code -?\d+, ).+/s, (output) =>
-    hasFiles ? MASK : withoutValues(output, [indexValues(hiddenValuesOf(spec))]),
+    hasFiles ? MASK : concealedText(output, spec, tables, hiddenValuesOf(spec)),
   );
   return concealedText(shown, spec, tables);
 }

@@ -157,3 +157,13 @@ test("a backup hook's failure has no variable's value, and no output if that cou
   assert.equal(shown({ env: ['A=swordfish'] }), `dump: exit code 1, bad ${MASK}`);
   assert.equal(shown({ secrets: [{ id: 's' }] }), `dump: exit code 1, ${MASK}`);
 });
+
+test("a backup hook's failure hides all of a secret that contains another variable's value", () => {
+  const url = 'pg://alice:swordfish@db';
+  const container: object = { env: ['USER=alice'], secrets: [{ id: 's', variable: true }] };
+  const tables = { secret: new Map([['s', { data: btoa(url) }]]), config: new Map() };
+  assert.equal(
+    concealedHookFailure(`dump: exit code 1, bad ${url}`, makeTask({ container }).spec, tables as never),
+    `dump: exit code 1, bad ${MASK}`,
+  );
+});
