@@ -34,6 +34,7 @@ interface Bundle {
 const dataOf = ({ data }: SecretSpec): Buffer => Buffer.from(data, 'base64');
 
 const WORD = /[\p{L}\p{N}]+/gu;
+const TOKEN = new RegExp(`(?:${MASK}|\\S)+`, 'g');
 /** A word is recognized by this much of either end, so also where it was cut. */
 const WORD_END_LENGTH = 6;
 /** A shorter word is not looked for inside others. */
@@ -96,8 +97,9 @@ export function sentWordsMask(view: StateView, task: Task): ((text: string) => s
         if (ends.has(word.slice(at, at + length))) return true;
     return ends.has(word);
   };
-  return (text) =>
-    text.replace(/\S+/g, (token) => (token.toLowerCase().match(WORD)?.some(isFound) ? MASK : token));
+  const hide = (token: string): string =>
+    token.replaceAll(MASK, ' ').toLowerCase().match(WORD)?.some(isFound) ? MASK : token;
+  return (text) => text.replace(TOKEN, hide);
 }
 
 /** Null if the files are too large or cannot be read. */

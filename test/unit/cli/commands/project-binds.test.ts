@@ -535,20 +535,20 @@ for (const [access, size] of [
 ] as const)
   test(`a status hides each word of a sent file (${access}) after ${size} bytes`, async (t) => {
     const { cli, store, up } = await project(t, {
-      'etc/a.conf': `${' '.repeat(size)}motto swordfish\nx=ü!7\n`,
+      'etc/a.conf': `${' '.repeat(size)}motto swordfish\nx=ü!7\n# by me\n`,
     });
     await up({ web: [`./etc:/c:${access}`] });
     cli.node.plan();
     const [task] = store.all('task');
     assert.ok(task);
-    const shown = size > 2 ** 21 ? MASK : 'bad # # # # on 6379'.replaceAll('#', MASK);
+    const shown = size > 2 ** 21 ? MASK : 'bad # # # # # on 6379'.replaceAll('#', MASK);
     for (const lead of [
       'unhealthy container',
       'startup probe failed',
       'post-start hook failed',
       'sidecar a: not ready',
     ]) {
-      const text = `${lead}: bad swordfish -pSwordfish swordf... ü!7 on 6379`;
+      const text = `${lead}: bad swordfish -pSwordfish swordf... ü!7 ${MASK} on 6379`;
       const { message, error } = cleanStatus(store, task, { ...task.status, message: text, error: text });
       assert.deepEqual([message, error], [`${lead}: ${shown}`, `${lead}: ${shown}`]);
     }
