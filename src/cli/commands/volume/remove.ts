@@ -41,7 +41,7 @@ async function removeLeftovers(
       escapeValue(
         leftovers === 'copies'
           ? `Deleted the leftover copy on ${place}`
-          : `Forgot the backups in ${place}; delete that folder to free their space`,
+          : `Forgot the backups in ${place}; you may delete that folder, unless another cluster uses it, as the original does in a recovery drill`,
       ),
     );
 }

@@ -401,7 +401,10 @@ test('what abandoned data leaves is listed, and goes without touching its succes
   assert.match(await run(1, `${remove} backups`), /an operation is reading/);
   await run(0, 'volume cancel shop_data');
   const live = store.get('managedVolume', 'shop');
-  assert.match(await run(0, `${remove} backups`), /Forgot the backups in p at offsite/);
+  assert.match(
+    await run(0, `${remove} backups`),
+    /Forgot the backups in p at offsite; .* unless another cluster/,
+  );
   assert.deepEqual(
     store
       .all('volumeBackup')
