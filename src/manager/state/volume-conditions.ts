@@ -9,7 +9,7 @@ import { type Service } from '../../model/objects.ts';
 import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import { isOwedHookWarning } from '../../model/status/texts.ts';
-import type { BackupTarget, ManagedVolume, StandbyCopy } from '../../model/volumes/objects.ts';
+import type { BackupTarget, ManagedVolume, OperationKind, StandbyCopy } from '../../model/volumes/objects.ts';
 import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/volumes/policy.ts';
 import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
@@ -244,7 +244,7 @@ export function contentLoss(view: StateView, volume: ManagedVolume): VolumeCondi
 export function captureRefusal(
   view: StateView,
   volumes: readonly ManagedVolume[],
-  kind = 'move',
+  kind: OperationKind,
 ): string | null {
   const loss = volumes
     .flatMap((one) => [doubtOf(view, one), contentLoss(view, one)])

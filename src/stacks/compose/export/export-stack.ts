@@ -9,6 +9,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { isObject } from '../../../base/is-object.ts';
 import { refuse } from '../../../base/result.ts';
+import { volumeProviders } from '../../../model/placement/sharing.ts';
 import { STACK_IMAGE_LABEL } from '../../../model/objects.ts';
 import { containersOf, mapContainers } from '../../../model/pod.ts';
 import { mapRouteFiles } from '../../../model/routes/files.ts';
@@ -37,10 +38,9 @@ export function exportStack(stack: ExportedStack): StackExport {
     declared.warnings.add(
       `service ${name} is omitted: a compose file can only name services that start with ${prefix}`,
     );
-  const shares = services.flatMap(({ task }) => task.shares ?? []);
   const relations = {
     exported: new Set(services.map(({ name }) => name)),
-    providers: new Set(shares.filter(({ kind }) => kind === 'volumes').map(({ service }) => service)),
+    providers: new Set(services.flatMap(({ task }) => volumeProviders(task))),
   };
   const entries = services.map(
     (spec) => [declared.service(spec.name), serviceKeys(spec, declared, relations)] as const,
