@@ -9,7 +9,13 @@ import { type Service } from '../../model/objects.ts';
 import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import { isOwedHookWarning } from '../../model/status/texts.ts';
-import type { BackupTarget, ManagedVolume, OperationKind, StandbyCopy } from '../../model/volumes/objects.ts';
+import {
+  type BackupTarget,
+  hasBackupsAfterLoss,
+  type ManagedVolume,
+  type OperationKind,
+  type StandbyCopy,
+} from '../../model/volumes/objects.ts';
 import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/volumes/policy.ts';
 import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
@@ -223,10 +229,9 @@ export function contentLoss(view: StateView, volume: ManagedVolume): VolumeCondi
     Refilled: 'found with none of its earlier files',
   }[content.loss];
   const isRefilled = content.loss === 'Refilled';
-  const backup = isRefilled ? view.get('volumeBackup', volume.keptBackup ?? '') : lastGoodBackup(view, id);
-  const restore = isRefilled
-    ? ` --backup ${backup?.id}" for the backup before that`
-    : '" for its last backup';
+  const isEarlier = hasBackupsAfterLoss(volume);
+  const backup = isEarlier ? view.get('volumeBackup', volume.keptBackup ?? '') : lastGoodBackup(view, id);
+  const restore = isEarlier ? ` --backup ${backup?.id}" for the backup before that` : '" for its last backup';
   const ways = [
     ...(copiesOf(view, volume).length > 0 ? [`"swarmd volume failover ${name}" for its last copy`] : []),
     ...(backup ? [`"swarmd volume restore ${name}${restore}`] : []),

@@ -105,7 +105,12 @@ export function doubtOf(view: StateView, volume: ManagedVolume): Doubt | null {
     nodes(copies.map(({ nodeId }) => nodeId)).find(
       ({ description }) => !description.runtimes.includes(runtime),
     );
-  if (silent === undefined) return isRecovering(view) || rivals.length > 0 ? pendingDoubt(name) : null;
+  if (silent === undefined) {
+    if (isRecovering(view)) return pendingDoubt(name);
+    if (rivals[0] === undefined) return null;
+    const hint = `its tasks start once ${rivals[0].description.hostname} has set its data aside, or after ${accept} ${hostname}"`;
+    return { ...pendingDoubt(name), hint };
+  }
   return {
     reason: 'Unconfirmed',
     message: `no task starts on volume ${name}: ${silent.description.hostname} has not reported its volumes since the cluster's recovery, and may have newer data`,

@@ -79,6 +79,10 @@ export interface FileAges {
 /** A volume whose files are all replaced again within this time has a program that does so. */
 export const REFILL_ROUTINE_DAYS = 30;
 
+export function hasBackupsAfterLoss({ content }: ManagedVolume): boolean {
+  return content?.loss === 'Refilled' || content?.hasLaterBackups === true;
+}
+
 export interface FormerMachine {
   readonly hostname: string;
   readonly engineId: string;
@@ -125,8 +129,10 @@ export interface ManagedVolume {
   readonly content?: {
     readonly createdAt: string;
     readonly hasData: boolean;
-    /** What a later capture found instead. Until a person decides, only a `Refilled` one is backed up. */
+    /** What a later capture found instead. Until a person decides, a policy backs up only a `Refilled` one. */
     readonly loss?: 'Emptied' | 'Recreated' | 'Refilled';
+    /** Backups went on after that loss, so `keptBackup` is the last with the earlier files. Implied by `Refilled`. */
+    readonly hasLaterBackups?: true;
     /** `haveLasted`: whether the capture before had any of them. */
     readonly files?: Omit<FileAges, 'oldestAt'> & { readonly haveLasted?: boolean };
   };

@@ -150,9 +150,7 @@ export class Run extends Job {
       const { labels, content, keptBackup, refill } =
         taken.find(({ volume }) => volume.id === stored.id)?.volume ?? stored;
       if (keptBackup !== stored.keptBackup)
-        this.note(
-          `every file of ${stored.name} is new since its last capture, so backup ${keptBackup} is kept`,
-        );
+        this.note(`${stored.name} has none of its earlier files, so backup ${keptBackup} is kept`);
       return { ...(content?.loss === undefined && { labels }), ...compact({ content, keptBackup, refill }) };
     });
     const refusal = captureRefusal(this.view, this.volumes, this.#first.kind);

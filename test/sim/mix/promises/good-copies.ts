@@ -49,8 +49,8 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     )
       return 'confirm';
     const { backup, copies } = policyOf(store, volume) ?? {};
-    if (!backup && !copies && JSON.stringify(before.content) !== JSON.stringify(content))
-      return 'unprotected';
+    const isCaptured = content?.hasLaterBackups || JSON.stringify(before.content) !== JSON.stringify(content);
+    if (!backup && !copies && isCaptured) return 'unprotected';
     // A person has removed the nodes of its last copies, or their policy.
     const areGivenUp =
       before.copies.length > 0 &&

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Action, ProposeResult } from '../../../../src/manager/state/actions.ts';
+import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
 import { volumeConditions } from '../../../../src/manager/state/volume-conditions.ts';
 import { N1, N2, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
 import { removeVolume } from '../../../../src/manager/api/volumes/remove.ts';
@@ -105,6 +106,32 @@ test('a restore does not give up the copy of a refilled volume for a later backu
   assert.match(notes.join(), /may lack them too.*a restore deletes it/);
 });
 
+test('nor does it once that volume is emptied too', async () => {
+  const rig = await settled(100);
+  await refill(rig, 'fresh');
+  await refill(rig, '');
+  assert.deepEqual(reasons(rig), ['Emptied']);
+  assert.match(rig.refusal({ kind: 'restore', name }), /has its earlier files/);
+});
+
+test('a backup of an emptied volume that has lost its policy accepts nothing', async () => {
+  const rig = await settled(100);
+  await refill(rig, '');
+  const { volumePolicies, ...spec } = rig.cluster.service().spec;
+  const setSpec = (next: typeof spec) =>
+    rig.cluster.apply([put('service', { ...rig.cluster.service(), spec: next })]);
+  setSpec(spec);
+  rig.write('fresh');
+  assert.equal((await rig.run({ kind: 'backup', name, target: 'offsite' })).error, '');
+  await rig.pass(300_000, 10_000);
+  assert.equal(rig.volume().copies.length, 1);
+  setSpec({ ...spec, volumePolicies });
+  await rig.pass(300_000, 10_000);
+  const backupId = /--backup (\w+)/.exec(rig.refusal({ kind: 'copy', name }))?.[1];
+  await rig.run({ kind: 'restore', name, backupId });
+  assert.equal(rig.seen().slice(3), 'one one');
+});
+
 test('a volume whose files are all rewritten needs one acceptance, and none if they are few', async () => {
   for (const count of [1, 100]) {
     const rig = await settled(count);
@@ -113,6 +140,7 @@ test('a volume whose files are all rewritten needs one acceptance, and none if t
     await rig.pass(180_000, 10_000);
     await refill(rig, 'three');
     assert.deepEqual([saved(rig), reasons(rig)], ['two,three', []]);
+    assert.match(rig.disk(N1), count > 1 ? /kept=two/ : /kept=one/);
   }
 });
 

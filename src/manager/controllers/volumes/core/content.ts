@@ -1,5 +1,6 @@
 /** Keeps a volume that was emptied, refilled, or deleted and created again, from displacing its copies and backups. */
 import {
+  hasBackupsAfterLoss,
   type ManagedVolume,
   REFILL_ROUTINE_DAYS,
   type VolumeBackup,
@@ -26,18 +27,23 @@ export function afterCapture(
     hasData: sizeBytes > 0,
     ...(files && { files: { count: files.count, newestAt: files.newestAt, ...compact({ haveLasted }) } }),
   };
-  if (!known?.hasData || !isProtected(view, volume) || copies.length + backupsOf(view, id).length === 0)
-    return { content: found };
+  if (!known?.hasData || copies.length + backupsOf(view, id).length === 0) return { content: found };
+  if (!isProtected(view, volume)) {
+    if (known.loss === undefined) return { content: found };
+    // Taking the policy away accepts nothing.
+    const keptBackup = hasBackupsAfterLoss(volume) ? undefined : lastGoodBackup(view, id)?.id;
+    return { content: { ...known, hasLaterBackups: true }, ...compact({ keptBackup }) };
+  }
+  const lost = { ...known, ...(hasBackupsAfterLoss(volume) && ({ hasLaterBackups: true } as const)) };
   if (createdAt !== '' && ![createdAt, ''].includes(known.createdAt))
-    return { content: { ...known, loss: 'Recreated' } };
-  if (!found.hasData) return { content: { ...known, loss: 'Emptied' } };
+    return { content: { ...lost, loss: 'Recreated' } };
+  if (!found.hasData) return { content: { ...lost, loss: 'Emptied' } };
   if (known.loss !== undefined) return { content: known };
   if (!files || !before || haveLasted) return { content: found };
   const isRepeated = before.haveLasted === false;
   const backup = isRepeated ? undefined : lastGoodBackup(view, id, policyOf(view, volume)?.backup?.to);
   const kept = compact({ keptBackup: backup?.id });
-  if (isRewritten) return { content: found, ...kept };
-  if (before.haveLasted && before.count >= REFILLED_FILES_MIN)
+  if (!isRewritten && before.haveLasted && before.count >= REFILLED_FILES_MIN)
     return { content: { ...known, loss: 'Refilled' }, ...kept };
   const at = files.newestAt;
   const isRoutine = last && (isRepeated || at - last.at < REFILL_ROUTINE_DAYS * 86_400_000);
@@ -47,11 +53,16 @@ export function afterCapture(
 /** A refilled volume's backups go on, and a restore ends its condition whichever it takes. */
 export function refillNotes(view: StateView, volume: ManagedVolume, backup: VolumeBackup): string[] {
   const kept = view.get('volumeBackup', volume.keptBackup ?? '');
-  if (volume.content?.loss !== 'Refilled' || (kept && backup.at <= kept.at)) return [];
+  if (!hasBackupsAfterLoss(volume) || (kept && backup.at <= kept.at)) return [];
   const advice = kept ? `; for those, run "swarmd volume restore ${volume.name} --backup ${kept.id}"` : '';
   return [
     `volume ${volume.name} was found with none of its earlier files, and the restored backup may lack them too${advice}`,
   ];
+}
+
+/** What stays true of a loss wherever the data is. */
+export function lossFields({ content }: ManagedVolume): Partial<NonNullable<ManagedVolume['content']>> {
+  return compact({ loss: content?.loss, hasLaterBackups: content?.hasLaterBackups });
 }
 
 /** The volume, with whatever its next capture finds as its data. */

@@ -6,6 +6,7 @@ import {
   type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
+import { lossFields } from './content.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
@@ -134,7 +135,7 @@ export function planFailure(
         formerNodes: [],
         ...(volume.content && {
           content: {
-            ...compact({ loss: volume.content.loss }),
+            ...lossFields(volume),
             hasData: volume.content.hasData,
             createdAt: '',
           },
@@ -234,6 +235,7 @@ function settled(
     ...(operation.kind !== 'restore' && compact({ refill })),
     copies,
     content: {
+      ...(operation.kind === 'move' && lossFields(before)),
       createdAt,
       hasData: source ? source.sizeBytes > 0 : before.content?.hasData === true,
       files: { count: 0, newestAt: at },
