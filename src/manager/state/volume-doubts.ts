@@ -3,15 +3,16 @@
  * the volumes that nodes report. A name does not tell which data is newer: where they disagree, a person chooses.
  */
 import { LEVEL_0_3 } from '../../base/feature-level.ts';
-import type { ClusterNode, VolumeLocation } from '../../model/objects.ts';
+import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
 import { volumeName, isPerNodeRecord, localVolumes } from '../../model/placement/local-volumes.ts';
 import { keptFrom } from '../../model/volumes/kept.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { clusterLevel } from './feature-levels.ts';
 import { liveVolumes } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
-import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from './volume-index.ts';
+import { currentHolder, nodesOfMachine, rejoinedHolder, reportsVolume, volumeIndex } from './volume-index.ts';
 import { isDesired } from '../../model/task-state.ts';
+import { isGlobal } from '../../model/workload/service-mode.ts';
 
 type Place = Pick<ManagedVolume, 'name' | 'nodeId'>;
 
@@ -34,6 +35,37 @@ function holderAt(view: StateView, { name, nodeId }: Place): ClusterNode | undef
 
 /** The nodes with a volume of this name that no record explains. */
 export function rivalsOf(view: StateView, name: string): ClusterNode[] {
+  return unexplained(view, name, view.derived(volumeIndex).reporters.get(name));
+}
+
+/** The rivals, and the nodes that may yet turn out to be some. */
+export function possibleRivals(view: StateView, { name, runtime, copies }: ManagedVolume): ClusterNode[] {
+  const machines = view
+    .derived(volumeIndex)
+    .records(name)
+    .flatMap((one) => nodesOfMachine(view, one));
+  // An absent node has no task that would explain its own volume.
+  const isOnEachNode = [...view.all('service')].some(
+    (one) => isGlobal(one) && [...view.tasksOfService(one.id)].some((task) => mounts(task, name)),
+  );
+  const nodes = [...view.all('node')].filter((node) => {
+    const { id, status, description } = node;
+    if (machines.includes(id) || description.volumes?.other.includes(name)) return false;
+    if (isOnEachNode) return status.state === 'ready' && reportsVolume(node, name);
+    if (reportsVolume(node, name)) return true;
+    return description.runtimes.includes(runtime)
+      ? isRecovering(view)
+      : copies.some(({ nodeId }) => nodeId === id);
+  });
+  const found = new Set(unexplained(view, name, nodes));
+  return [...found].filter((node) => found.has(currentHolder(view, node, name)));
+}
+
+function mounts(task: Task, name: string): boolean {
+  return localVolumes(task).some((one) => one.name === name);
+}
+
+function unexplained(view: StateView, name: string, nodes: readonly ClusterNode[]): ClusterNode[] {
   const index = view.derived(volumeIndex);
   const known = [...index.records(name), ...liveVolumes(view, name)].flatMap(({ nodeId }) => [
     nodeId,
@@ -43,11 +75,8 @@ export function rivalsOf(view: StateView, name: string): ClusterNode[] {
     if (view.get('node', record.nodeId) === undefined) known.push(rejoinedHolder(view, record)?.id);
   // Global services may have no records.
   const isUsedOn = (id: ClusterNode['id']): boolean =>
-    [...view.tasksOfNode(id)].some(
-      (task) => isDesired(task) && localVolumes(task).some((one) => one.name === name),
-    );
-  return index.reporters
-    .get(name)
+    [...view.tasksOfNode(id)].some((task) => isDesired(task) && mounts(task, name));
+  return nodes
     .filter(({ id }) => !known.includes(id) && !isUsedOn(id))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
 }

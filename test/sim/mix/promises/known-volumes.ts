@@ -34,12 +34,6 @@ export function knownVolumes(ledger: Ledger): PromiseCheck {
           ledger.world.violation(`data: the owner of ${volumes[0]?.name} is chosen without a person`);
         if (isInPlace && phase === 'done')
           ledger.count(`check.accept.${toNode === fromNode ? 'owner' : 'rival'}`);
-        // What a node that was not chosen has stays there, and a further replica may take it for its own.
-        const others = ledger.machines.filter(
-          ({ engineId }) => engineId !== ledger.machineOf(fromNode)?.engineId,
-        );
-        for (const { name } of isInPlace ? volumes : [])
-          if (others.some(({ engine }) => engine.volumes.get(name)?.isOutdated)) known.delete(name);
         for (const { name } of volumes)
           if (!isCurrentOn(isInPlace ? toNode : fromNode, name)) known.delete(name);
       }

@@ -67,6 +67,28 @@ test('tasks wait for a node that may have newer data, until a person goes on wit
   assert.equal(rig.seen(), 'n1 one one');
 });
 
+for (const isAway of [false, true])
+  test(`a node that is not chosen sets its data aside ${isAway ? 'when it returns' : 'at once'}`, async () => {
+    const rig = await forget('failover', POLICY, isAway ? N2 : undefined);
+    const { notes } = await rig.run({ kind: 'accept', name, node: 'host-n1' });
+    rig.setState(N2, 'ready');
+    await rig.pass(10_000);
+    assert.deepEqual([rig.seen(), rig.disk(N2)], ['n1 one one', 'data.kept=newer wal.kept=newer']);
+    assert.match(notes.join(), /other nodes.*set aside/);
+  });
+
+for (const request of [
+  { kind: 'accept', name, node: 'host-n2' },
+  { kind: 'restore', name, node: 'host-n1' },
+] as const)
+  test(`so does a third node after "${request.kind}"`, async () => {
+    const rig = await forget('failover', POLICY);
+    rig.nodes.disk(N3).volumes.set(name, 'stale');
+    await rig.pass(10_000);
+    assert.equal((await rig.run(request)).error, '');
+    assert.equal(rig.disk(N3), 'data.kept=stale');
+  });
+
 test('a node that has set its data aside is not chosen over one that has data, and otherwise with a warning', async () => {
   const choice = { kind: 'accept', name, node: 'host-n1' } as const;
   assert.match((await forget('move', POLICY)).refusal(choice), /host-n1 has set volume data aside.*host-n2/);

@@ -5,11 +5,12 @@ import type { ManagedVolume, VolumeOperation } from '../../../../model/volumes/o
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { liveVolumes } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { confirmed, doubtOf, doubtText, isSetAside, rivalsOf } from '../../../state/volume-doubts.ts';
+import { doubtOf, doubtText, isSetAside, rivalsOf } from '../../../state/volume-doubts.ts';
 import { currentHolder } from '../../../state/volume-index.ts';
-import { newVolume, presentVolume } from './adoption.ts';
-import type { Draft, Drafting } from './drafts.ts';
+import { newVolume, nextEpoch, presentVolume } from './adoption.ts';
+import { type Draft, type Drafting, groupOf } from './drafts.ts';
 import type { VolumeChoice } from './lookup.ts';
+import { atEpoch, CHOICE_NOTE, chosen } from './outcomes.ts';
 
 function chosenRival(view: StateView, { name, node }: VolumeChoice): ClusterNode | undefined {
   const [rival, other] = rivalsOf(view, name).filter(
@@ -41,18 +42,23 @@ function setAsideNotes(view: StateView, volume: ManagedVolume): string[] {
 }
 
 export function draftConfirmation(
-  { view, volume, nowMs, random }: Drafting,
+  drafting: Drafting,
   node: string | undefined,
 ): Draft & Partial<Pick<VolumeOperation, 'phase' | 'isInPlace'>> {
+  const { view, volume, nowMs, random } = drafting;
   const { name: own, nodeId, hostname } = volume;
   const [doubt, rival] = [doubtOf(view, volume), chosenRival(view, { name: own, node })];
   if (node === undefined && doubt !== null) throw failedPrecondition(doubtText(doubt));
   const { names } = volumeGroup(view, [own], nodeId);
   const notes = [
     `tasks go on with what node ${rival?.description.hostname ?? hostname} has; no data is copied`,
+    CHOICE_NOTE,
   ];
   if (rival === undefined) {
-    const volumes = names.flatMap((name) => presentVolume(view, { name, nodeId }) ?? []).map(confirmed);
+    // A node that took the data over obeys only a later epoch.
+    const volumes = groupOf(drafting).map((one) =>
+      chosen(view, atEpoch(one, nextEpoch([one], nowMs)), nowMs),
+    );
     notes.push(...volumes.flatMap((one) => setAsideNotes(view, one)));
     return { volumes, notes, isInPlace: true, phase: 'done' };
   }

@@ -1,5 +1,6 @@
 /** When an operation cannot go on, and the one write that ends it. */
 import {
+  type FormerMachine,
   hasEnded,
   holdsTasks,
   type ManagedVolume,
@@ -11,7 +12,7 @@ import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { switchOwner } from '../../../planning/volumes/switch-owner.ts';
 import type { Action } from '../../../state/actions.ts';
-import { backupsOf } from '../../../state/managed-volumes.ts';
+import { backupsOf, liveVolumes } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { isHookOwed, recoveryOf } from '../../../state/volume-conditions.ts';
 import { isInDoubt, isStale } from '../../../state/volume-holds.ts';
@@ -27,9 +28,10 @@ import {
   withNodes,
 } from './records.ts';
 import { nodeLoss } from '../../../state/join-order.ts';
-import { confirmed } from '../../../state/volume-doubts.ts';
+import { confirmed, possibleRivals } from '../../../state/volume-doubts.ts';
 import { compact } from '../../../../base/compact.ts';
 import type { Placed } from '../../../../model/volumes/steps.ts';
+import { currentHolder } from '../../../state/volume-index.ts';
 
 const NOTES_MAX = 32;
 
@@ -148,7 +150,7 @@ export function planFailure(
 }
 
 /** The same data under a later epoch, so its copies stay valid. */
-function atEpoch(volume: ManagedVolume, epoch: number): ManagedVolume {
+export function atEpoch(volume: ManagedVolume, epoch: number): ManagedVolume {
   return {
     ...volume,
     epoch,
@@ -173,16 +175,22 @@ export function planSuccess(
     });
     return [put('volumeOperation', done), ...cleared];
   }
-  const switched = switchOwner(view, operation).map((action) =>
-    action.kind === 'update' && action.table === 'managedVolume'
-      ? { ...action, object: settled(view, operation, action.object, nowMs, placed) }
-      : action,
-  );
+  const isChoice =
+    operation.kind !== 'move' &&
+    operation.cause === 'user' &&
+    !isStale(view, operation) &&
+    volumesOf(view, operation).some(({ isUnconfirmed }) => isUnconfirmed);
+  const switched = switchOwner(view, operation).map((action) => {
+    if (action.kind !== 'update' || action.table !== 'managedVolume') return action;
+    const volume = settled(view, operation, action.object, nowMs, placed);
+    return { ...action, object: isChoice ? chosen(view, volume, nowMs) : volume };
+  });
   const [first] = volumesOf(view, operation);
   const isLeft = operation.fromNode !== operation.toNode && operation.cause !== 'recovery' && !first?.removed;
   const notes = isLeft
     ? [`any data that node ${first?.hostname} has is set aside under another name, until you remove it`]
     : [];
+  if (isChoice) notes.push(CHOICE_NOTE);
   return [put('volumeOperation', withNotes(done, notes)), ...switched, ...giveUpAnonymous(view, operation)];
 }
 
@@ -198,6 +206,30 @@ function giveUpAnonymous(view: StateView, { kind, volumes, fromNode, toNode }: V
         ? []
         : changeVolume(one, { removed: true, failures: {} }),
     );
+}
+
+export const CHOICE_NOTE =
+  'what other nodes have under the same name is set aside, unless it is recorded as their own; "swarmd volume ls" shows the kept data';
+
+/** Ends the doubt after a recovery. The nodes that were not chosen become former owners, so no task takes their data. */
+export function chosen(view: StateView, volume: ManagedVolume, nowMs: number): ManagedVolume {
+  const { id, name, nodeId } = volume;
+  // A rival may still be chosen for another volume of the name.
+  if (liveVolumes(view, name).some((one) => one.id !== id && one.isUnconfirmed)) return confirmed(volume);
+  const rivals = possibleRivals(view, volume).filter((node) => currentHolder(view, node, name).id !== nodeId);
+  const machines = rivals.map((node): [string, FormerMachine] => [
+    node.id,
+    {
+      hostname: node.description.hostname,
+      engineId: node.description.volumes?.engineId ?? '',
+      ...(isLost(node) ? nodeLoss(node) : { lostAt: nowMs, lostIndex: view.index + 1 }),
+    },
+  ]);
+  return {
+    ...confirmed(volume),
+    formerNodes: withNodes(volume.formerNodes, ...rivals.map((node) => node.id)),
+    formerMachines: { ...Object.fromEntries(machines), ...volume.formerMachines },
+  };
 }
 
 /** Adds what the controller keeps to a volume that has its new owner. */
@@ -229,9 +261,8 @@ function settled(
   );
   const source =
     used ?? view.get('volumeBackup', operation.volumes.find(({ id }) => id === after.id)?.backupId ?? '');
-  const isChosen = operation.kind !== 'move' && operation.cause === 'user' && !isStale(view, operation);
   return {
-    ...(isChosen ? confirmed(volume) : volume),
+    ...volume,
     ...(operation.kind !== 'restore' && compact({ refill })),
     copies,
     content: {
