@@ -146,6 +146,8 @@ export interface NodeDescription {
   readonly runsEarlySidecars?: true;
   /** The runtimes whose fenced tasks it ends even without its daemon and its engine. Absent before 0.3.0. */
   readonly fencedRuntimes?: readonly RuntimeKind[];
+  /** The services and volumes of the tasks that it still stops without an assignment, and their longest stop time. */
+  readonly forgottenTasks?: { readonly names: readonly string[]; readonly stopMs: number };
   /** The architectures for which its kernel has an emulator that works in containers. */
   readonly emulates?: readonly string[];
   /** Whether it mounts the subpaths of plain local volumes for an engine that cannot. */

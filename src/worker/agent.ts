@@ -27,7 +27,7 @@ import {
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { type StoredRouting, tablesOf } from './core/routing-journal.ts';
 import { acknowledge, forget, isUrgent, nextReport, type StatusQueue, post } from './core/status-queue.ts';
-import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
+import { forgottenTasks, initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
 import { concealedEvent, concealedHookFailure } from './core/variables/messages.ts';
 import { announcesVolumes, compareTaskStates } from '../model/task-state.ts';
 import { reattachNetworks } from './tasks/detached-networks.ts';
@@ -42,6 +42,7 @@ import type { Runtime, RuntimeTaskState } from './types.ts';
 import { WorkerStore } from './store.ts';
 import { TaskFence } from './fence/task-fence.ts';
 import { Prepulls } from './tasks/prepulls.ts';
+import { withForgottenTasks } from '../model/workload/forgotten-tasks.ts';
 
 /** How often the node's description is checked for changes. */
 export const DESCRIBE_INTERVAL_MS = 3_000;
@@ -193,6 +194,7 @@ export class Agent {
     if (stored.managers.length > 0) onManagers(stored.managers);
     if (stored.routing.networks.length + stored.routing.services.length > 0) this.#publishRouting();
     this.#dispatch({ kind: 'restored', tasks: stored.tasks });
+    this.#description = withForgottenTasks(this.#description, forgottenTasks(this.#state));
     log.info('worker started', { node: this.#options.nodeId, tasks: stored.tasks.length });
     for (const runtime of runtimes) {
       const running = runningContainers(this.#state, runtime.kind);
@@ -386,7 +388,11 @@ export class Agent {
         this.#operations.abort(effect.taskId);
         return;
       case 'persist':
-        this.#store.putTask({ task: effect.task, status: effect.status });
+        this.#store.putTask({
+          task: effect.task,
+          status: effect.status,
+          ...(this.#state.tasks.get(effect.task.id)?.isForgotten && { isForgotten: true }),
+        });
         return;
       case 'forget':
         this.#store.removeTask(effect.taskId);
@@ -478,7 +484,8 @@ export class Agent {
     const { clock, describe, log } = this.#dependencies;
     const { signal } = this.#abort;
     try {
-      const next = await withTimeout(clock, LIST_TIMEOUT_MS, signal, describe);
+      const found = await withTimeout(clock, LIST_TIMEOUT_MS, signal, describe);
+      const next = withForgottenTasks(found, forgottenTasks(this.#state));
       if (JSON.stringify(next) === JSON.stringify(this.#description)) return;
       this.#description = next;
       log.info('node description changed', { runtimes: next.runtimes, warnings: this.warnings });

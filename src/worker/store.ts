@@ -28,6 +28,7 @@ import type { RoutingState } from './types.ts';
 export interface StoredTask {
   readonly task: Task;
   readonly status: TaskStatus;
+  readonly isForgotten?: true;
 }
 
 export interface StoredWorker {

@@ -49,6 +49,8 @@ export interface LocalTask {
   readonly task: Task | null;
   /** False once the managers have removed it from the assignments. */
   readonly assigned: boolean;
+  /** A complete set of assignments lacked it while it may have run. Unlike `assigned`, this outlasts a restart. */
+  readonly isForgotten?: true;
   readonly status: TaskStatus;
   /** Null if the runtime does not have the task. */
   readonly observed: Observation | null | 'unknown';
@@ -112,7 +114,11 @@ export type WorkerEvent =
   /** The records loaded from disk. Always the first event. */
   | {
       readonly kind: 'restored';
-      readonly tasks: readonly { readonly task: Task; readonly status: TaskStatus }[];
+      readonly tasks: readonly {
+        readonly task: Task;
+        readonly status: TaskStatus;
+        readonly isForgotten?: true;
+      }[];
     }
   | {
       readonly kind: 'assignments';

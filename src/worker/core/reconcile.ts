@@ -72,8 +72,12 @@ interface Draft {
 function applyEvent(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
   switch (event.kind) {
     case 'restored':
-      for (const { task, status } of event.tasks) {
-        draft.tasks.set(task.id, { ...newRecord(task, status, draft.nowMs), observed: 'unknown' });
+      for (const { task, status, isForgotten } of event.tasks) {
+        draft.tasks.set(task.id, {
+          ...newRecord(task, status, draft.nowMs),
+          observed: 'unknown',
+          ...(isForgotten && { isForgotten }),
+        });
       }
       return [...draft.tasks.keys()];
     case 'assignments':
@@ -171,7 +175,10 @@ function applyAssignments(
   for (const id of gone) {
     const local = draft.tasks.get(id);
     if (local === undefined) continue;
-    draft.tasks.set(id, { ...local, assigned: false, retryAt: null });
+    const isForgotten = event.complete && !local.neverRan && !hasEnded(local);
+    const next = { ...local, assigned: false, retryAt: null, ...(isForgotten && { isForgotten }) };
+    draft.tasks.set(id, next);
+    if (isForgotten && !local.isForgotten) publishStatus(draft, next);
     affected.add(id);
   }
   if (event.complete) draft.complete = true;
@@ -184,7 +191,7 @@ function needsPersisting(local: LocalTask | undefined, task: Task): boolean {
   return known === null || known.desiredState !== task.desiredState || known.specVersion !== task.specVersion;
 }
 
-function reassigned(local: LocalTask, task: Task, nowMs: number): LocalTask {
+function reassigned({ isForgotten: _known, ...local }: LocalTask, task: Task, nowMs: number): LocalTask {
   const isDesiredChanged = local.task?.desiredState !== task.desiredState;
   // A stray that turns out to be assigned adopts the managers' status.
   const status = local.task === null ? task.status : local.status;
@@ -284,6 +291,13 @@ export function runningContainers(state: WorkerState, kind: RuntimeKind): Map<Ta
       containers.set(id, status.container);
   }
   return containers;
+}
+
+/** Those that may still run. */
+export function forgottenTasks({ tasks }: WorkerState): Task[] {
+  return [...tasks.values()].flatMap((local) =>
+    local.isForgotten && !hasEnded(local) ? (local.task ?? []) : [],
+  );
 }
 
 function applyDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>): Iterable<TaskId> {

@@ -120,6 +120,24 @@ test('an assigned task is brought to running and its states are reported in orde
   assert.deepEqual(world.runtime.held('running'), [task.id]);
 });
 
+test('a node reports a task that the managers have forgotten until it has stopped, also after a restart', async (t) => {
+  const task = makeTask();
+  const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(task)) });
+  const leader = leaderOf(world);
+  const reported = (index: number) => leader.requests.at(index)?.description.forgottenTasks?.names;
+  await waitFor('running', () => leader.status(task.id)?.state === 'running');
+  world.runtime.hang('stop');
+  leader.onSession = assigning();
+  assigning()(leader);
+  await waitFor('the report', () => reported(-1) !== undefined);
+  const { length } = leader.requests;
+  await world.restart();
+  await waitFor('a session', () => leader.requests.length > length);
+  assert.deepEqual(reported(length), [`service ${task.serviceAnnotations.name}`]);
+  world.runtime.unhang();
+  await waitFor('its end', () => reported(-1) === undefined);
+});
+
 test('a task whose desired state is ready is created, but not started until that changes', async (t) => {
   const task = makeTask({ desiredState: 'ready' });
   const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(task)) });

@@ -103,6 +103,7 @@ const description = openObject<NodeDescription>({
   networkRung: z.enum(['overlay', 'host-ports']).catch('host-ports'),
   wireguardKey: ifValid(truncated(TEXT_MAX)),
   fencedRuntimes: ifValid(runtimes),
+  forgottenTasks: ifValid(z.object({ names: list(longText), stopMs: amount })),
   emulates: list(text).optional(),
   runsPods: capability,
   runsEarlySidecars: capability,

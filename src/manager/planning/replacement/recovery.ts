@@ -18,6 +18,12 @@ import type { StateView } from '../../state/view.ts';
 import { isExclusive, reachableVolume } from './claims.ts';
 import { displaceTasks } from './replace.ts';
 import { managedFor } from '../../state/volume-holds.ts';
+import { rivalryNames } from '../../../model/workload/forgotten-tasks.ts';
+import { newMemo } from '../../state/memo.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
+
+/** A node's description plans no service again. */
+const RECHECK_MS = 1_000;
 
 /** The cluster at the start of a recovery. The level needs no check: the only manager runs this version. */
 export function recovering(cluster: Cluster): Cluster {
@@ -97,14 +103,35 @@ function recoveryFor(view: StateView, task: Task): Cluster['recovery'] {
   return isExclusive(view, task) ? cluster?.recovery : undefined;
 }
 
+const stoppingNodes = newMemo<readonly ClusterNode[]>();
+
+/** The nodes that last reported a forgotten rival. Its stop time may exceed all that the state knows. */
+function stoppingRivals(view: StateView, task: Task): ClusterNode[] {
+  if (!isExclusive(view, task)) return [];
+  return stoppingNodes(view, '', () =>
+    [...view.all('node')].filter(({ description }) => description.forgottenTasks),
+  ).filter(({ description }) =>
+    rivalryNames(task).some((name) => description.forgottenTasks?.names.includes(name)),
+  );
+}
+
+function mayStillStop(node: ClusterNode, time: PlanTime): boolean {
+  const limitMs = (node.description.forgottenTasks?.stopMs ?? 0) + FENCE_MARGIN_MS;
+  return !isLost(node) || surelyDueAt(stateSince(node), limitMs, time) > time.nowMs;
+}
+
 /** Whether the task must still wait. If so, its service is planned again in time. */
 export function awaitsRecovery(builder: PlanBuilder, view: StateView, task: Task): boolean {
+  const { context } = builder;
+  if (stoppingRivals(view, task).some((node) => mayStillStop(node, context))) {
+    wakeBy(builder, context.nowMs + RECHECK_MS);
+    return true;
+  }
   const recovery = recoveryFor(view, task);
   if (recovery === undefined) return false;
   // Every change of the record plans all services again.
   if (unproven(view, task, recovery.absent).length > 0) return true;
   if (recovery.absent !== undefined) return false;
-  const { context } = builder;
   const endMs = endOf(view, task.spec, recovery.since ?? context.nowMs, context);
   if (endMs <= context.nowMs) return false;
   wakeBy(builder, endMs);
@@ -113,12 +140,16 @@ export function awaitsRecovery(builder: PlanBuilder, view: StateView, task: Task
 
 export function recoveryCondition(view: StateView, task: Task): TaskCondition | null {
   const recovery = recoveryFor(view, task);
-  if (recovery === undefined) return null;
   const waiting = (message: string): TaskCondition => ({
     type: 'Waiting',
     reason: 'AwaitingPredecessor',
     message,
   });
+  const host = stoppingRivals(view, task).find((node) => mayStillStop(node, { nowMs: task.meta.updatedAt }))
+    ?.description.hostname;
+  if (host !== undefined)
+    return waiting(`waiting for a task that the cluster no longer knows to stop on ${host}`);
+  if (recovery === undefined) return null;
   if (recovery.absent === undefined)
     return waiting('waiting for the leases from before the recovery of the cluster to end');
   const nodes = unproven(view, task, recovery.absent);

@@ -11,7 +11,6 @@ import { SLOT_PATH } from '../service-settings.ts';
 
 const isFenced = ({ task }: TaskRecord): boolean => task.spec.whenCutOff === 'stop';
 const hasIdentity = ({ specs }: TaskRecord): boolean => specs.every(({ identity }) => identity !== undefined);
-const graceMs = ({ task }: TaskRecord): number => task.spec.container.stopGraceMs;
 
 const isExclusive = (record: TaskRecord): boolean => isFenced(record) || hasIdentity(record);
 
@@ -74,14 +73,13 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
             namedVolumes(one.container).some(({ source }) => ledger.abandoned.has(source)),
         ));
   /**
-   * A recovery lost `old`, and with it the reason to wait: the setting that made the slot exclusive, the longer grace
-   * period in which it is stopping or, where no fence ends the task, its node. `node rm` then vouches that the machine is off.
+   * A recovery lost `old`, and with it the reason to wait: the setting that made the slot exclusive or, where no fence
+   * ends the task, its node. `node rm` then vouches that the machine is off.
    */
   const isUnknowable = (old: Run, next: TaskRecord): boolean =>
     ledger.hasLostEntries &&
     ledger.store?.get('task', old.container.taskId)?.nodeId !== old.machine.nodeId &&
     (!isExclusive(next) ||
-      (old.container.stopped !== undefined && graceMs(old.record) > graceMs(next)) ||
       (!isFenced(old.record) && ledger.store?.get('node', old.machine.nodeId) === undefined));
   return {
     outlastsLoss: true,

@@ -306,6 +306,31 @@ it('a recovered cluster holds back fenced tasks, and no others, until the former
   assert.equal([...cluster.store.all('cluster')][0]?.recovery, undefined);
 });
 
+for (const [name, end] of [
+  ['service db', 'has stopped'],
+  ['volume data', 'must have stopped on its lost node'],
+] as const)
+  it(`a forgotten task of the same ${name} holds a fenced one until it ${end}`, () => {
+    const cluster = currentCluster();
+    const tell = (...names: string[]): void =>
+      changeNode(cluster, 'n2', { description: { forgottenTasks: { names, stopMs: 120_000 } } });
+    recover(cluster);
+    tell(name);
+    cluster.create({ ...fenced, name: 'db', mode: replicated(1) });
+    cluster.advance(200_000);
+    assert.equal(cluster.up().length, 0);
+    const { conditions } = withHolds(cluster.store, cluster.active()[0] ?? assert.fail());
+    assert.match(conditions?.at(-1)?.message ?? '', /to stop on host-n2/);
+    if (end === 'has stopped') tell('service other');
+    else {
+      cluster.setNode('n2', 'down');
+      cluster.advance(120_000);
+      assert.equal(cluster.up().length, 0);
+    }
+    cluster.advance(10_000);
+    assert.equal(cluster.up().length, 1);
+  });
+
 it('an update in a recovered cluster keeps the fenced task until its successor may start', () => {
   const { cluster } = start(fenced);
   cluster.stopsAtOnce = true;
