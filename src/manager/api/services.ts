@@ -38,6 +38,7 @@ import {
 } from '../calls/service-specs.ts';
 import { type ReadContext, viewOf, nodesWithWarnings } from '../calls/views/services.ts';
 import type { Handlers } from './handler.ts';
+import { higherKeepWarnings } from '../planning/update/policy-warnings.ts';
 
 export async function createService(
   context: ApiContext,
@@ -125,7 +126,9 @@ async function rollbackService(
   const next = startRollback(current, context.nowMs());
   if (!next.ok) throw failedPrecondition(next.reason);
   requireFreePorts(context.view, next.value.spec, current.id);
-  return await replace(context, current, next.value, signal);
+  const kept = higherKeepWarnings([current.previousSpec ?? current.spec], [next.value.spec]);
+  const result = await replace(context, current, next.value, signal);
+  return kept.length === 0 ? result : { ...result, warnings: [...(result.warnings ?? []), ...kept] };
 }
 
 async function promoteService(

@@ -55,7 +55,7 @@ import {
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { retriedServices } from './retries.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
-import { policyWarnings } from '../../planning/update/policy-warnings.ts';
+import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -126,6 +126,8 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     written.has(name) ? [] : [{ kind: 'update', table: 'service', object, expect: object.meta.version }],
   );
   const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
+  const stated =
+    request.definition === null ? servicesOf(view, findRevision(view, stack, request.revision)) : [];
   const described: StackChanges = {
     stack,
     revision: view.get('stack', stack)?.revision ?? 0,
@@ -135,6 +137,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...plan.warnings,
       ...followWarnings(view, request),
       ...serviceStopWarnings(view, [...written.values()], plan.removed),
+      ...higherKeepWarnings(stated, plan.definition.services),
       ...hostnameWarnings(view, [...written.values()]),
     ],
   };

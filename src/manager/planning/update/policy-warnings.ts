@@ -6,6 +6,7 @@ import { namesOf } from '../../../model/volumes/policy-rules.ts';
 import { loweredRules, policyAtTarget, retained } from '../../../model/volumes/retention.ts';
 import { backupsOf, liveVolumes, servicesWithPolicies } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 
 /** Of each list, only the first loss is reported. */
 const PROTECTIONS: readonly (readonly [text: string, of: (policy: VolumePolicy) => unknown])[][] = [
@@ -76,6 +77,24 @@ export function policyWarnings(
     );
   });
   return [...new Set(warnings), ...surplus];
+}
+
+/** Where a rollback to `stated` has left `keep` higher. */
+export function higherKeepWarnings(
+  stated: readonly ServiceSpec[],
+  restored: readonly ServiceSpec[],
+): string[] {
+  const warnings = restored
+    .flatMap(({ volumePolicies = [] }) => volumePolicies)
+    .flatMap((policy) => {
+      const lower = policyAtTarget(stated, policy);
+      const rules = lower && policy.backup ? loweredRules(policy.backup, lower) : [];
+      const text = rules.map(({ rule, from, to }) => `${rule} ${from}, not ${to}`).join('; ');
+      return text === ''
+        ? []
+        : `a rollback deletes no backups, so "keep" of volume ${policy.source} stays higher (${text}); deploy to lower it`;
+    });
+  return [...new Set(warnings)];
 }
 
 /** A copy goes only to a node that could run the tasks. */

@@ -22,21 +22,27 @@ async function deployed(...revisions: ReturnType<typeof withVolume>[]): Promise<
   return cluster;
 }
 
-for (const [first, second, expected] of [
-  ['last: 2', 'last: 30', { last: 30 }],
-  ['last: 30', 'last: 2', { last: 30 }],
-  ['last: 2', '', undefined],
-  ['', 'yearly: 5', { last: 10, daily: 7, weekly: 4, monthly: 6, yearly: 5 }],
+for (const [first, second, expected, higher] of [
+  ['last: 2', 'last: 30', { last: 30 }, 'last 30, not 2'],
+  ['last: 30', 'last: 2', { last: 30 }, ''],
+  ['last: 2', '', undefined, 'last 10, not 2; daily 7, not 0; weekly 4, not 0; monthly 6, not 0'],
+  ['', 'yearly: 5', { last: 10, daily: 7, weekly: 4, monthly: 6, yearly: 5 }, 'yearly 5, not 0'],
   // Together they would exceed the limit.
-  ['last: 400', 'daily: 400', { daily: 400 }],
+  ['last: 400', 'daily: 400', { daily: 400 }, 'daily 400, not 0'],
 ] as const)
   test(`a rollback from {${second}} to {${first}} lowers no rule`, async () => {
+    const said =
+      higher === ''
+        ? []
+        : [
+            `a rollback deletes no backups, so "keep" of volume shop_data stays higher (${higher}); deploy to lower it`,
+          ];
     const stack = await deployed(keeping(first), keeping(second));
-    assert.deepEqual([(await stack.rollBack(1)).warnings, keepOf(stack)], [[], expected]);
+    assert.deepEqual([(await stack.rollBack(1)).warnings, keepOf(stack)], [said, expected]);
     const service = await deployed(keeping(first), keeping(second));
     const { version } = service.service('shop_db').meta;
     const { warnings = [] } = await service.call('service.rollback', { ref: 'shop_db', version });
-    assert.deepEqual([warnings, keepOf(service)], [[], expected]);
+    assert.deepEqual([warnings, keepOf(service)], [said, expected]);
   });
 
 test('nor does one past a renamed service, or past a revision without backups', async () => {
