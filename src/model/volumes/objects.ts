@@ -125,6 +125,8 @@ export interface ManagedVolume {
   readonly displacedTasks?: readonly string[];
   /** Its data was deleted or given up. Later data of that name is another volume, which cannot displace its backups. */
   readonly removed?: true;
+  /** The targets at which it has backups whose records were dropped for lack of room. */
+  readonly forgottenTargets?: readonly string[];
   /** What its last capture found. `createdAt` is its directory's, or '' if that is unknown. */
   readonly content?: {
     readonly createdAt: string;

@@ -280,7 +280,7 @@ test('backups that no policy rules say so, and their records are bounded', async
     ['data', 'wal'].map((one) => put('managedVolume', { ...rig.volume(one), removed: true })),
   );
   assert.deepEqual(
-    planForgetting(rig.view, KEPT_BACKUPS_MAX - 1).map((one) => 'id' in one && one.id),
+    planForgetting(rig.view, KEPT_BACKUPS_MAX - 1).flatMap((one) => ('id' in one ? one.id : [])),
     ['b0', first.id],
   );
 });

@@ -20,6 +20,7 @@ import { isRecorded } from '../../../../src/manager/records/history/recorded-tab
 import { withAudit } from '../../../../src/manager/records/audit/changes.ts';
 import { Affected } from '../../../../src/manager/records/summary/affected.ts';
 import { serviceSummary } from '../../../../src/model/summary/service.ts';
+import { planForgetting } from '../../../../src/manager/controllers/volumes/core/retention.ts';
 
 const [N1, N2] = ['n1' as NodeId, 'n2' as NodeId];
 const HOURLY = 'x-backup: { to: offsite, schedule: "@hourly" }';
@@ -111,6 +112,15 @@ test('a backup that never happens raises one alert across leaders, and another a
   await pass(1);
   assert.deepEqual([await conditions(), alerts().length], [['BackupOverdue TooOld'], 2]);
   assert.match(events.at(-1)?.message ?? '', /shop_data on one at offsite is 2 h old/);
+});
+
+test('forgetting the backups of a removed volume raises one alert, which says where they stay', async (t) => {
+  const { alerts, backUp, put, events, cluster } = await setUp(t, HOURLY);
+  for (const id of ['a', 'b']) backUp(id);
+  put('managedVolume', 'v', { removed: true });
+  for (const limit of [1, 0]) cluster.log.apply(planForgetting(cluster.store, limit));
+  assert.deepEqual([cluster.store.count('volumeBackup'), alerts()], [0, ['backups-forgotten']]);
+  assert.match(events.at(-1)?.message ?? '', /at offsite below volumes\/shop_data\//);
 });
 
 test('a damaged backup does not count, in doctor and metrics either', async (t) => {

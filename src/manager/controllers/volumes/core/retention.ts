@@ -74,9 +74,15 @@ export function planForgetting(view: StateView, limit = LEFTOVER_BACKUPS_MAX): A
     (one) => one.removed === true && !isBeingRead(view, one),
   );
   const last = new Set(gone.map(({ id }) => lastGoodBackup(view, id)));
-  return gone
+  const surplus = gone
     .flatMap(({ id }) => backupsOf(view, id))
     .sort((a, b) => Number(last.has(b)) - Number(last.has(a)) || b.at - a.at)
-    .slice(limit, limit + EXPIRED_MAX)
-    .map((one) => remove('volumeBackup', one));
+    .slice(limit, limit + EXPIRED_MAX);
+  // The alert derives from this change.
+  const noted = gone.flatMap((volume) => {
+    const targets = surplus.flatMap(({ volumeId, target }) => (volumeId === volume.id ? target : []));
+    const forgottenTargets = [...new Set([...(volume.forgottenTargets ?? []), ...targets])];
+    return targets.length === 0 ? [] : changeVolume(volume, { forgottenTargets });
+  });
+  return [...surplus.map((one) => remove('volumeBackup', one)), ...noted];
 }

@@ -51,6 +51,10 @@ export function volumeEvents(entry: Entry, before: ManagedVolume | null, after: 
   if (before === null || after === null) return;
   conditionEvents(entry, subjectOf(after), before, after, () => volumeRisks(entry.view, after, entry.at));
   const { name, hostname, refill, keptBackup } = after;
+  for (const target of after.forgottenTargets?.slice(before.forgottenTargets?.length) ?? []) {
+    const text = `removed volumes have too many backups, so those of ${name} are being forgotten, oldest first; they stay at ${target} below volumes/${name}/, where restic alone can restore them`;
+    emit(entry, subjectOf(after), 'backups-forgotten', text, { alert: 'data' });
+  }
   if (refill === undefined || refill.alertedAt === before.refill?.alertedAt) return;
   const parts = [
     `every file of volume ${name} on ${hostname} is new, so it may have been emptied`,
