@@ -12,7 +12,9 @@ const SEEDS = [
   239, 244, 269, 317, 340, 349, 368, 371, 416, 432, 441, 443, 471, 489,
 ];
 /** These operate on volumes. Those that catch the mutants come first. */
-const DATA_SEEDS = [22, 62, 142, 270, 454, 14, 94, 154, 162, 210, 246, 390, 494, 506, 570, 578, 886, 934];
+const DATA_SEEDS = [
+  22, 62, 142, 270, 454, 14, 94, 154, 162, 210, 246, 390, 494, 506, 570, 578, 886, 934, 1658, 2926,
+];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',
