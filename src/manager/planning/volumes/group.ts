@@ -97,18 +97,41 @@ function isScaledToZero({ spec: { mode } }: Service): boolean {
   return mode.kind === 'replicated' && mode.replicas === 0;
 }
 
-const contents = newMemo<{ readonly present: readonly string[]; readonly users: readonly LinkedUser[] }>();
+/** For each slot of a removed service, the volumes that it has left on the node. */
+export function formerMounts(view: StateView, nodeId: NodeId): string[][] {
+  const records = recordsOn(view, nodeId).filter(
+    (one) => one.user !== undefined && locatesData(view, one) && ownerOf(view, one)?.pendingDelete !== false,
+  );
+  const slots = Map.groupBy(records, ({ user }) => `${user?.service} ${user?.slot}`);
+  return Array.from(slots.values(), (ofSlot) => ofSlot.map(volumeName));
+}
+
+interface Contents {
+  readonly present: readonly string[];
+  readonly users: readonly LinkedUser[];
+  /** {@link formerMounts}, without the volumes that were deleted or that a service mounts now. */
+  readonly idle: readonly (readonly string[])[];
+}
+
+const contents = newMemo<Contents>();
+
+function contentsOf(view: StateView, nodeId: NodeId): Contents {
+  const present = volumesOn(view, nodeId);
+  const users = usersOn(view, nodeId, present);
+  const reported = view.get('node', nodeId)?.description.volumes?.local ?? present;
+  const isIdle = (name: string): boolean =>
+    reported.includes(name) && !users.some(({ links }) => links.has(name));
+  return { present, users, idle: formerMounts(view, nodeId).map((names) => names.filter(isIdle)) };
+}
 
 /** The group of these volumes of the node, which may have been removed. */
 export function volumeGroup(view: StateView, names: readonly string[], nodeId: NodeId): VolumeGroup {
-  const { present, users } = contents(view, nodeId, () => {
-    const all = volumesOn(view, nodeId);
-    return { present: all, users: usersOn(view, nodeId, all) };
-  });
+  const { present, users, idle } = contents(view, nodeId, () => contentsOf(view, nodeId));
   const links = new Set(names.map(mountKey));
   const shared = view.get('node', nodeId)?.description.volumes?.other ?? [];
   const found = new Set<LinkedUser>();
   for (const link of links) {
+    for (const next of idle.filter((one) => one.includes(link)).flat()) links.add(next);
     for (const user of users) {
       if (found.has(user) || !user.links.has(link)) continue;
       found.add(user);

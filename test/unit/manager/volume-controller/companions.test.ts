@@ -5,7 +5,8 @@ import { withoutFormerMachines } from '../../../../src/manager/controllers/backu
 import { put } from '../../../../src/manager/controllers/volumes/core/records.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
-import { VolumeRig } from '../../../support/fixtures/volume-controller.ts';
+import type { VolumeRequest } from '../../../../src/manager/controllers/volumes/core/requests.ts';
+import { N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
 import { source } from '../backup-targets/fixtures.ts';
 
 const backup = { to: 'offsite' };
@@ -110,3 +111,50 @@ for (const name of ['data', 'wal'])
       assert.equal(/not restored from its newest backup/.test(notes), isKnown);
       assert.equal(alertsOf(rig).filter((text) => /from an earlier backup/.test(text)).length, 2);
     });
+
+async function removeService(rig: VolumeRig): Promise<void> {
+  rig.cluster.remove();
+  await rig.pass(60_000);
+  assert.equal(rig.view.count('service'), 0);
+}
+
+async function namesIn(rig: VolumeRig, request: VolumeRequest): Promise<string> {
+  const { volumes, phase, error } = await rig.run(request);
+  assert.equal(phase, 'done', error);
+  return volumes.map(({ name }) => name).join();
+}
+
+for (const policy of [{ backup }, undefined])
+  test(`the volumes of a removed service ${policy ? 'with' : 'without'} x-backup stay together`, async () => {
+    const rig = await VolumeRig.start(policy);
+    await removeService(rig);
+    assert.match(rig.refusal(BACKUP), /no x-backup in a deployed service; name a target/);
+    assert.equal(await namesIn(rig, { ...BACKUP, target: 'offsite' }), 'data,wal');
+    for (const name of ['data', 'wal']) rig.nodes.disk(N1).volumes.set(name, 'two');
+    await rig.run(RESTORE);
+    for (const to of [N2, N3]) await rig.run({ kind: 'move', name: 'data', to });
+    rig.deploy('svc', ['data', 'wal'], policy);
+    await rig.pass(5_000);
+    assert.equal(rig.seen(), 'n3 one one');
+  });
+
+for (const hasReader of [false, true])
+  test(`a restore names a removed service's other volume${hasReader ? ', also beside a reader' : ''}`, async () => {
+    const rig = await VolumeRig.start();
+    backUpOnlyData(rig);
+    await rig.run(BACKUP);
+    if (hasReader) rig.deploy('reader', ['data']);
+    rig.cluster.remove();
+    await rig.pass(60_000);
+    assert.equal((await rig.run(RESTORE)).notes.filter((note) => /wal.*may disagree/.test(note)).length, 1);
+  });
+
+test('a volume that was deleted, or that another service mounts, leaves the group of a removed service', async () => {
+  const rig = await VolumeRig.start(undefined, ['data', 'wal', 'gone', 'taken']);
+  await removeService(rig);
+  rig.nodes.disk(N1).volumes.delete('gone');
+  rig.deploy('other', ['taken']);
+  await rig.pass(5_000);
+  assert.equal(await namesIn(rig, { ...BACKUP, name: 'taken', target: 'offsite' }), 'taken');
+  assert.equal(await namesIn(rig, { kind: 'move', name: 'data', to: N2 }), 'data,wal');
+});

@@ -13,7 +13,7 @@ import { foreignVolume } from '../../../admission/names.ts';
 import { ProposedState } from '../../../admission/proposed-state.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { chooseDestination, destinationRefusal } from '../../../planning/volumes/destination.ts';
-import { volumeGroup } from '../../../planning/volumes/group.ts';
+import { formerMounts, volumeGroup } from '../../../planning/volumes/group.ts';
 import {
   backupsOf,
   managedVolume,
@@ -132,6 +132,18 @@ function leftOut(drafting: Drafting, taken: readonly ManagedVolume[]): string[] 
     .filter((name) => parseAnonymous(name) !== null || recordsAt(view, { ...volume, name }).length > 0);
 }
 
+/** A removed service may come back, also to volumes that are no longer in one group. */
+function formerPartnerNotes(drafting: Drafting, taken: readonly ManagedVolume[]): string[] {
+  const { view, volume } = drafting;
+  const known = new Set([...namesOfGroup(drafting), ...taken.map(({ name }) => name)]);
+  const partners = formerMounts(view, volume.nodeId).filter((names) => names.includes(volume.name));
+  return Array.from(
+    new Set(partners.flat()).difference(known),
+    (name) =>
+      `volume ${name}, which a removed service used with ${volume.name}, is not restored, so their data may disagree`,
+  );
+}
+
 /** A node may be lost before it has reported a task's anonymous volumes. Only a person may go on without them. */
 function unreportedNotes({ view, volume, cause }: Drafting): string[] {
   const { names, users } = volumeGroup(view, [volume.name], volume.nodeId);
@@ -239,7 +251,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   const isOwnerLost = isLost(view.get('node', volume.nodeId));
   const backupIds = new Map([[volume.id, backup.id]]);
   const group = groupOf(drafting);
-  // Without their service, only the capture shows which volumes belong together.
+  // Once volumes are deleted, only the capture shows which belong together.
   const unused = managedVolumesOn(view, volume.nodeId).filter(
     (one) =>
       one.removed === volume.removed &&
@@ -280,6 +292,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
         (staysOnOwner ? ' and stays as it is, so their data may disagree' : leftOutAdvice(drafting, name)),
     );
   }
+  notes.push(...formerPartnerNotes(drafting, volumes));
   const toNode = staysOnOwner ? volume.nodeId : destination(drafting, volumes, choice.to);
   const labelled = volumes.map((one) => {
     const source = view.get(

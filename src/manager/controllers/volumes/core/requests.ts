@@ -196,7 +196,7 @@ function draftBackup(drafting: Drafting, named: string | undefined): Draft {
   const stated = (one: ManagedVolume): string | undefined => policyOf(view, one)?.backup?.to;
   if (named === undefined && stated(volume) === undefined)
     throw invalidArgument(
-      `volume ${volume.name} has no x-backup; ${only ? `name a target with --to${second ? '' : ` ${only.id}`}` : 'create a target with "swarmd backup-target create", and name it with --to'}`,
+      `volume ${volume.name} has no x-backup in a deployed service; ${only ? `name a target with --to${second ? '' : ` ${only.id}`}` : 'create a target with "swarmd backup-target create", and name it with --to'}`,
     );
   const group = groupOf(drafting);
   const volumes = group.filter((one) => stated(volume) === undefined || stated(one) !== undefined);
