@@ -2,16 +2,21 @@
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { localVolumes } from '../../../model/placement/local-volumes.ts';
+import { anonymousPrefix, parseAnonymous } from '../../../model/stack/project.ts';
+import { conditionsOf, type TaskView } from '../../../model/status/conditions.ts';
+import { isLive } from '../../../model/task-state.ts';
 import { hasEnded } from '../../../model/volumes/objects.ts';
 import type { VolumeOperationView } from '../../../model/volumes/views.ts';
 import { capitalized } from '../../../presentation/format.ts';
 import { activityText, operationTitle, progressText } from '../../../presentation/volumes.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError, printLine, printRaw } from '../../output/format.ts';
-import { pollDelayMs } from '../../wait.ts';
+import { printError, printLine, printRaw, printWarnings } from '../../output/format.ts';
+import { POLL_MS, pollDelayMs } from '../../wait.ts';
 
 /** Enough for an election, or a restart of the daemon. */
 const SILENCE_MAX_MS = 120_000;
+const START_MAX_MS = 30_000;
 
 /** Prints each note once, and the progress: in place on a terminal, otherwise when the activity changes. */
 function screenOf(cli: CliEnv): { show(operation: VolumeOperationView): void; clear(): void } {
@@ -41,6 +46,53 @@ export function continuationText(operation: VolumeOperationView): string {
   return `The ${operationTitle(operation)} continues in the background. To check: swarmd volume inspect ${name}. To end it: swarmd volume cancel ${name}`;
 }
 
+/** The tasks that mount the volumes and have yet to run. */
+async function startingTasks(api: ApiConnection, names: readonly string[]): Promise<TaskView[]> {
+  const lists = await Promise.all(names.map((name) => api.call('volume.list', { name })));
+  const ids = new Set(lists.flatMap(({ volumes }) => volumes).flatMap(({ serviceIds }) => serviceIds));
+  const tasks = await Promise.all(
+    Array.from(ids, (service) => api.call('task.list', { service, node: null, stack: null })),
+  );
+  const mounts = (task: TaskView): boolean =>
+    localVolumes(task).some(({ name }) => names.includes(name)) ||
+    names.some((name) => parseAnonymous(name)?.prefix === anonymousPrefix(task));
+  return tasks.flat().filter((task) => isLive(task) && task.status.state !== 'running' && mounts(task));
+}
+
+/** Resolves to warnings. The operation has succeeded whether or not its tasks start. */
+async function waitForTasks(
+  cli: CliEnv,
+  api: ApiConnection,
+  { id, kind, volumes }: VolumeOperationView,
+): Promise<string[]> {
+  const { clock } = cli;
+  const startedAt = clock.monotonicMs();
+  // A backup stops tasks only if `x-capture` says so.
+  const isAwaited = ({ origin }: TaskView): boolean =>
+    !['backup', 'copy', 'verify'].includes(kind) || (origin?.kind === 'volume' && origin.operationId === id);
+  try {
+    for (let isFirst = true; ; isFirst = false) {
+      const tasks = (await startingTasks(api, volumes)).filter(isAwaited);
+      const waiting = new Map(
+        tasks.map((task) => [
+          task.serviceAnnotations.name,
+          conditionsOf(task)[0]?.message ?? task.status.state,
+        ]),
+      );
+      const waitedMs = clock.monotonicMs() - startedAt;
+      if (waiting.size === 0 || waitedMs > START_MAX_MS)
+        return Array.from(
+          waiting,
+          ([name, why]) => `${name} does not run yet: ${why}; see "swarmd service ps ${name}"`,
+        );
+      if (isFirst) printLine(cli, escapeValue(`  waiting for ${[...waiting.keys()].join(', ')} to start`));
+      await sleep(clock, POLL_MS, cli.interrupt);
+    }
+  } catch (error) {
+    return cli.interrupt.aborted ? [] : [`cannot tell whether its tasks run: ${errorMessage(error)}`];
+  }
+}
+
 /** Resolves to the operation once it is done, or to null after Ctrl-C. Throws if it fails. */
 export async function waitForOperation(
   cli: CliEnv,
@@ -67,6 +119,7 @@ export async function waitForOperation(
     }
   }
   if (operation.phase === 'failed') throw failedPrecondition(`the ${title} failed: ${operation.error}`);
+  printWarnings(cli, await waitForTasks(cli, api, operation));
   printLine(cli, escapeValue(`${capitalized(title)} is done`));
   return operation;
 }

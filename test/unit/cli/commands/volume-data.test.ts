@@ -434,3 +434,19 @@ test('an older daemon is named as the cause', async (t) => {
     assert.match(await run(1, `volume ${verb} shop_data`), /too old .* upgrade the managers/);
   }
 });
+
+test('a restore is done once its tasks run again, or names those that do not', async (t) => {
+  const { cli, run, mount, play, patch, store } = await site(t);
+  await mount('shop_db', ['shop_data']);
+  const [{ id, status }] = store.all('task');
+  patch('task', id, { status: { ...status, state: 'preparing', error: 'no space left' } });
+  play({ phase: 'done' });
+  assert.match(
+    await run(0, 'volume restore shop_data', SHOP),
+    /warning: shop_db does not run yet: no space left/,
+  );
+
+  cli.interceptors.set('task.list', (send) => send().finally(() => patch('task', id, { status })));
+  play({ phase: 'done' });
+  assert.match(await run(0, 'volume restore shop_data'), /waiting for shop_db to start\n.* is done\n$/);
+});
