@@ -380,12 +380,12 @@ function convergedText({ view, service, tasks }: PollResult): string {
   return tasks.some(({ status }) => status.state === 'running') ? 'running' : 'completed';
 }
 
-/** What the service waits for, if that may take long: a dependency or a volume. */
+/** What the service waits for, if that may take long: a dependency, a volume or a node. */
 function longWait({ service, tasks }: PollResult): string | undefined {
   const held = tasks
     .filter(isLive)
     .flatMap(conditionsOf)
-    .find(({ reason }) => reason === 'AwaitingVolume' || reason === 'Claimed');
+    .find(({ reason }) => reason === 'AwaitingVolume' || reason === 'Claimed' || reason === 'Unschedulable');
   return (service.dependencyStatus?.wait ?? held)?.message;
 }
 
