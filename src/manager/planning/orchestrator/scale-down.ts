@@ -6,6 +6,7 @@
  */
 import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
+import { isOfProject } from '../../../model/stack/project.ts';
 import { isActive } from '../../../model/task-state.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -43,6 +44,10 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
     return { slot, node: view.get('node', task?.nodeId ?? ''), isRunning: task?.status.state === 'running' };
   });
   entries.sort(byKeepPriority);
+  const { mode } = service.spec;
+  // `up` has chosen the service's node by this slot's data.
+  if (isOfProject(service.spec) && mode.kind === 'replicated' && mode.replicas === 1 && entries[0]?.isRunning)
+    return entries.map(({ slot }) => slot);
   const { placement } = service.spec.task;
   const isPacked = strategyOf(view, placement) === 'binpack';
   const order = (placed: readonly Placed[], [key, ...inner]: readonly string[]): readonly Placed[] => {

@@ -11,6 +11,7 @@ import {
   PIN,
   type StackInventory,
 } from '../../../model/stack/project.ts';
+import { isActive } from '../../../model/task-state.ts';
 import { asksForNodes, hostTies, nodeVolumes, replicasOf } from './ties.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
 
@@ -66,9 +67,17 @@ export function pinsOf({ task }: ServiceSpec): string[] {
   return task.placement.constraints.flatMap((one) => (one.startsWith(PIN) ? one.slice(PIN.length) : []));
 }
 
-function currentNodes({ tasks }: ProjectFacts, service: Service | undefined): string[] {
-  const started = tasks
-    .filter(({ serviceId }) => serviceId === service?.id)
+function currentNodes(
+  { tasks }: ProjectFacts,
+  service: Service | undefined,
+  { mode }: ServiceSpec,
+): string[] {
+  const own = tasks.filter(({ serviceId }) => serviceId === service?.id);
+  // Scaling down to one task keeps the lowest slot if that runs.
+  const [first] = own.filter(isActive).sort((a, b) => a.slot - b.slot);
+  const isLast = mode.kind === 'replicated' && mode.replicas === 1 && first?.status.state === 'running';
+  const started = own
+    .filter(({ slot }) => !isLast || slot === first.slot)
     .filter(({ status }) => status.state === 'running' || status.container !== undefined)
     .toSorted((a, b) => a.meta.createdAt - b.meta.createdAt);
   return [...new Set(new Map(started.map(({ slot, nodeId }) => [slot, nodeId])).values())];
@@ -138,7 +147,7 @@ export function onlyHoldersOf(inventory: StackInventory, image: string): string[
 export function memberOf(facts: ProjectFacts, spec: ServiceSpec): Member {
   const { inventory, nodes } = facts;
   const before = facts.deployed.find((one) => one.spec.name === spec.name);
-  const current = currentNodes(facts, before);
+  const current = currentNodes(facts, before, spec);
   // An external volume may turn out to be on shared storage.
   const isEverywhere = (volume: string): boolean =>
     inventory.nodes.every((node) =>

@@ -850,3 +850,36 @@ test("the container of an ended task goes with a volume, and a stranger's protec
   assert.deepEqual([await remove('running'), await remove('created'), deleted], [false, false, []]);
   assert.deepEqual([await remove('exited'), deleted], [true, ['/containers/c', '/volumes/data']]);
 });
+
+for (const host of ['vm', 'far'])
+  test(`scaling down to one task keeps the first with its anonymous volumes on ${host}`, async (t) => {
+    const { cli, store, vm, far, write, up, start, homes } = await site(t);
+    write({ db: on(host) });
+    await up();
+    start();
+    write({ db: { scale: 2 } });
+    await up();
+    start();
+    for (const { serviceId, slot, nodeId } of store.all('task'))
+      (nodeId === 'far' ? far : vm).volumes.set(`swarmd-anonymous-${serviceId}-${slot}-ab`, OWN);
+    assert.deepEqual([vm.volumes.size, far.volumes.size], [1, 1]);
+    write({ db: {} });
+    assert.doesNotMatch((await cli.run('up', '--dry-run', '--resolve-image', 'never')).stderr, /moves to/);
+    write({ db: { devices: ['/dev/null:/dev/x'] } });
+    await up();
+    assert.deepEqual(homes(), { db: host });
+  });
+
+test('up says at once that a task waits for the node with its data', async (t) => {
+  const { cli, store, write, up, run, start } = await site(t);
+  write({ db: { ...DATA, ...on('far') }, web: on('vm') });
+  await up();
+  start();
+  const node = store.get('node', 'far') ?? assert.fail();
+  const object = { ...node, status: { ...node.status, state: 'down' as const } };
+  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  assert.match(
+    await run(1, 'up', '--resolve-image', 'never', '--timeout', '2s'),
+    /^shop_db: .*far, which has volume/m,
+  );
+});

@@ -6,6 +6,7 @@ import { explainService } from '../../../../src/manager/planning/forecast/explai
 import { AWAITS_PLACE_MESSAGE } from '../../../../src/model/status/texts.ts';
 import { defaultUpdateConfig, STOP_WAIT_MS } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
+import { PROJECT_LABEL } from '../../../../src/model/stack/project.ts';
 import { FakeCluster, withImage } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 
@@ -173,4 +174,20 @@ test('scaled down, a service that is packed leaves its emptiest nodes', () => {
   cluster.scale(5);
   cluster.settle();
   assert.deepEqual(counts(cluster, false), [1, 4]);
+});
+
+test("scaled down to one task, a project's packed service keeps its first slot", () => {
+  const cluster = clusterOf(
+    { zones: ['a', 'a'], replicas: 2, parallelism: 1, order: 'stop-first' },
+    { ...placed({ strategy: 'binpack', maxReplicasPerNode: 1 }), labels: { [PROJECT_LABEL]: 'true' } },
+  );
+  const second = cluster.up().find(({ slot }) => slot === 2) ?? assert.fail();
+  cluster.create({ name: 'other', ...placed({ constraints: [`node.id==${second.nodeId}`] }) }, 'other');
+  cluster.settle();
+  cluster.scale(1);
+  cluster.settle();
+  assert.deepEqual(
+    cluster.up().map(({ slot }) => slot),
+    [1],
+  );
 });
