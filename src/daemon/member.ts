@@ -182,7 +182,7 @@ export class Member {
     this.images = memberImages(options, links);
     this.#volumes = new MemberVolumes(options, {
       ...links,
-      runHooks: async (...hook) => (await this.#worker?.agent.runBackupHooks(...hook)) ?? [],
+      runHooks: async (...hook) => (await this.#worker?.agent.runBackupHooks(...hook)) ?? null,
       tasks: () => this.#worker?.agent.tasks() ?? [],
       onChange: async () => await this.#worker?.agent.refreshDescription(),
     });

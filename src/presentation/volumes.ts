@@ -67,6 +67,10 @@ export function verifiedText(backup: VolumeBackupView, nowMs: number): string {
   return isDamaged(backup) ? 'damaged' : ageText(backup.verified, nowMs);
 }
 
+export function backupNote({ preBackup }: VolumeBackupView): string {
+  return preBackup === 'skipped' ? 'pre_backup did not run' : '';
+}
+
 /** Whether only backups or copies are left. */
 export function isDeleted({ volume, nodeId, managed }: NodeVolume): boolean {
   return managed?.isRemoved === true && !volume.nodeIds.includes(nodeId);

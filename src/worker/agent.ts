@@ -150,9 +150,9 @@ export class Agent {
     const { clock, runtimes } = this.#dependencies;
     const task = this.#state.tasks.get(id as TaskId)?.task ?? null;
     const runtime = runtimes.find(({ kind }) => kind === task?.spec.runtime);
-    if (task === null || runtime === undefined) return [];
+    if (task === null || runtime === undefined) return null;
     const failures = await runBackupHooks(task, hook, { runtime, taskId: task.id, clock, signal }, env);
-    return failures.map((text) => concealedHookFailure(text, task.spec, this.#assignments.tables));
+    return failures?.map((text) => concealedHookFailure(text, task.spec, this.#assignments.tables)) ?? null;
   };
 
   /** Asks the leader to start services that are scaled to zero. Does nothing without a session. */

@@ -238,3 +238,11 @@ test('a daemon that was killed during pre_backup ends it when it is back, and ru
   await h1.host.run(['touch', join(pathOf(h1, 'k_data'), 'ok')]);
   await waitFor('the retry', async () => !(await warns()));
 });
+
+test('a backup says whether pre_backup ran', async () => {
+  assert.doesNotMatch(await swarmd('volume', 'backup', 'k_data'), /pre_backup/);
+  await swarmd('service', 'scale', 'k_app=0');
+  await waitFor('the stop', async () => !(await h1.docker('ps')).includes('k_app'));
+  assert.match(await swarmd('volume', 'backup', 'k_data'), /pre_backup did not run .* for which it ran is/);
+  assert.match(await swarmd('volume', 'backups', 'k_data'), /NOTE\n.*pre_backup did not run/);
+});

@@ -77,6 +77,13 @@ export function lastGoodBackup(view: StateView, volumeId: string, target?: strin
   );
 }
 
+/** The newest good backup for which `pre_backup` ran. */
+export function lastPreparedBackup(view: StateView, volumeId: string): VolumeBackup | undefined {
+  return backupsOf(view, volumeId).find(
+    ({ verified, preBackup }) => !verified?.error && preBackup === 'passed',
+  );
+}
+
 export function openOperationOf(view: StateView, volumeId: string): VolumeOperation | undefined {
   return operations(view, volumeId)[0];
 }

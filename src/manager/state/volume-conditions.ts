@@ -17,7 +17,13 @@ import {
   type StandbyCopy,
 } from '../../model/volumes/objects.ts';
 import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/volumes/policy.ts';
-import { lastGoodBackup, managedVolume, managedVolumesNamed, policyOf } from './managed-volumes.ts';
+import {
+  backupsOf,
+  lastGoodBackup,
+  managedVolume,
+  managedVolumesNamed,
+  policyOf,
+} from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText } from './volume-doubts.ts';
@@ -182,12 +188,22 @@ function backupRisks(
 ): Risk[] {
   if (schedule === undefined) return [];
   const { id, name, hostname, meta } = volume;
-  const lastMs = lastGoodBackup(view, id, to)?.at;
+  const good = backupsOf(view, id).filter(({ target, verified }) => target === to && !verified?.error);
+  const lastMs = good.find(({ preBackup }) => preBackup !== 'skipped')?.at;
+  const late = overdue(`volume ${name} on ${hostname}`, to, lastMs, nowMs);
   const hint = `run "swarmd volume backup ${name}" to try now and see any error`;
   return [
     {
       fromMs: overdueAt(schedule, timeZone, lastMs ?? meta.createdAt),
-      condition: { ...overdue(`volume ${name} on ${hostname}`, to, lastMs, nowMs), hint },
+      condition:
+        good[0]?.preBackup === 'skipped'
+          ? {
+              ...late,
+              reason: 'HookSkipped',
+              message: `${late.message}: pre_backup did not run for the newest one`,
+              hint: `start the service that has the hook, then ${hint}`,
+            }
+          : { ...late, hint },
     },
   ];
 }

@@ -136,6 +136,7 @@ export interface VolumeCondition
     (typeof VOLUME_CONDITIONS)[number],
     | 'Missing'
     | 'TooOld'
+    | 'HookSkipped'
     | 'VerificationFailed'
     | 'NodeDown'
     | 'NodeRemoved'

@@ -23,6 +23,7 @@ const results: { readonly [N in StepName]: z.ZodType<Steps[N]['result']> } = {
     ),
     pausedMs: size,
     warnings: texts,
+    preparedTasks: texts.exactOptional(),
     hookFailures: texts.exactOptional(),
   }),
   upload: z.object({ snapshot }),

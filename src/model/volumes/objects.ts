@@ -158,6 +158,9 @@ export interface ManagedVolume {
   readonly failures: Partial<Readonly<Record<FailureKind, Failure>>>;
 }
 
+/** `skipped`: a container that has the hook was not running. */
+export type HookOutcome = 'passed' | 'skipped';
+
 export interface VolumeBackup extends Capture {
   readonly id: string;
   readonly meta: Meta;
@@ -167,6 +170,8 @@ export interface VolumeBackup extends Capture {
   readonly path: string;
   /** The log index at which it was recorded, which orders backups whatever the clocks did. */
   readonly index?: number;
+  /** Absent: the volume had no such hook. */
+  readonly preBackup?: HookOutcome;
   /** `error` is '' if it was intact. */
   readonly verified?: { readonly at: number; readonly error: string };
 }
@@ -207,6 +212,8 @@ export interface VolumeOperation {
   readonly isStale?: true;
   /** For a backup: overrides the policies' targets. */
   readonly target?: string;
+  /** For a backup, by volume id. A new leader cannot run the hooks again while the tasks are held. */
+  readonly preBackup?: Readonly<Record<string, HookOutcome>>;
   readonly capture: CapturePolicy;
   readonly phase: OperationPhase;
   readonly phaseSince: number;

@@ -65,6 +65,8 @@ export interface Steps {
       warnings: readonly string[];
       /** Of `post_backup`. */
       hookFailures?: readonly string[];
+      /** The tasks in which every `pre_backup` ran. */
+      preparedTasks?: readonly string[];
     }
   >;
   /** Copies a snapshot of the node's repository to a target, where it gets the returned id. */

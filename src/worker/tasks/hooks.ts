@@ -54,21 +54,22 @@ export async function runStartHook(action: HookAction, run: HookRun): Promise<Pr
 /** The time limits of the hooks around a backup. */
 const BACKUP_HOOK_LIMIT_MS = { preBackup: 3_600_000, postBackup: 600_000 };
 
-/** Runs a hook of a task's running containers, and returns the failures. */
+/** Runs a hook of a task's running containers, and returns the failures; null if there is none, but a container was skipped. */
 export type BackupHooks = (
   taskId: string,
   hook: keyof typeof BACKUP_HOOK_LIMIT_MS,
   signal: AbortSignal,
   env?: readonly string[],
-) => Promise<string[]>;
+) => Promise<string[] | null>;
 
 export async function runBackupHooks(
   task: Task,
   hook: keyof typeof BACKUP_HOOK_LIMIT_MS,
   run: HookRun & { readonly runtime: Runtime },
   env?: readonly string[],
-): Promise<string[]> {
+): Promise<string[] | null> {
   const failures: string[] = [];
+  let isSkipped = false;
   for (const [name, { hooks }] of namedContainers(task.spec)) {
     const action = hooks?.[hook];
     if (action === undefined) continue;
@@ -76,6 +77,7 @@ export async function runBackupHooks(
     const running = await run.runtime.inspect(task.id, run.signal).then(runningNames, () => [name]);
     if (hook === 'postBackup' && running.length === 0)
       return [`task ${task.id} ended before its post_backup hook passed`];
+    isSkipped ||= !running.includes(name);
     if (!running.includes(name)) continue;
     const { passed, output } = await runHook(action, BACKUP_HOOK_LIMIT_MS[hook], {
       ...run,
@@ -83,7 +85,7 @@ export async function runBackupHooks(
     });
     if (!passed) failures.push(`the ${hook.replace('B', '_b')} hook of task ${task.id} failed: ${output}`);
   }
-  return failures;
+  return isSkipped && failures.length === 0 ? null : failures;
 }
 
 /** Stops tasks after their stop hooks. The hooks of a pod start together, and each container waits only for its own. */

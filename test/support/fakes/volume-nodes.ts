@@ -27,6 +27,7 @@ export class FakeDisk<T> {
   files = { count: 100, oldestAt: 1, newestAt: 1 };
   freeBytes = 1e12;
   hookFailures: string[] = [];
+  preparedTasks: string[] = [];
 }
 
 type Hook = (
@@ -132,6 +133,7 @@ export class FakeVolumeNodes<T = string> {
           pausedMs: capture.mode === 'pause' ? 40 : 0,
           warnings: [],
           hookFailures: disk.hookFailures,
+          preparedTasks: disk.preparedTasks,
         };
       },
       upload: async ({ item, snapshot }) => ({ snapshot: save(item, read(disk, item.volume, snapshot)) }),

@@ -3,6 +3,7 @@ import { formatBytes } from '../../../model/quantities.ts';
 import { shortId } from '../../../presentation/format.ts';
 import {
   ageText,
+  backupNote,
   lastBackup,
   type NodeVolume,
   statusText,
@@ -105,10 +106,17 @@ function registerBackups(parent: SwarmdCommand, run: Run): void {
         Size: formatBytes(backup.sizeBytes),
         Target: backup.target,
         Verified: verifiedText(backup, nowMs),
+        Note: backupNote(backup),
         Path: backup.path,
         Snapshot: backup.snapshot,
       }));
-    printList(cli, rows, columnsOf('ID', 'Time', 'Age', 'Node', 'Size', 'Target', 'Verified'), options);
+    const notes = rows.some(({ Note }) => Note !== '') ? (['Note'] as const) : [];
+    printList(
+      cli,
+      rows,
+      columnsOf('ID', 'Time', 'Age', 'Node', 'Size', 'Target', 'Verified', ...notes),
+      options,
+    );
   });
 }
 

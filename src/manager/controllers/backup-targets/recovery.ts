@@ -35,6 +35,7 @@ import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
 import { refillNotes } from '../volumes/core/content.ts';
+import { skippedHookNote } from '../volumes/core/hooks.ts';
 import { commonBackup, recoveryBackup } from '../volumes/core/lookup.ts';
 import { put, remove } from '../volumes/core/records.ts';
 
@@ -189,6 +190,7 @@ function momentNotes(view: StateView, volume: ManagedVolume): string[] {
   const own = plannedBackup(view, volume);
   if (own === undefined) return [];
   const notes = refillNotes(view, volume, own);
+  if (own.preBackup === 'skipped') notes.push(skippedHookNote(view, volume.id, volume.name));
   if (own !== backupsOf(view, volume.id)[0])
     notes.push(
       `volume ${volume.name} is not restored from its newest backup: that, or one made with it, is damaged`,

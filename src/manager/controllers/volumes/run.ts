@@ -21,6 +21,7 @@ import {
 import type { StateView } from '../../state/view.ts';
 import { captureRefusal, copiesOf } from '../../state/volume-conditions.ts';
 import { afterCapture } from './core/content.ts';
+import { hookOutcome } from './core/hooks.ts';
 import { planSuccess, withNotes } from './core/outcomes.ts';
 import { changeVolume, put, refOf, volumesOf } from './core/records.ts';
 import { Job, type VolumeDependencies } from './job.ts';
@@ -54,6 +55,7 @@ export class Run extends Job {
   readonly hookFailures: string[] = [];
   readonly #first: VolumeOperation;
   readonly #notes: string[] = [];
+  #preBackup: VolumeOperation['preBackup'];
 
   constructor(dependencies: VolumeDependencies, operation: VolumeOperation) {
     super(dependencies);
@@ -61,9 +63,10 @@ export class Run extends Job {
     this.#first = operation;
   }
 
-  /** As stored now, with the notes that its next write stores. */
+  /** As stored now, with the notes and hook outcomes that its next write stores. */
   get operation(): VolumeOperation {
-    return withNotes(this.view.get('volumeOperation', this.#first.id) ?? this.#first, this.#notes);
+    const stored = this.view.get('volumeOperation', this.#first.id) ?? this.#first;
+    return withNotes({ ...stored, ...compact({ preBackup: this.#preBackup }) }, this.#notes);
   }
 
   get volumes(): ManagedVolume[] {
@@ -123,11 +126,14 @@ export class Run extends Job {
   async capture(mode: CapturePolicy['mode'], item = itemOf, runsHooks = false): Promise<Taken[]> {
     const { id: operationId, fromNode, capture } = this.#first;
     const [volumes, at] = [this.volumes, this.dependencies.nowMs()];
+    // A task may be deleted during a long upload.
+    const earlier = [...this.view.tasksOfNode(fromNode)];
     const {
       captured,
       pausedMs,
       warnings,
       hookFailures = [],
+      preparedTasks = [],
     } = await this.step(fromNode, 'capture', {
       items: volumes.map(item),
       capture: { ...capture, mode },
@@ -135,6 +141,17 @@ export class Run extends Job {
     });
     this.note(...warnings);
     this.hookFailures.push(...hookFailures);
+    if (runsHooks) {
+      const prepared = [...earlier, ...this.view.tasksOfNode(fromNode)].filter(({ id }) =>
+        preparedTasks.includes(id),
+      );
+      this.#preBackup = Object.fromEntries(
+        volumes.flatMap((one) => {
+          const outcome = hookOutcome(this.view, one, prepared);
+          return outcome === undefined ? [] : [[one.id, outcome]];
+        }),
+      );
+    }
     if (pausedMs > 0) this.note(`the writers were paused for ${pausedMs} ms`);
     const taken: Taken[] = [];
     for (const [index, volume] of volumes.entries()) {

@@ -1,4 +1,5 @@
 /** The flows that leave a volume as it is: backup, copy and verify. A record follows the data that it names. */
+import { compact } from '../../../base/compact.ts';
 import { errorMessage, failedPrecondition, hasCode } from '../../../base/errors.ts';
 import { newId, type NodeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
@@ -9,6 +10,7 @@ import { backupsOf, policyOf } from '../../state/managed-volumes.ts';
 import { nextEpoch } from './core/adoption.ts';
 import { copiesWanted, nextHolder } from './core/copies.ts';
 import { readerOf } from './core/drafts.ts';
+import { skippedHookNote } from './core/hooks.ts';
 import { changeVolume, MESSAGE_LENGTH_MAX, put, refOf, withNodes } from './core/records.ts';
 import { isInherited, planRetention } from './core/retention.ts';
 import { itemOf, type Run, type Taken } from './run.ts';
@@ -89,6 +91,11 @@ async function takeBackups(run: Run): Promise<void> {
       taken.push({ volume, capture: { ...capture, snapshot } });
     }
   } else taken.push(...(await run.capture(operation.capture.mode, remoteItem, true)));
+  const { preBackup = {} } = run.operation;
+  for (const { id, name } of run.volumes) {
+    const hasLostHook = preBackup[id] === undefined && backupsOf(view, id)[0]?.preBackup !== undefined;
+    if (preBackup[id] === 'skipped' || hasLostHook) run.note(skippedHookNote(view, id, name));
+  }
   await run.write(() => [
     put('volumeOperation', run.operation),
     ...taken.map(({ volume, capture }) => {
@@ -103,6 +110,7 @@ async function takeBackups(run: Run): Promise<void> {
         index: view.index + 1,
         ...place,
         ...capture,
+        ...compact({ preBackup: preBackup[volume.id] }),
       });
     }),
   ]);

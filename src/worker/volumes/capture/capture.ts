@@ -69,6 +69,7 @@ export class Capture {
   readonly #warnings: string[] = [];
   #parts: readonly Part[] = [];
   #hookFailures: string[] = [];
+  #preparedTasks: string[] = [];
   #pausedMs = 0;
 
   constructor(params: Steps['capture']['params'], context: CaptureContext) {
@@ -110,7 +111,13 @@ export class Capture {
         const { code, message } = toSwarmdError(error, 'RUNTIME');
         throw new SwarmdError(code, [message, ...this.#hookFailures].join('; '));
       });
-    return { captured, pausedMs: this.#pausedMs, warnings: this.#warnings, hookFailures: this.#hookFailures };
+    return {
+      captured,
+      pausedMs: this.#pausedMs,
+      warnings: this.#warnings,
+      hookFailures: this.#hookFailures,
+      preparedTasks: this.#preparedTasks,
+    };
   }
 
   /** The node's repository has nothing that the volume lacks, and standby copies do not depend on it. */
@@ -330,17 +337,20 @@ export class Capture {
     const users = await Promise.all(this.#sets().map((set) => set.store.users(set.volumes, signal)));
     const volumes = this.#params.items.map(({ volume }) => volume);
     const begun: string[] = [];
+    this.#preparedTasks = [];
     try {
       for (const taskId of new Set(users.flat().map((user) => user.taskId))) {
         begun.unshift(taskId);
-        const [failure] = await runHooks(taskId, 'preBackup', signal, volumes);
+        const failures = await runHooks(taskId, 'preBackup', signal, volumes);
         signal.throwIfAborted();
-        if (failure !== undefined) throw failedPrecondition(failure);
+        if (failures?.[0] !== undefined) throw failedPrecondition(failures[0]);
+        if (failures !== null) this.#preparedTasks.push(taskId);
       }
       await work();
     } finally {
       this.#hookFailures = [];
-      for (const taskId of begun) this.#hookFailures.push(...(await runHooks(taskId, 'postBackup', NEVER)));
+      for (const taskId of begun)
+        this.#hookFailures.push(...((await runHooks(taskId, 'postBackup', NEVER)) ?? []));
     }
   }
 }

@@ -15,9 +15,9 @@ import type { Logger } from '../../../base/log.ts';
 import { isId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
 import { owedHookWarning } from '../../../model/status/texts.ts';
+import { hasBackupHook } from '../../../model/volumes/hooks.ts';
 import type { VolumeRef } from '../../../model/volumes/steps.ts';
 import type { LocalTask } from '../../core/local-task.ts';
-import { namedContainers } from '../../core/pod-checks.ts';
 import type { BackupHooks } from '../../tasks/hooks.ts';
 import { hookVariable } from './hook-processes.ts';
 
@@ -44,13 +44,13 @@ interface Stored {
   volumes: readonly Volume[];
   /** The last run of `pre_backup` that has not passed. */
   runId?: string | undefined;
+  /** Only repeats are left, which may fail because nothing is locked. */
+  hasPassed?: boolean;
 }
 
 interface Owed extends Stored {
   readonly taskId: string;
   failures: number;
-  /** Only repeats are left, which may fail because nothing is locked. */
-  hasPassed?: boolean;
   repeatsAtMs?: number[] | undefined;
   /** Its volumes had a backup after a long wait for a replacement. */
   isSuperseded?: true;
@@ -93,14 +93,14 @@ export class OwedHooks {
     hook: Parameters<BackupHooks>[1],
     signal: AbortSignal,
     volumes: readonly Volume[] = [],
-  ): Promise<string[]> => {
+  ): ReturnType<BackupHooks> => {
     if (hook === 'preBackup') return await this.#begin(taskId, volumes, signal);
     this.#inBackup.delete(taskId);
     const owed = this.#owed.get(taskId);
     return owed === undefined ? [] : await this.#finish(owed);
   };
 
-  async #begin(taskId: string, volumes: readonly Volume[], signal: AbortSignal): Promise<string[]> {
+  async #begin(taskId: string, volumes: readonly Volume[], signal: AbortSignal): ReturnType<BackupHooks> {
     const { tasks, runHooks, killHook } = this.#dependencies;
     await this.#loaded;
     for (const owed of this.#owed.values())
@@ -110,9 +110,8 @@ export class OwedHooks {
       )
         owed.isSuperseded = true;
     const task = tasks().find((one) => one.task?.id === taskId)?.task;
-    const hooks = task ? [...namedContainers(task.spec)].map(([, one]) => one.hooks) : [];
-    if (!task || !hooks.some((one) => one?.preBackup ?? one?.postBackup)) return [];
-    const slot = hooks.some((one) => one?.postBackup) ? slotOf(task) : '';
+    if (!task || !(hasBackupHook(task, 'preBackup') || hasBackupHook(task, 'postBackup'))) return null;
+    const slot = hasBackupHook(task, 'postBackup') ? slotOf(task) : '';
     this.#inBackup.set(taskId, slot);
     for (const owed of this.#owed.values())
       if (owed.slot === slot) await abortable(signal, async () => await owed.attempt);
@@ -125,18 +124,18 @@ export class OwedHooks {
     await this.#store(owed, runId);
     const failures = await runHooks(taskId, 'preBackup', signal, [hookVariable(runId)]);
     // What a hook that passed has left running may hold the lock, for `post_backup` to release.
-    if (failures.length === 0) await this.#store(owed, earlier);
+    if (!failures?.length) await this.#store(owed, earlier);
     else owed.repeatsAtMs = undefined;
     return failures;
   }
 
   async #store(owed: Owed, runId: string | undefined): Promise<void> {
-    const { taskId, service, slot, volumes } = owed;
+    const { taskId, service, slot, volumes, hasPassed } = owed;
     owed.runId = runId;
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     await writeFileAtomically(
       join(this.#directory, taskId),
-      JSON.stringify({ service, slot, volumes, runId }),
+      JSON.stringify({ service, slot, volumes, runId, hasPassed }),
     );
   }
 
@@ -168,7 +167,11 @@ export class OwedHooks {
     if (this.#abort.signal.aborted) return failures;
     // No operation may be left to report them.
     for (const failure of failures) this.#warn(failure);
-    owed.hasPassed = isOver;
+    if (isOver && !owed.hasPassed) {
+      owed.hasPassed = true;
+      if (owed.runId !== undefined)
+        await this.#store(owed, owed.runId).catch((error: unknown) => this.#warn(error));
+    }
     owed.failures = isOver ? 0 : owed.failures + 1;
     const nowMs = this.#dependencies.clock.monotonicMs();
     if (isOver && owed.runId !== undefined && owed.slot !== '')
@@ -196,7 +199,7 @@ export class OwedHooks {
     owed.vacantSinceMs = target === undefined ? (owed.vacantSinceMs ?? clock.monotonicMs()) : undefined;
     return target === undefined
       ? [`task ${owed.taskId} ended before its post_backup hook passed, and has no replacement on its node`]
-      : await runHooks(target, 'postBackup', signal);
+      : ((await runHooks(target, 'postBackup', signal)) ?? []);
   }
 
   #isLongVacant({ vacantSinceMs = Infinity }: Owed): boolean {
@@ -212,6 +215,7 @@ export class OwedHooks {
   }
 
   #retryLater(owed: Owed, delayMs: number): void {
+    if (this.#abort.signal.aborted) return;
     owed.retry = this.#dependencies.clock.setTimer(delayMs, () => {
       if ([...this.#inBackup.values()].includes(owed.slot)) this.#retryLater(owed, RETRY_MS_MAX);
       else void this.#finish(owed);

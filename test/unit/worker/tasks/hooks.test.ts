@@ -13,7 +13,7 @@ import { type ContainerHealth, withHealth } from '../../../../src/worker/core/po
 import { concealedHookFailure } from '../../../../src/worker/core/variables/messages.ts';
 import { MASK } from '../../../../src/model/access/masks.ts';
 import { checkGrpcHealth } from '../../../../src/worker/tasks/grpc-health.ts';
-import { GRACE_AFTER_HOOK_MIN_MS, StopHooks } from '../../../../src/worker/tasks/hooks.ts';
+import { GRACE_AFTER_HOOK_MIN_MS, runBackupHooks, StopHooks } from '../../../../src/worker/tasks/hooks.ts';
 import { NodePorts } from '../../../../src/worker/tasks/node-ports.ts';
 import { TaskProbes } from '../../../../src/worker/tasks/probes.ts';
 import type { GraceOf, Runtime } from '../../../../src/worker/types.ts';
@@ -166,4 +166,13 @@ test("a backup hook's failure hides all of a secret that contains another variab
     concealedHookFailure(`dump: exit code 1, bad ${url}`, makeTask({ container }).spec, tables as never),
     `dump: exit code 1, bad ${MASK}`,
   );
+});
+
+test('a pre_backup whose container is not running has not passed', async () => {
+  const clock = new ManualClock(0);
+  const task = makeTask({ container: { hooks: { preBackup: { kind: 'sleep', durationMs: 1 } } } });
+  const runtime = Object.assign(new FakeRuntime({ clock }), {
+    inspect: () => Promise.resolve({ ...running, running: ['sidecar'] }),
+  });
+  assert.equal(await runBackupHooks(task, 'preBackup', { runtime, taskId: task.id, clock, signal }), null);
 });

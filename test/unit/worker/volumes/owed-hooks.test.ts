@@ -28,6 +28,7 @@ function aNode(t: TestContext) {
     failures: [] as string[],
     pre: async (): Promise<string[]> => [],
     hasVolume: true,
+    setTimer: t.mock.method(clock, 'setTimer').mock,
     /** The hooks since the last call. */
     async ranAfter(minutes: number): Promise<string> {
       clock.stall(minutes * 60_000);
@@ -117,6 +118,7 @@ for (const end of ['a timeout', 'a dead daemon'])
     let ran = '';
     await waitFor('the hook', async () => (ran += await node.ranAfter(0)).includes('post'));
     assert.match(ran, /^preBackup a,?kill,postBackup a$/);
+    await waitFor('the first repeat to be planned', () => node.setTimer.callCount() > 0);
     for (const minutes of [0.5, 1, 10, 60]) assert.equal(await node.ranAfter(minutes), 'kill,postBackup a');
     assert.equal(await node.ranAfter(600), '');
   });
@@ -136,3 +138,24 @@ for (const end of ['a replacement', 'a backup', 'the removal of the volume'])
     assert.equal(await node.ranAfter(1), end === 'a replacement' ? 'postBackup c' : '');
     assert.deepEqual(hooks.warnings, []);
   });
+
+test('a repeat that fails after a restart is no warning', async (t) => {
+  const node = aNode(t);
+  const first = node.daemon();
+  node.pre = async () => ['no answer'];
+  await first.run(id, 'preBackup', NEVER);
+  await first.run(id, 'postBackup', NEVER);
+  first.stop();
+  node.failures = ['not locked'];
+  const second = node.daemon();
+  await waitFor('the repeat', () => node.setTimer.callCount() === 2);
+  assert.deepEqual(second.warnings, []);
+});
+
+test('no hook runs in a one-off', async (t) => {
+  const node = aNode(t);
+  node.tasks = [{ ...taskOf('a'), serviceAnnotations: { name: 'run', labels: { 'swarmd.one-off': 'db' } } }];
+  const hooks = node.daemon();
+  for (const hook of ['preBackup', 'postBackup'] as const) await hooks.run(id, hook, NEVER);
+  assert.equal(await node.ranAfter(0), '');
+});

@@ -12,6 +12,7 @@ import {
   operationTitle,
   progressText,
   statusText,
+  backupNote,
   verifiedText,
 } from '../../../../presentation/volumes.ts';
 import { useQuery } from '../../api/query.ts';
@@ -98,6 +99,7 @@ function backupColumns(one: NodeVolume, nowMs: number): Column<VolumeBackupView>
     },
     { title: 'Target', value: ({ target }) => target },
     { title: 'Verified', value: (backup) => verifiedText(backup, nowMs) || 'not yet' },
+    { title: 'Note', isMinor: true, value: backupNote },
     {
       title: 'Action',
       cell: (backup) => (

@@ -26,6 +26,7 @@ import { isContested } from '../../../state/volume-doubts.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
 import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
 import { refillNotes } from './content.ts';
+import { skippedHookNote } from './hooks.ts';
 import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
 import { nodeRefusal } from './records.ts';
 import { anonymousHolders } from '../../../state/anonymous-volumes.ts';
@@ -246,6 +247,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
   if (backup.volumeId !== volume.id) notes.push('it is a backup of an earlier volume of this name');
   if (backup.verified?.error)
     notes.push('its repository was found damaged; if that affects it, nothing is replaced');
+  if (backup.preBackup === 'skipped') notes.push(skippedHookNote(view, backup.volumeId, volume.name));
   if (choice.as !== undefined) return { ...draftNew(drafting, backup, choice.as, choice.to), notes };
 
   const isOwnerLost = isLost(view.get('node', volume.nodeId));
@@ -268,6 +270,8 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
     return backupIds.has(one.id);
   });
   for (const one of volumes) {
+    const source = view.get('volumeBackup', backupIds.get(one.id) ?? '');
+    if (source?.preBackup === 'skipped') notes.push(skippedHookNote(view, source.volumeId, one.name));
     const [copy] = copiesOf(view, one);
     const refills = refillNotes(view, one, backup);
     notes.push(...refills);

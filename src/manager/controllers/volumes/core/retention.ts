@@ -3,7 +3,13 @@ import type { ManagedVolume, VolumeBackup } from '../../../../model/volumes/obje
 import { DEFAULT_RETENTION, LEFTOVER_BACKUPS_MAX } from '../../../../model/volumes/policy.ts';
 import { retained } from '../../../../model/volumes/retention.ts';
 import type { Action } from '../../../state/actions.ts';
-import { backupsOf, lastGoodBackup, openOperations, policyOf } from '../../../state/managed-volumes.ts';
+import {
+  backupsOf,
+  lastGoodBackup,
+  lastPreparedBackup,
+  openOperations,
+  policyOf,
+} from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { changeVolume, remove } from './records.ts';
 
@@ -26,7 +32,13 @@ function keptBackups(view: StateView, volume: ManagedVolume): VolumeBackup[] {
     ruled.find((one) => (one.index ?? 0) <= index),
     good.find(({ meta }) => meta.version <= index),
   ]);
-  const kept = new Set([...retained(ruled, keep), ...retained(good, keep), ...saved]);
+  const complete = good.filter(({ preBackup }) => preBackup !== 'skipped');
+  const kept = new Set([
+    ...[ruled, good, complete].flatMap((backups) => [...retained(backups, keep)]),
+    // The service with the hook may have gone, while another still mounts the volume.
+    good.find(({ preBackup }) => preBackup === 'passed'),
+    ...saved,
+  ]);
   return all.filter(
     (one) => one.target !== to || kept.has(one) || inUse.has(one.id) || one.id === volume.keptBackup,
   );
@@ -73,7 +85,7 @@ export function planForgetting(view: StateView, limit = LEFTOVER_BACKUPS_MAX): A
   const gone = [...view.all('managedVolume')].filter(
     (one) => one.removed === true && !isBeingRead(view, one),
   );
-  const last = new Set(gone.map(({ id }) => lastGoodBackup(view, id)));
+  const last = new Set(gone.flatMap(({ id }) => [lastGoodBackup(view, id), lastPreparedBackup(view, id)]));
   const surplus = gone
     .flatMap(({ id }) => backupsOf(view, id))
     .sort((a, b) => Number(last.has(b)) - Number(last.has(a)) || b.at - a.at)
