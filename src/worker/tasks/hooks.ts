@@ -77,8 +77,14 @@ export async function runBackupHooks(
     const running = await run.runtime.inspect(task.id, run.signal).then(runningNames, () => [name]);
     if (hook === 'postBackup' && running.length === 0)
       return [`task ${task.id} ended before its post_backup hook passed`];
-    isSkipped ||= !running.includes(name);
-    if (!running.includes(name)) continue;
+    if (!running.includes(name)) {
+      isSkipped = true;
+      if (hook === 'postBackup')
+        failures.push(
+          `a container of task ${task.id} is not running, so its post_backup hook has not passed`,
+        );
+      continue;
+    }
     const { passed, output } = await runHook(action, BACKUP_HOOK_LIMIT_MS[hook], {
       ...run,
       runtime: inContainer(run.runtime, name, env),

@@ -168,11 +168,14 @@ test("a backup hook's failure hides all of a secret that contains another variab
   );
 });
 
-test('a pre_backup whose container is not running has not passed', async () => {
+test('a backup hook whose container is not running has not passed', async () => {
   const clock = new ManualClock(0);
-  const task = makeTask({ container: { hooks: { preBackup: { kind: 'sleep', durationMs: 1 } } } });
+  const action = { kind: 'sleep', durationMs: 1 } as const;
+  const task = makeTask({ container: { hooks: { preBackup: action, postBackup: action } } });
   const runtime = Object.assign(new FakeRuntime({ clock }), {
     inspect: () => Promise.resolve({ ...running, running: ['sidecar'] }),
   });
-  assert.equal(await runBackupHooks(task, 'preBackup', { runtime, taskId: task.id, clock, signal }), null);
+  const run = { runtime, taskId: task.id, clock, signal };
+  assert.equal(await runBackupHooks(task, 'preBackup', run), null);
+  assert.match(String(await runBackupHooks(task, 'postBackup', run)), /post_backup hook has not passed/);
 });
