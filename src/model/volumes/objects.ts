@@ -115,7 +115,7 @@ export interface ManagedVolume {
   readonly formerNodes: readonly NodeId[];
   /** The types of its conditions that have had their alert. */
   readonly alerted?: readonly string[];
-  /** By id, what identifies the machines of `formerNodes` if they join again. */
+  /** By id, what identifies the machines of `formerNodes`, and of a removed owner, if they join again. */
   readonly formerMachines?: Readonly<Record<string, FormerMachine>>;
   /** Nodes that may have a staging directory or a repository that nothing needs. */
   readonly scratchNodes?: readonly NodeId[];

@@ -31,7 +31,7 @@ import { mayBegin } from './core/queue.ts';
 import { MESSAGE_LENGTH_MAX, put, refOf, withFailure } from './core/records.ts';
 import { planRequest } from './core/requests.ts';
 import { planForgetting } from './core/retention.ts';
-import { type Chore, choresOf, planChoreEnd, planUpkeep } from './core/upkeep.ts';
+import { type Chore, choresOf, planChoreEnd, planRefusedChore, planUpkeep } from './core/upkeep.ts';
 import { Job, laterEpoch, type VolumeDependencies } from './job.ts';
 import { Run } from './run.ts';
 import { backUp, copy, verify } from './saving.ts';
@@ -285,14 +285,15 @@ export class VolumeController {
     const { nodeId, setsAside, keepsRepository } = chore;
     const key = `${volume.id} ${nodeId}`;
     let keptAs: readonly string[] = [];
+    let nodeEpoch: number | undefined;
     try {
       if (setsAside) ({ keptAs } = await job.step(nodeId, 'setAside', { volume: refOf(volume) }));
       await job.step(nodeId, 'discard', { volume: refOf(volume), keepsRepository });
     } catch (error) {
       this.#abort.signal.throwIfAborted();
       log.warn('failed to tidy up after a volume', { volume: volume.name, error: errorMessage(error) });
-      // A node that knows a later epoch keeps what it has: the record is from before a recovery.
-      if (laterEpoch(error, nodeId) === undefined) {
+      nodeEpoch = laterEpoch(error, nodeId);
+      if (nodeEpoch === undefined) {
         const failures = (this.#postponed.get(key)?.failures ?? 0) + 1;
         // Tasks may wait for data to be set aside.
         const delayMs = backoffMs(failures, BATCH_MS, setsAside ? SLEEP_MAX_MS : RETRY_MAX_MS);
@@ -306,6 +307,10 @@ export class VolumeController {
       }
     }
     this.#postponed.delete(key);
-    await this.#writeVolume(volume.id, (latest) => planChoreEnd(view, latest, chore, keptAs));
+    await this.#writeVolume(volume.id, (latest) =>
+      nodeEpoch === undefined
+        ? planChoreEnd(view, latest, chore, keptAs)
+        : planRefusedChore(view, latest, chore, nodeEpoch),
+    );
   }
 }

@@ -332,5 +332,11 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
       actions.push(...retireRecord(view, record, { removedFrom: hostname, machine }));
     } else actions.push({ kind: 'delete', table: 'volume', id: record.id, expect: null });
   }
+  for (const volume of view.all('managedVolume')) {
+    if (volume.nodeId !== node.id || volume.removed) continue;
+    const own = { hostname, lostAt: volume.meta.createdAt, ...machine };
+    const object = { ...volume, formerMachines: { ...volume.formerMachines, [node.id]: own } };
+    actions.push({ kind: 'update', table: 'managedVolume', object, expect: volume.meta.version });
+  }
   return { actions, left };
 }

@@ -166,18 +166,34 @@ function onlyReads(task: Task, keys: readonly string[]): boolean {
   return localVolumes(task).some(isHeld) && !writtenVolumes(task).some(isHeld);
 }
 
-function mayStillRun(view: StateView, { serviceAnnotations, nodeId }: Task): string {
-  const where = view.get('node', nodeId)?.description.hostname ?? 'the removed node';
+function mayStillRun(
+  view: StateView,
+  { fromNode, volumes }: VolumeOperation,
+  { serviceAnnotations }: Task,
+): string {
+  const owner = view.get('node', fromNode)?.description ?? view.get('managedVolume', volumes[0]?.id ?? '');
+  const where = owner?.hostname ?? 'the removed node';
   return `${serviceAnnotations.name} may still run on ${where}: turn that machine off, since what it writes now stays there`;
 }
 
-/** The notes of {@link usersStopped} that are known before the operation begins. */
+/** Stands in for the tasks of a removed node, which are deleted with it. */
+function presumedUsers(view: StateView, operation: VolumeOperation): Task[] {
+  const { volumes, fromNode } = operation;
+  if (view.get('node', fromNode) !== undefined) return [];
+  const [names, keys] = [volumes.map(({ name }) => name), keysOf(operation)];
+  return [
+    ...volumeGroup(view, names, fromNode).users.map(({ task }) => task),
+    ...[...view.all('service')].filter(isGlobal).flatMap(({ id }) => [...view.tasksOfService(id)]),
+  ].filter((task) => mountKeys(task).some((key) => keys.includes(key)));
+}
+
+/** Names, before the operation begins, the services that may go on writing on its lost source. */
 export function unfencedNotes(view: StateView, operation: VolumeOperation): string[] {
   const { cause, fromNode, toNode } = operation;
   if (cause !== 'user' || toNode === fromNode || !isLost(view.get('node', fromNode))) return [];
-  return usersOf(view, operation)
+  return [...usersOf(view, operation), ...presumedUsers(view, operation)]
     .filter((task) => !isFenced(task.spec) && !onlyReads(task, keysOf(operation)))
-    .map((task) => mayStillRun(view, task));
+    .map((task) => mayStillRun(view, operation, task));
 }
 
 /** Whether nothing writes the volumes of an operation that holds its tasks. */
@@ -202,7 +218,7 @@ export function usersStopped(view: StateView, operation: VolumeOperation, time: 
     if (endMs <= time.nowMs) continue;
     if (endMs < Infinity) return waiting(`the lease of ${name} on ${where} has not ended`, endMs);
     if (cause === 'policy') return waiting(`${name} has no fence, and may still run on ${where}`);
-    notes.add(mayStillRun(view, task));
+    notes.add(mayStillRun(view, operation, task));
   }
   return { wakeAt: null, waitsFor: '', notes: [...notes] };
 }

@@ -391,14 +391,18 @@ for (const kind of ['move', 'failover'] as const) {
   });
 }
 
-test('cancelling a move whose end a recovered cluster has forgotten leaves its destination alone', async () => {
-  const [rig] = await recoveredAt('activate', 'move');
-  await rig.run({ kind: 'cancel', name });
-  assert.equal(rig.seen(), 'n1 one one');
-  rig.setState(N2, 'ready');
-  assert.match((await rig.run(MOVE)).error, /newer data/);
-  assert.equal(rig.disk(N2), 'data=live wal=one');
-});
+for (const step of ['stage', 'activate'] as const)
+  test(`cancelling a move that a recovered cluster knows up to its ${step} sets the destination's data aside`, async () => {
+    const [rig] = await recoveredAt(step, 'move');
+    rig.nodes.disk(N2).volumes.set(name, 'live').set('wal', 'one');
+    assert.match((await rig.run({ kind: 'cancel', name })).notes.join(), /other nodes.*set aside/);
+    assert.equal(rig.seen(), 'n1 one one');
+    rig.setState(N2, 'ready');
+    await rig.pass(10_000);
+    assert.equal(rig.disk(N2), 'data.kept=live wal.kept=one');
+    assert.equal((await rig.run(MOVE)).error, '');
+    assert.equal(rig.disk(N2), 'data.kept=live data=one wal.kept=one wal=one');
+  });
 
 test('backups go on after a restore that a recovered cluster has forgotten', async () => {
   const rig = await VolumeRig.start({ backup: { to: 'offsite', schedule: '* * * * *' } });

@@ -1,6 +1,7 @@
 /** A cluster that goes back to a state from before its volumes moved. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { changeVolume } from '../../../../src/manager/controllers/volumes/core/records.ts';
 import { recovering } from '../../../../src/manager/planning/replacement/recovery.ts';
 import { rivalsOf } from '../../../../src/manager/state/volume-doubts.ts';
 import { N1, N2, N3, type Policy, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
@@ -88,6 +89,17 @@ for (const request of [
     assert.equal((await rig.run(request)).error, '');
     assert.equal(rig.disk(N3), 'data.kept=stale');
   });
+
+test("so does a node whose epoch is ahead of the leader's clock, but only after the choice", async () => {
+  const rig = await forget('failover', POLICY);
+  rig.nodes.disk(N2).epochs.set(rig.volume().id, rig.volume().epoch + 86_400);
+  rig.cluster.apply(changeVolume(rig.volume(), { formerNodes: [N2] }));
+  await rig.pass(10_000);
+  assert.equal(rig.disk(N2), 'data=newer wal=newer');
+  await rig.run({ kind: 'accept', name, node: 'host-n1' });
+  await rig.pass(10_000);
+  assert.deepEqual([rig.seen(), rig.disk(N2)], ['n1 one one', 'data.kept=newer wal.kept=newer']);
+});
 
 test('a node that has set its data aside is not chosen over one that has data, and otherwise with a warning', async () => {
   const choice = { kind: 'accept', name, node: 'host-n1' } as const;

@@ -12,6 +12,7 @@ import { protectsData } from '../../../../model/volumes/policy.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { holderOf, locatesData, ownerOf } from '../../../planning/scheduler/volume-data.ts';
 import type { Action } from '../../../state/actions.ts';
+import { joinedSince } from '../../../state/join-order.ts';
 import {
   managedVolume,
   managedVolumesNamed,
@@ -153,6 +154,19 @@ export function planAdoptions(view: StateView, nowMs: number, random: Random): A
   return [...actions.values()];
 }
 
+/** The later nodes of a removed owner's machine, for a volume to which no location record leads. */
+function unrecordedHolders(view: StateView, volume: ManagedVolume): ClusterNode[] {
+  const [index, machine] = [view.derived(volumeIndex), volume.formerMachines?.[volume.nodeId]];
+  if (machine === undefined || index.records(volume.name).some(({ nodeId }) => nodeId === volume.nodeId))
+    return [];
+  return index.reporters.get(volume.name).filter((node) => {
+    const { hostname, volumes } = node.description;
+    return (
+      hostname === machine.hostname && volumes?.engineId === machine.engineId && joinedSince(node, machine)
+    );
+  });
+}
+
 /** The node as which the owner's machine has joined again with the volume. */
 export function rejoinedOwner(view: StateView, volume: ManagedVolume): ClusterNode | undefined {
   if (volume.removed === true) return undefined;
@@ -168,6 +182,7 @@ export function rejoinedOwner(view: StateView, volume: ManagedVolume): ClusterNo
             nodeId === volume.nodeId || view.get('node', nodeId)?.description.hostname === volume.hostname,
         )
         .flatMap((one) => holderOf(view, one) ?? []);
+  if (owner === undefined) holders.push(...unrecordedHolders(view, volume));
   return holders.find(
     (node) => node !== owner && presentVolume(view, { ...volume, nodeId: node.id }) === undefined,
   );

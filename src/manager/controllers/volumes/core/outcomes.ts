@@ -116,6 +116,7 @@ export function planFailure(
 ): Action[] {
   const advice = fault.isCancelled ? '' : otherTargetAdvice(view, operation);
   const message = (fault.message.slice(0, MESSAGE_LENGTH_MAX - advice.length) || 'unknown error') + advice;
+  const isChoice = fault.isCancelled === true && isInDoubt(view, operation);
   // The destination obeys only a later epoch. After a recovery it may have the live data, and must go on refusing.
   const isOvertaken = mayHaveActivated(view, operation) && !fault.isUntouched && !isStale(view, operation);
   const isEarly =
@@ -127,7 +128,7 @@ export function planFailure(
       fault.isCancelled && operation.cause === 'user'
         ? before
         : withFailure(before, operation.kind, message, nowMs, isEarly);
-    if (isOvertaken) volume = atEpoch(volume, (operation.epoch ?? volume.epoch) + 1);
+    if (isOvertaken || isChoice) volume = atEpoch(volume, (operation.epoch ?? volume.epoch) + 1);
     if (fault.isUntouched)
       volume = { ...volume, formerNodes: volume.formerNodes.filter((id) => id !== operation.toNode) };
     if ((fault.ownerEpoch ?? 0) > volume.epoch)
@@ -143,10 +144,11 @@ export function planFailure(
           },
         }),
       };
-    if (fault.isCancelled && isInDoubt(view, operation)) return put('managedVolume', confirmed(volume));
+    if (isChoice) return put('managedVolume', chosen(view, volume, nowMs, operation.toNode));
     return changeVolume(before, volume);
   });
-  return [put('volumeOperation', ended(operation, message, nowMs)), ...changes];
+  const noted = isChoice ? withNotes(operation, [CHOICE_NOTE]) : operation;
+  return [put('volumeOperation', ended(noted, message, nowMs)), ...changes];
 }
 
 /** The same data under a later epoch, so its copies stay valid. */
@@ -212,11 +214,18 @@ export const CHOICE_NOTE =
   'what other nodes have under the same name is set aside, unless it is recorded as their own; "swarmd volume ls" shows the kept data';
 
 /** Ends the doubt after a recovery. The nodes that were not chosen become former owners, so no task takes their data. */
-export function chosen(view: StateView, volume: ManagedVolume, nowMs: number): ManagedVolume {
+export function chosen(
+  view: StateView,
+  volume: ManagedVolume,
+  nowMs: number,
+  destination = '',
+): ManagedVolume {
   const { id, name, nodeId } = volume;
   // A rival may still be chosen for another volume of the name.
   if (liveVolumes(view, name).some((one) => one.id !== id && one.isUnconfirmed)) return confirmed(volume);
-  const rivals = possibleRivals(view, volume).filter((node) => currentHolder(view, node, name).id !== nodeId);
+  const rivals = possibleRivals(view, volume)
+    .concat(view.get('node', destination) ?? [])
+    .filter((node) => currentHolder(view, node, name).id !== nodeId);
   const machines = rivals.map((node): [string, FormerMachine] => [
     node.id,
     {

@@ -20,7 +20,7 @@ import {
 } from './adoption.ts';
 import { copiesWanted } from './copies.ts';
 import { needsRecovery } from './due.ts';
-import { withNotes } from './outcomes.ts';
+import { atEpoch, withNotes } from './outcomes.ts';
 import { changeVolume, put, nodeRefusal, remove, withNodes } from './records.ts';
 import { compareJoins, joinedSince } from '../../../state/join-order.ts';
 import { confirmed, doubtOf } from '../../../state/volume-doubts.ts';
@@ -64,8 +64,11 @@ export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
   const { cleanup: _past, ...failures } = volume.failures;
   // The machine may leave and join once more before its data is set aside.
   const machines = Object.entries(volume.formerMachines ?? {})
+    .filter(([id]) => id !== volume.nodeId)
     .map(([id, machine]) => [successorOf(view, volume, id as NodeId)?.id ?? id, machine] as const)
     .filter(([id]) => formerNodes.includes(id as NodeId));
+  const own = isMember(volume.nodeId) ? undefined : volume.formerMachines?.[volume.nodeId];
+  if (own !== undefined) machines.push([volume.nodeId, own]);
   return changeVolume(volume, {
     copies,
     ...(scratchNodes.length === 0 && { failures }),
@@ -135,6 +138,24 @@ export function choresOf(view: StateView, volume: ManagedVolume): Chore[] {
       keepsRepository: isSource || volume.copies.some((one) => one.nodeId === nodeId),
     };
   });
+}
+
+/**
+ * The node has refused the chore, since it knows an epoch that a recovered cluster has forgotten. It keeps what it has
+ * while that may be the data that counts. Otherwise the chore is repeated under a later epoch.
+ */
+export function planRefusedChore(
+  view: StateView,
+  volume: ManagedVolume,
+  chore: Chore,
+  nodeEpoch: number,
+): Action[] {
+  const [cluster] = view.all('cluster');
+  const isUnmarked = cluster?.recovery !== undefined && cluster.recovery.since === undefined;
+  const isUndecided = isUnmarked || volume.isUnconfirmed || volume.awaitsRecovery || volume.removed;
+  if (isUndecided || !volume.formerNodes.includes(chore.nodeId)) return planChoreEnd(view, volume, chore, []);
+  if (openOperationOf(view, volume.id) !== undefined) return [];
+  return changeVolume(volume, atEpoch(volume, Math.max(volume.epoch, nodeEpoch + 1)));
 }
 
 /** The operation that left the data behind tells where it is now. */

@@ -1,0 +1,42 @@
+/** Volumes whose node was removed from the cluster. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
+import { removeNode } from '../../../support/fixtures/volumes.ts';
+
+const name = 'data';
+
+async function backedUp(): Promise<VolumeRig> {
+  const rig = await VolumeRig.start({ backup: { to: 'offsite' }, copies: { count: 1, everyMs: 60_000 } });
+  await rig.run({ kind: 'backup', name });
+  return rig;
+}
+
+async function lose(rig: VolumeRig, id: string): Promise<void> {
+  rig.setState(id, 'down');
+  await rig.pass(10_000);
+  removeNode(rig.cluster, id);
+  await rig.pass(600_000);
+}
+
+for (const kind of ['failover', 'restore'] as const)
+  test(`a ${kind} says at once that a task may still run on the removed node`, async () => {
+    const rig = await backedUp();
+    await lose(rig, N1);
+    const id = rig.request({ kind, name, to: N2 });
+    assert.match(rig.operation(id).notes.join(), /svc may still run on host-n1/);
+    const { error, notes } = await rig.run(id);
+    assert.deepEqual([error, notes.filter((one) => one.includes('may still run')).length], ['', 1]);
+  });
+
+for (const isClone of [false, true])
+  test(`a volume that no service mounts ${isClone ? 'does not pass to a clone' : 'follows its machine when that joins again'}`, async () => {
+    const rig = await backedUp();
+    await rig.run({ kind: 'restore', name, as: 'spare', to: N3 });
+    if (isClone) rig.join('n4', N3);
+    await rig.pass(10_000);
+    await lose(rig, N3);
+    if (!isClone) rig.join('n4', N3);
+    await rig.pass(10_000);
+    assert.equal(rig.volume('spare').nodeId, isClone ? N3 : 'n4');
+  });
