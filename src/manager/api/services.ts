@@ -21,6 +21,7 @@ import type { ApiContext } from '../calls/context.ts';
 import { credentialActions } from '../calls/credentials.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
+import { leftAnonymousWarnings } from '../planning/update/anonymous-warnings.ts';
 import { serviceStopWarnings } from '../planning/forecast/stop-warnings.ts';
 import { hostnameWarnings } from '../planning/forecast/hostname-warnings.ts';
 import { findNode, findService, findTask, requireFreeName } from '../calls/lookup.ts';
@@ -273,6 +274,7 @@ async function commitService(
 ): Promise<ServiceView & Warned> {
   const warnings = [
     ...serviceStopWarnings(context.view, [service]),
+    ...leftAnonymousWarnings(context.view, service),
     ...hostnameWarnings(context.view, [service]),
   ];
   await commit(context, actions, signal);

@@ -7,7 +7,7 @@ import { holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
-import { liveVolumes } from './managed-volumes.ts';
+import { lastMovedFirst, liveVolumes } from './managed-volumes.ts';
 
 /** The nodes that have anonymous volumes of the task's slot. */
 export function anonymousHolders(view: StateView, task: Task): readonly ClusterNode[] {
@@ -20,7 +20,9 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
     last !== undefined &&
     (last.status.container?.hasLastingVolumes ??
       (reporters.length === 0 && declaresLasting(task) && declaresLasting(last)));
-  const moved = liveVolumes(view, prefix).find(({ left, formerNodes }) => left ?? formerNodes.length > 0);
+  const moved = lastMovedFirst(liveVolumes(view, prefix)).find(
+    ({ left, formerNodes }) => left ?? formerNodes.length > 0,
+  );
   const owner = view.get('node', moved?.nodeId ?? '');
   // Reports and earlier tasks still name the node that they came from.
   const isCurrent =

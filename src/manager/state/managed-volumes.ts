@@ -59,6 +59,10 @@ export function liveVolumes(view: StateView, key: string): ManagedVolume[] {
   );
 }
 
+export function lastMovedFirst(volumes: readonly ManagedVolume[]): ManagedVolume[] {
+  return volumes.toSorted((a, b) => (b.left?.lastTaskAt ?? 0) - (a.left?.lastTaskAt ?? 0));
+}
+
 /** One that was removed counts only while the node has no other of that name. */
 export function managedVolume(view: StateView, name: string, nodeId: string): ManagedVolume | undefined {
   const here = managedVolumesNamed(view, name).filter((volume) => volume.nodeId === nodeId);

@@ -55,6 +55,7 @@ import {
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { retriedServices } from './retries.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
+import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
 
 export interface DeploymentContext {
@@ -128,6 +129,11 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
   const stated =
     request.definition === null ? servicesOf(view, findRevision(view, stack, request.revision)) : [];
+  // Any other deployment of a project has warned when it placed the services.
+  const left =
+    request.definition === null
+      ? [...written.values()].flatMap((one) => leftAnonymousWarnings(view, one))
+      : [];
   const described: StackChanges = {
     stack,
     revision: view.get('stack', stack)?.revision ?? 0,
@@ -137,6 +143,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...plan.warnings,
       ...followWarnings(view, request),
       ...serviceStopWarnings(view, [...written.values()], plan.removed),
+      ...left,
       ...higherKeepWarnings(stated, plan.definition.services),
       ...hostnameWarnings(view, [...written.values()]),
     ],
@@ -147,7 +154,10 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ? request
       : {
           ...request,
-          failure: withRollbackWarnings(failure, policyWarnings(view, [...written.values()], plan.removed)),
+          failure: withRollbackWarnings(failure, [
+            ...policyWarnings(view, [...written.values()], plan.removed),
+            ...left,
+          ]),
         };
   const changes = (): Action[] => objectActions(view, request, plan, { networks, written, pruned });
   return {

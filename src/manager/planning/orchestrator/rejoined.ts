@@ -15,7 +15,7 @@ import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts'
 import type { StateView } from '../../state/view.ts';
 import { engineSuccessor, volumeIndex } from '../../state/volume-index.ts';
 import { finishPlan, newPlanBuilder, type PlanBuilder, updateService } from './plan-builder.ts';
-import { liveVolumes } from '../../state/managed-volumes.ts';
+import { lastMovedFirst, liveVolumes } from '../../state/managed-volumes.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isPerSlotRecord, localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
@@ -60,15 +60,21 @@ export function changePins(
 }
 
 /** The node that has the volumes which the service, or one that it shares with, had on node `id`. */
-function ownerAfter(view: StateView, service: Service, id: string): string | undefined {
+export function ownerAfter(view: StateView, service: Service, id: string): string | undefined {
   if (view.count('managedVolume') === 0 || immovablePath(service.spec) !== undefined) return undefined;
-  const linked = view.derived(sharerIndex).linkedWith(service);
+  const linked = view
+    .derived(sharerIndex)
+    .linkedWith(service)
+    .map((one) => (one.id === service.id ? service : one));
   const records = linked
     .flatMap(({ spec }) => view.derived(volumeIndex).ofService.get(spec.name))
     .filter(({ abandoned }) => abandoned !== true);
   const names = linked.flatMap((one) => [anonymousPattern(one.id), ...localVolumeSources(one.spec.task)]);
   const mounted = records.filter((one) => isPerSlotRecord(one) || names.includes(volumeName(one)));
-  const volumes = [...names, ...mounted.map(volumeName)].flatMap((name) => liveVolumes(view, name));
+  const all = [...names, ...mounted.map(volumeName)].flatMap((name) => liveVolumes(view, name));
+  // A volume that the tasks once left behind has the same name as the one that they use.
+  const recorded = all.filter((one) => mounted.some(({ nodeId }) => nodeId === one.nodeId));
+  const volumes = lastMovedFirst(recorded.length > 0 ? recorded : all);
   if ([...mounted, ...volumes].some(({ nodeId }) => nodeId === id)) return undefined;
   return volumes.find(({ left }) => left?.nodeIds.some((former) => former === id))?.nodeId;
 }

@@ -9,6 +9,7 @@ import type { UpdateProgress } from './progress.ts';
 import { automaticRollback } from './start.ts';
 import type { StateView } from '../../state/view.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
+import { leftAnonymousWarnings } from './anonymous-warnings.ts';
 import { policyWarnings } from './policy-warnings.ts';
 
 /** `rolledBack` if its spec passes the checks. Otherwise the update pauses with `status`, and says why. */
@@ -21,7 +22,8 @@ export function rollBackOrPause(
   const restored = withRestorableRoutes(view, service, rolledBack);
   const refusal = automaticRefusal(view, service, restored);
   if (refusal === null) {
-    const [warnings, { updateStatus = status }] = [policyWarnings(view, [restored], []), restored];
+    const { updateStatus = status } = restored;
+    const warnings = [...policyWarnings(view, [restored], []), ...leftAnonymousWarnings(view, restored)];
     return warnings.length === 0 ? restored : { ...restored, updateStatus: { ...updateStatus, warnings } };
   }
   const message = `cannot roll back (${refusal}): ${status.message}`;

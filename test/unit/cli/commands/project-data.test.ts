@@ -542,6 +542,22 @@ test('rollbacks keep a service with its anonymous volumes; stack deploy says tha
   }
 });
 
+for (const [kind, name] of [
+  ['stack', 'shop'],
+  ['service', 'shop_db'],
+] as const)
+  test(`${kind} rollback says that it leaves anonymous volumes`, async (t) => {
+    const { run, write, up, deploy, start, holdAnonymous } = await site(t);
+    const db = { volumes: ['/proc:/p:ro'] };
+    write({ db: { ...db, ...on('vm') } });
+    await deploy();
+    start();
+    write({ db });
+    await up();
+    holdAnonymous('shop_db');
+    assert.match(await run(0, kind, 'rollback', '--detach', name), /its anonymous volumes stay on far/);
+  });
+
 test('a start-first update never runs two writers on anonymous volumes, and up says so', async (t) => {
   const { store, write, up, start, holdAnonymous } = await site(t);
   const web = { deploy: { update_config: { order: 'start-first' } } };

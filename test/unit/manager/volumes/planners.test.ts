@@ -12,6 +12,8 @@ import { volumeGroup } from '../../../../src/manager/planning/volumes/group.ts';
 import { relocationRefusal, usersStopped } from '../../../../src/manager/planning/volumes/hold.ts';
 import { switchOwner } from '../../../../src/manager/planning/volumes/switch-owner.ts';
 import { planAbandonment } from '../../../../src/manager/planning/scheduler/volume-abandon.ts';
+import { rollBackOrPause } from '../../../../src/manager/planning/update/failure-action.ts';
+import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
@@ -390,6 +392,46 @@ test('anonymous volumes move, whatever the nodes still report', () => {
   site.finish();
   assert.deepEqual(places(site), [N2]);
 });
+
+const ANONYMOUS = 'swarmd-anonymous-svc-1-0a';
+
+for (const constraints of [[], pinned.constraints])
+  for (const earlier of ['data', 'other'])
+    test(`a rollback to volume ${earlier} with ${constraints.length} pins warns only if it leaves anonymous volumes`, () => {
+      const placement = { ...pinned, constraints };
+      const site = new Site({ svc: { labels, ...using([earlier], { placement }) } });
+      site.update((spec) => ({ ...spec, ...using(['data', 'more'], { placement }) }));
+      site.advance(60_000);
+      report(site, N3, listing([ANONYMOUS, 'data', 'more', 'other']));
+      site.hold({}, [ANONYMOUS, 'data', 'more']);
+      site.finish();
+      site.change('managedVolume', ANONYMOUS, { formerNodes: [] });
+      const back = automaticRollback(site.service(), 'task', site.nowMs);
+      assert.ok(back?.updateStatus);
+      const next = rollBackOrPause(site.store, site.service(), back, back.updateStatus);
+      site.setService(next);
+      site.advance(60_000);
+      // A pin has followed the move, so the rollback waits.
+      assert.deepEqual(places(site), [earlier === 'data' || constraints.length > 0 ? N2 : N3]);
+      const expected = earlier === 'data' ? /^$/ : /svc .* its anonymous volumes stay on \S*n2/;
+      assert.match(next.updateStatus?.warnings?.join() ?? '', expected);
+    });
+
+for (const [names, constraints, lastTaskAt] of [
+  [['data'], pinned.constraints, 0],
+  [['data'], pinned.constraints, Number.MAX_SAFE_INTEGER],
+  [[], pinned.constraints, 0],
+  [[], [], 0],
+] as const)
+  test(`no stale volume draws a service: ${names.length} named, ${constraints.length} pins, moved at ${lastTaskAt}`, () => {
+    const site = new Site({ svc: { labels, ...using([...names], { placement: { constraints } }) } });
+    site.manage(ANONYMOUS, { id: 'a', nodeId: N1, left: { nodeIds: [N3], lastTaskAt } });
+    site.manage(ANONYMOUS);
+    report(site, N1, listing([ANONYMOUS]));
+    site.hold({}, [ANONYMOUS, ...names]);
+    site.finish();
+    assert.deepEqual(places(site), [N2]);
+  });
 
 test('removing the former owner abandons nothing', () => {
   const site = new Site({ svc: using(['data'], {}) });

@@ -1,0 +1,44 @@
+/** What a command or an automatic rollback says when a spec takes a project's tasks away from their anonymous volumes. */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import type { ClusterNode, Service } from '../../../model/objects.ts';
+import { localVolumes } from '../../../model/placement/local-volumes.ts';
+import { placementCheck } from '../../../model/placement/requirements.ts';
+import { isOfProject, withPins } from '../../../model/stack/project.ts';
+import { isDesired } from '../../../model/task-state.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
+import { anonymousHolders, lastUser } from '../../state/anonymous-volumes.ts';
+import type { StateView } from '../../state/view.ts';
+import { engineSuccessor } from '../../state/volume-index.ts';
+import { ownerAfter } from '../orchestrator/rejoined.ts';
+import { newTask } from '../replacement/task-factory.ts';
+
+/** For a service that is about to be stored. */
+export function leftAnonymousWarnings(view: StateView, next: Service): string[] {
+  const before = view.get('service', next.id)?.spec ?? next.spec;
+  if (!isOfProject(next.spec) || isGlobal(next) || deepEqual(before.task, next.spec.task)) return [];
+  const slots = [...view.tasksOfService(next.id)].filter(isDesired).map(({ slot }) => slot);
+  const left = (slots.length > 0 ? slots : [1]).flatMap((slot) => holdersLeft(view, next, slot));
+  if (left.length === 0) return [];
+  const hosts = [...new Set(left.map(({ description }) => description.hostname))].sort().join(', ');
+  return [
+    `${next.spec.name} needs another node for its named volumes or its placement, and its anonymous volumes stay on ${hosts}; to use them again, undo this change`,
+  ];
+}
+
+/** The nodes with the slot's anonymous volumes, if its next task can run on none of them. */
+function holdersLeft(view: StateView, next: Service, slot: number): readonly ClusterNode[] {
+  const successorOf = (id: string): string => engineSuccessor(view, id)?.id ?? id;
+  const spec = withPins(next.spec.task, (id) => ownerAfter(view, next, id) ?? successorOf(id));
+  const task = {
+    ...newTask(view, next, { slot, nodeId: '' }, { nowMs: 0, random: { uint32: () => 0 } }),
+    spec,
+  };
+  const all = anonymousHolders(view, task);
+  const used = all.filter(({ id }) => id === lastUser(view, task)?.nodeId);
+  const holders = used.length > 0 ? used : all;
+  const records = localVolumes(task)
+    .flatMap(({ id }) => view.get('volume', id) ?? [])
+    .filter(({ abandoned }) => abandoned !== true);
+  const allowed = holders.filter(placementCheck(spec.placement));
+  return allowed.some(({ id }) => records.every(({ nodeId }) => successorOf(nodeId) === id)) ? [] : holders;
+}
