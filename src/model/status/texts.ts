@@ -213,6 +213,10 @@ export function isRouterPortWarning(warning: string, scheme: 'http' | 'https'): 
   return warning.startsWith(routerPortName(scheme, 0).slice(0, -1));
 }
 
+/** For an operation in which a person has chosen whose data counts after a recovery. */
+export const CHOICE_NOTE =
+  'what other nodes have under the same name is set aside, unless it is recorded as their own; "swarmd volume ls" shows the kept data';
+
 const OWED_HOOK_PREFIX = 'the post_backup hook of task ';
 
 export function owedHookWarning(taskId: string, service: string, volumes: readonly string[]): string {

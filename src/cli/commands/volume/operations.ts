@@ -1,4 +1,5 @@
 /** The commands that start and cancel operations on volumes. */
+import { CHOICE_NOTE } from '../../../model/status/texts.ts';
 import { compact } from '../../../base/compact.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import type { VolumeChoice } from '../../../model/api/volumes.ts';
@@ -99,5 +100,6 @@ export function registerVolumeOperations(parent: SwarmdCommand, run: Run): void 
   runForEach(cancel, run, async (api, cli, name) => {
     const ended = await api.call('volume.cancel', { name, ...compact({ node: cancel.opts<Flags>().node }) });
     printLine(cli, escapeValue(`Cancelled the ${operationTitle(ended)}`));
+    if (ended.notes.includes(CHOICE_NOTE)) printLine(cli, `  ${CHOICE_NOTE}`);
   });
 }

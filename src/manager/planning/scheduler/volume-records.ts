@@ -49,6 +49,10 @@ import {
 } from '../../state/volume-index.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
+import type { ManagedVolume } from '../../../model/volumes/objects.ts';
+import { openOperationOf } from '../../state/managed-volumes.ts';
+import { possibleRivals } from '../../state/volume-doubts.ts';
+import { isInDoubt } from '../../state/volume-holds.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { requiredOf } from './filters.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
@@ -311,6 +315,14 @@ export interface VolumeRemoval {
   readonly left: readonly VolumeLocation[];
 }
 
+/** After a recovery, removing a node that may have newer data chooses the owner's. Its machine must set its own aside. */
+function isUnchosen(view: StateView, volume: ManagedVolume, node: ClusterNode): boolean {
+  if (!volume.isUnconfirmed || currentHolder(view, node, volume.name).id !== node.id) return false;
+  const operation = openOperationOf(view, volume.id);
+  if (operation?.toNode === node.id && isInDoubt(view, operation)) return true;
+  return possibleRivals(view, volume).some(({ id }) => id === node.id);
+}
+
 /** Transfers the node's records to its machine if that has rejoined, and retires the rest. */
 export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRemoval {
   const actions: Action[] = [];
@@ -333,9 +345,14 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
     } else actions.push({ kind: 'delete', table: 'volume', id: record.id, expect: null });
   }
   for (const volume of view.all('managedVolume')) {
-    if (volume.nodeId !== node.id || volume.removed) continue;
+    const isRival = isUnchosen(view, volume, node);
+    if (volume.removed || (volume.nodeId !== node.id && !isRival)) continue;
     const own = { hostname, lostAt: volume.meta.createdAt, ...machine };
-    const object = { ...volume, formerMachines: { ...volume.formerMachines, [node.id]: own } };
+    const object = {
+      ...volume,
+      ...(isRival && { formerNodes: [...new Set([...volume.formerNodes, node.id])] }),
+      formerMachines: { ...volume.formerMachines, [node.id]: own },
+    };
     actions.push({ kind: 'update', table: 'managedVolume', object, expect: volume.meta.version });
   }
   return { actions, left };

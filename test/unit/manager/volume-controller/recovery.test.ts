@@ -150,3 +150,12 @@ for (const isClone of [false, true])
     await rig.pass(10_000);
     assert.equal(rig.volume().nodeId, isClone ? N1 : 'n4');
   });
+
+test('a node with newer data that is removed instead sets it aside if its machine joins again', async () => {
+  const rig = await forget('failover', POLICY, N2);
+  removeNode(rig.cluster, N2);
+  await rig.pass(60_000, 10_000);
+  rig.join('n4', N2);
+  await rig.pass(60_000, 10_000);
+  assert.deepEqual([rig.seen(), rig.disk(N2)], ['n1 one one', 'data.kept=newer wal.kept=newer']);
+});

@@ -10,7 +10,8 @@ import { currentHolder } from '../../../state/volume-index.ts';
 import { newVolume, nextEpoch, presentVolume } from './adoption.ts';
 import { type Draft, type Drafting, groupOf } from './drafts.ts';
 import type { VolumeChoice } from './lookup.ts';
-import { atEpoch, CHOICE_NOTE, chosen } from './outcomes.ts';
+import { CHOICE_NOTE } from '../../../../model/status/texts.ts';
+import { atEpoch, chosen } from './outcomes.ts';
 
 function chosenRival(view: StateView, { name, node }: VolumeChoice): ClusterNode | undefined {
   const [rival, other] = rivalsOf(view, name).filter(

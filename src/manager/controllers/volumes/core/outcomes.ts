@@ -7,6 +7,7 @@ import {
   type VolumeOperation,
 } from '../../../../model/volumes/objects.ts';
 import { parseAnonymous } from '../../../../model/stack/project.ts';
+import { CHOICE_NOTE } from '../../../../model/status/texts.ts';
 import { lossFields } from './content.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
@@ -209,9 +210,6 @@ function giveUpAnonymous(view: StateView, { kind, volumes, fromNode, toNode }: V
         : changeVolume(one, { removed: true, failures: {} }),
     );
 }
-
-export const CHOICE_NOTE =
-  'what other nodes have under the same name is set aside, unless it is recorded as their own; "swarmd volume ls" shows the kept data';
 
 /** Ends the doubt after a recovery. The nodes that were not chosen become former owners, so no task takes their data. */
 export function chosen(
