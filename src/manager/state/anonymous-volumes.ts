@@ -65,10 +65,14 @@ function possibleUser(view: StateView, task: Task): Task | undefined {
 
 /** The newest other task of the slot that has had a container. */
 export function lastUser(view: StateView, task: Task): Task | undefined {
+  return lastUserOf(view, anonymousPrefix(task), task.id);
+}
+
+export function lastUserOf(view: StateView, prefix: string, exceptId?: string): Task | undefined {
   let last: Task | undefined;
-  for (const id of view.derived(slotIndex).ids.get(anonymousPrefix(task))) {
+  for (const id of view.derived(slotIndex).ids.get(prefix)) {
     const other = view.get('task', id);
-    if (other === undefined || id === task.id || !hadContainer(other)) continue;
+    if (other === undefined || id === exceptId || !hadContainer(other)) continue;
     if (last === undefined || other.meta.createdAt > last.meta.createdAt) last = other;
   }
   return last;

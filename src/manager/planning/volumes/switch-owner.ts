@@ -10,6 +10,8 @@ import type { ManagedVolume, VolumeOperation } from '../../../model/volumes/obje
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { lastUserOf } from '../../state/anonymous-volumes.ts';
+import { currentHolder } from '../../state/volume-index.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { locatesData, ownerOf } from '../scheduler/volume-data.ts';
 import { writeRecord } from '../scheduler/volume-records.ts';
@@ -33,7 +35,8 @@ export function switchOwner(view: StateView, operation: VolumeOperation): Action
   const actions = operation.volumes
     .flatMap(({ id }) => view.get('managedVolume', id) ?? [])
     .map((volume): Action => {
-      const object = switched(view, operation, volume, lastTaskAt);
+      const isStale = operation.kind === 'move' && hasSlotLeft(view, volume);
+      const object = switched(view, operation, volume, isStale ? (volume.left?.lastTaskAt ?? 0) : lastTaskAt);
       return { kind: 'update', table: 'managedVolume', object, expect: volume.meta.version };
     });
   const records = recordsOn(view, fromNode);
@@ -59,6 +62,14 @@ export function switchOwner(view: StateView, operation: VolumeOperation): Action
     );
   }
   return actions;
+}
+
+/** Whether it is an anonymous volume whose slot has since run on another machine, with other data. */
+function hasSlotLeft(view: StateView, { name, nodeId, left }: ManagedVolume): boolean {
+  const last = lastUserOf(view, mountKey(name));
+  if (last === undefined || last.meta.createdAt <= (left?.lastTaskAt ?? 0)) return false;
+  const node = view.get('node', last.nodeId);
+  return node !== undefined && currentHolder(view, node, name).id !== nodeId;
 }
 
 function deletion({ id, meta }: VolumeLocation): Action {
