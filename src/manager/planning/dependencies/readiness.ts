@@ -5,6 +5,7 @@ import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
+import { awaitsDependency } from '../../../model/status/texts.ts';
 import { isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
@@ -150,6 +151,8 @@ export function isHealthy(view: StateView, task: Task): boolean {
 
 /** Whether a slot that is not ready is failing, or only needs time. `last` is its newest task. */
 function troubleOf(tasks: readonly Task[], last: Task, nowMs: number): Readiness {
+  // The plan that ends a hold still sees the tasks as they were held.
+  if (awaitsDependency(last.status)) return WAITING;
   const blocked = findCondition(last, 'Blocked');
   if (blocked !== undefined && blocked.reason !== 'NotReady') return failing(blocked.message);
   // A job may run for as long as it needs.

@@ -72,6 +72,17 @@ class Cluster extends FakeCluster {
 }
 
 describe('the first start', () => {
+  it('stops passing on the trouble of a dependency as soon as that is ready', () => {
+    const cluster = new Cluster();
+    cluster.create(on('api', 'healthy'), 'web');
+    cluster.create(on('db', 'healthy'), 'api');
+    cluster.settle();
+    assert.equal(cluster.wait('web')?.state, 'failed');
+    cluster.create({ mode: { kind: 'replicated', replicas: 0 } }, 'db');
+    cluster.turn();
+    assert.deepEqual([cluster.wait('api'), cluster.wait('web')?.state], [undefined, 'waiting']);
+  });
+
   it('goes from the database over the migration to the web tier, across changes of leader', () => {
     const cluster = new Cluster();
     Object.assign(cluster.fates, { db: 'unhealthy', migrate: 'run' });
