@@ -33,7 +33,7 @@ async function makeWorld(t: TestContext, tasks: readonly Task[]): Promise<World>
   const engine = new FakeEngine();
   await engine.start();
   const manager = new FakeManager('m:2377');
-  manager.onSession = () => assign(manager, tasks);
+  assign(manager, tasks);
   const dataDir = await mkdtemp(join(tmpdir(), 'swarmd-faults-'));
   let agent: Agent;
   const open = async (): Promise<() => Promise<void>> => {
@@ -79,11 +79,11 @@ async function makeWorld(t: TestContext, tasks: readonly Task[]): Promise<World>
   };
 }
 
+/** Holds for later sessions too: a worker opens a new one whenever its description changes. */
 function assign(manager: FakeManager, tasks: readonly Task[]): void {
-  manager.assign(
-    'complete',
-    tasks.map((task) => ({ kind: 'task', id: task.id, value: task })),
-  );
+  const put = tasks.map((task) => ({ kind: 'task' as const, id: task.id, value: task }));
+  manager.onSession = () => manager.assign('complete', put);
+  if (manager.hasSession) manager.onSession(manager);
 }
 
 const containerTask = (image = 'app:1'): Task =>
@@ -212,6 +212,8 @@ test('500 tasks on one node are started and removed with bounded concurrency', a
   const limit = create + start + stop + remove + inspect;
   assert.ok(engine.activeMax <= limit + 8, `${engine.activeMax} requests at once`);
   assign(manager, []);
+  await waitFor('the first removal', () => engine.containers.size < 500, patient);
+  manager.endSession();
   await waitFor('an empty engine', () => engine.containers.size === 0, { timeoutMs: 240_000 });
 });
 
@@ -225,7 +227,7 @@ test('a node that returns after hours of cluster changes keeps only what is stil
   await restart();
   engine.exit(ended.id, 1);
   const fresh = containerTask();
-  manager.onSession = () => assign(manager, [kept, ended, fresh]);
+  assign(manager, [kept, ended, fresh]);
   manager.down = false;
   await waitFor('the new task', () => isRunning(manager, fresh), patient);
   await waitFor('the end of the replaced one', () => engine.of(replaced.id) === undefined, patient);
