@@ -50,6 +50,9 @@ describe('scheduled jobs', () => {
 
   test('a run is started once, by the leader at the time it is due, and not earlier', async () => {
     const flags = ['--runtime', 'process', '--mode', 'replicated-job', '--schedule', '* * * * *'];
+    await waitFor('time enough before the next run', () => Date.now() % 60_000 < 40_000, {
+      timeoutMs: 60_000,
+    });
     const made = await leader.run('service', 'create', '--name', 'tick', ...flags, 'true');
     assert.match(made, /service tick runs next at .* UTC/);
     const { scheduleStatus } = await leader.call('service.inspect', { ref: 'tick' });
