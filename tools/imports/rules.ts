@@ -56,6 +56,7 @@ export const importRules: readonly ImportRule[] = [
   },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
+  { files: ['outgoing/**'], mayImport: ['base/**'] },
   { files: ['registry/**'], mayImport: LEAVES },
   { files: ['pki/**'], mayImport: ['base/**'] },
   { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts', 'system/open-files.ts'] },
@@ -63,7 +64,15 @@ export const importRules: readonly ImportRule[] = [
   { files: ['raft/core/**'], mayImport: ['base/**'], pure: true },
   {
     files: ['manager/*.ts', ...managerGroups.map((group) => `manager/${group}/**`)],
-    mayImport: [...LEAVES, 'manager/*/**', 'registry/**', 'stacks/plan/**', 'rpc/**', 'pki/**'],
+    mayImport: [
+      ...LEAVES,
+      'manager/*/**',
+      'outgoing/**',
+      'registry/**',
+      'stacks/plan/**',
+      'rpc/**',
+      'pki/**',
+    ],
     // Only the types of proposal outcomes and membership; manager.ts alone drives Raft.
     mayImportTypes: ['raft/types.ts'],
   },
@@ -162,7 +171,11 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...PLANNERS, 'manager/admission/**'],
     pure: true,
   },
-  { files: NODE_PARTS, mayImport: [...LEAVES, 'rpc/**', 'system/**'], mayImportTypes: NODE_PARTS },
+  {
+    files: NODE_PARTS,
+    mayImport: [...LEAVES, 'outgoing/**', 'rpc/**', 'system/**'],
+    mayImportTypes: NODE_PARTS,
+  },
   {
     files: [
       'worker/core/**',
@@ -210,6 +223,7 @@ export const importRules: readonly ImportRule[] = [
       'stacks/formats/**',
       'daemon/**',
       'host/install/**',
+      'outgoing/**',
       'registry/**',
       'host/remote/**',
       'host/doctor/**',

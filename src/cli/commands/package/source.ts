@@ -22,7 +22,6 @@ import {
 
 /** Timeout for a whole download, including redirects. */
 export const FETCH_TIMEOUT_MS = 30_000;
-const REDIRECTS_MAX = 5;
 
 export interface SourceFlags extends RepositoryFlags {
   /** Hexadecimal. */
@@ -93,35 +92,23 @@ async function download(
   interrupt: AbortSignal,
 ): Promise<Uint8Array> {
   try {
-    const response = await followRedirects(
-      url,
-      isPinned,
-      AbortSignal.any([interrupt, AbortSignal.timeout(FETCH_TIMEOUT_MS)]),
-    );
+    const signal = AbortSignal.any([interrupt, AbortSignal.timeout(FETCH_TIMEOUT_MS)]);
+    const { decoded, openDownload } = await import('../../../outgoing/download.ts');
+    const response = await openDownload(url, signal, ({ protocol }) => {
+      if (protocol !== 'https:' && !isPinned)
+        throw new Error('plain HTTP can be tampered with; use https, or pass the digest with --sha256');
+    });
     let content = Buffer.alloc(0);
-    for await (const chunk of response.body ?? []) {
+    for await (const chunk of decoded(
+      response,
+      response.headers['content-encoding'],
+    ) as AsyncIterable<Buffer>) {
       content = Buffer.concat([content, chunk]);
       if (content.length > PACKAGE_BYTES_MAX) break;
     }
     return content;
   } catch (cause) {
     interrupt.throwIfAborted();
-    const reason = errorMessage((cause as Error).cause ?? cause);
-    throw new SwarmdError('UNAVAILABLE', `cannot fetch ${file}: ${reason}`, { cause });
+    throw new SwarmdError('UNAVAILABLE', `cannot fetch ${file}: ${errorMessage(cause)}`, { cause });
   }
-}
-
-async function followRedirects(first: URL, isPinned: boolean, signal: AbortSignal): Promise<Response> {
-  let url = first;
-  for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
-    if (url.protocol !== 'https:' && !isPinned)
-      throw new Error('plain HTTP can be tampered with; use https, or pass the digest with --sha256');
-    const response = await fetch(url, { signal, redirect: 'manual' });
-    if (response.ok) return response;
-    await response.body?.cancel();
-    const next = response.headers.get('location');
-    if (next === null) throw new Error(`the server returned ${response.status} ${response.statusText}`);
-    url = new URL(next, url);
-  }
-  throw new Error('too many redirects');
 }

@@ -1,18 +1,20 @@
 /**
  * The adapter for `acme-client`: one order, from the account to the chain (RFC 8555). Import it lazily.
  *
- * The library's own retries and polling cannot be aborted, so they are not used. Its one HTTP client is given the
- * signal, the roots and the limits of the order on whose behalf it runs.
+ * The library's own retries and polling cannot be aborted, so they are not used. Its requests go through our client,
+ * with the signal and the roots of the order on whose behalf they run.
  */
 import { timeLimit } from '../../../base/abort.ts';
 import '../../../pki/reflect-metadata.ts';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { Agent } from 'node:https';
 import library, { type Authorization, type Client, type Order } from 'acme-client';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
+import { readBounded } from '../../../base/read-bounded.ts';
 import { ok, type Result, refuse } from '../../../base/result.ts';
 import type { AcmeConfig } from '../../../model/routes/settings.ts';
+import { proxyNote } from '../../../outgoing/proxy.ts';
+import { failureText, send } from '../../../outgoing/request.ts';
 import { generatePrivateKey } from '../../../pki/key-pair.ts';
 import { createHostRequest } from '../../../pki/route-authority.ts';
 import type { OrderError } from './core/orders.ts';
@@ -33,7 +35,7 @@ export interface OrderRequest {
 /** The requests of one order. */
 interface Exchange {
   readonly clock: Clock;
-  readonly agent: Agent;
+  readonly acme: AcmeConfig;
   readonly signal: AbortSignal;
   /** Of the last response. */
   status: number;
@@ -47,13 +49,23 @@ const exchanges = new AsyncLocalStorage<Exchange>();
 library.axios.interceptors.request.clear();
 library.axios.interceptors.response.clear();
 
-library.axios.interceptors.request.use((config) => {
+library.axios.defaults.adapter = async (config) => {
   const exchange = exchanges.getStore() as Exchange;
   exchange.status = 0;
-  if (!String(config.url).startsWith('https://')) throw new Error('the CA named a URL that is not https');
-  const limits = { maxContentLength: RESPONSE_BYTES_MAX, maxRedirects: 0, proxy: false };
-  return Object.assign(config, limits, { httpsAgent: exchange.agent, signal: exchange.signal });
-});
+  const url = URL.parse(String(config.url));
+  if (url?.protocol !== 'https:') throw new Error('the CA named a URL that is not https');
+  const response = await send(url, {
+    method: String(config.method),
+    headers: config.headers.toJSON(true) as Record<string, string>,
+    body: config.data as string | undefined,
+    caPem: exchange.acme.directoryRootsPem,
+    signal: exchange.signal,
+  });
+  const body = await readBounded(response, RESPONSE_BYTES_MAX);
+  if (body === null) throw new Error(`its response is larger than ${RESPONSE_BYTES_MAX} bytes`);
+  const headers = response.headers as Record<string, string>;
+  return { config, headers, status: response.statusCode ?? 0, statusText: '', data: body.toString() };
+};
 
 library.axios.interceptors.response.use((response) => {
   const exchange = exchanges.getStore() as Exchange;
@@ -131,8 +143,11 @@ async function obtain(client: Client, host: string, exchange: Exchange): Promise
   return chain.value;
 }
 
-function errorOf(error: unknown, { signal, status, retryAfterMs, isRateLimited }: Exchange): OrderError {
-  if (signal.aborted) return { message: errorMessage(signal.reason) };
+function errorOf(
+  error: unknown,
+  { acme, signal, status, retryAfterMs, isRateLimited }: Exchange,
+): OrderError {
+  if (signal.aborted) return { message: errorMessage(signal.reason) + proxyNote(acme.directory) };
   if (status >= 300) {
     const waitMs = retryAfterMs ?? (isRateLimited ? RATE_LIMIT_WAIT_MS : undefined);
     return { message: `the CA answered ${status}: ${errorMessage(error)}`, waitMs };
@@ -140,7 +155,10 @@ function errorOf(error: unknown, { signal, status, retryAfterMs, isRateLimited }
   // The library reads the members of a response without checking them.
   if (error instanceof TypeError) return { message: "the CA's response is not valid ACME" };
   return {
-    message: status === 0 ? `the request to the CA failed: ${errorMessage(error)}` : errorMessage(error),
+    message:
+      status === 0
+        ? `the request to the CA failed: ${failureText(error)}${proxyNote(acme.directory)}`
+        : errorMessage(error),
   };
 }
 
@@ -185,17 +203,14 @@ export class AcmeOrders {
     const clock = this.#clock;
     const late = (): Error => new Error(`the CA did not finish within ${ORDER_TIMEOUT_MS / 1_000} s`);
     using timeout = timeLimit(clock, ORDER_TIMEOUT_MS, late);
-    const agent = new Agent({ keepAlive: true, ca: acme.directoryRootsPem });
     const signal = AbortSignal.any([ended, timeout.signal]);
-    const exchange = { clock, agent, signal, status: 0, retryAfterMs: undefined, isRateLimited: false };
+    const exchange = { clock, acme, signal, status: 0, retryAfterMs: undefined, isRateLimited: false };
     try {
       const account = { accountKey: accountKeyPem, ...(accountUrl === null ? {} : { accountUrl }) };
       const client = new library.Client({ directoryUrl: acme.directory, ...account });
       return ok(await exchanges.run(exchange, () => talk(client, exchange)));
     } catch (error) {
       return refuse(errorOf(error, exchange));
-    } finally {
-      agent.destroy();
     }
   }
 }

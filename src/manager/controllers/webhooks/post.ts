@@ -1,8 +1,11 @@
 /** One attempt to deliver a message: a POST on a connection of its own. It follows no redirect and reads no body. */
-import type { ClientRequest, IncomingMessage } from 'node:http';
+import type { IncomingMessage } from 'node:http';
+import { timeLimit } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { systemErrorCode } from '../../../base/errors.ts';
+import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import type { Webhook } from '../../../model/history/webhook.ts';
+import { proxyNote } from '../../../outgoing/proxy.ts';
+import { send } from '../../../outgoing/request.ts';
 import { type Message, signatureHeaders } from './message.ts';
 
 /** The time for one attempt, from the name lookup to the end of the response's headers. */
@@ -28,30 +31,25 @@ export async function post(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<PostResult> {
-  const { request } = await (url.startsWith('https:') ? import('node:https') : import('node:http'));
-  const headers = {
-    'content-type': 'application/json',
-    'user-agent': 'swarmd',
-    ...signatureHeaders(message, secret, clock.nowMs()),
-  };
-  const { promise, resolve, reject } = Promise.withResolvers<PostResult>();
-  const timer = clock.setTimer(ATTEMPT_TIMEOUT_MS, () =>
-    resolve({ error: `no response within ${ATTEMPT_TIMEOUT_MS / 1_000} s` }),
+  const headers = { 'content-type': 'application/json', ...signatureHeaders(message, secret, clock.nowMs()) };
+  const late = (): Error => new SwarmdError('TIMEOUT', `no response within ${ATTEMPT_TIMEOUT_MS / 1_000} s`);
+  using limit = timeLimit(clock, ATTEMPT_TIMEOUT_MS, late, signal);
+  const result = await send(new URL(url), {
+    method: 'POST',
+    headers,
+    body: message.body,
+    signal: limit.signal,
+  }).then(
+    (response) => resultOf(response.destroy()),
+    (error: unknown) => ({ error: reasonOf(limit.signal.reason ?? error) }),
   );
-  let sent: ClientRequest | undefined;
-  try {
-    sent = request(url, { method: 'POST', headers, agent: false, signal }, (response) =>
-      resolve(resultOf(response)),
-    );
-    sent.on('error', reject).end(message.body);
-    return await promise;
-  } catch (error) {
-    const code = systemErrorCode(error) ?? 'unknown error';
-    return { error: REASONS[code] ?? `request failed: ${code}` };
-  } finally {
-    timer.cancel();
-    sent?.destroy();
-  }
+  return { ...result, error: result.error && result.error + proxyNote(url) };
+}
+
+function reasonOf(error: unknown): string {
+  if (error instanceof SwarmdError) return error.message;
+  const code = systemErrorCode(error) ?? 'unknown error';
+  return REASONS[code] ?? `request failed: ${code}`;
 }
 
 function resultOf({ statusCode = 0, headers }: IncomingMessage): PostResult {

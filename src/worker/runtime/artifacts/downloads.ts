@@ -1,15 +1,15 @@
 /** Downloads artifacts into a cache, one file per URL and digest. A file with a digest is verified before use. */
 import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
-import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unescape as percentDecoded } from 'node:querystring';
-import { Readable, Transform } from 'node:stream';
+import { type Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { errorMessage, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { maskUrl } from '../../../model/access/masks.ts';
 import type { Artifact, ContainerSpec } from '../../../model/spec.ts';
+import { decoded, openDownload, StatusError } from '../../../outgoing/download.ts';
 import { throttleProgress, downloadText } from '../pull-progress.ts';
 import type { OnProgress, SingleFlight } from '../single-flight.ts';
 
@@ -68,34 +68,33 @@ async function download(
   const { sha256 } = artifact;
   // Viewers read the status of a task.
   const source = maskUrl(artifact.source);
-  const response = await fetch(requestOf(artifact), { signal }).catch((cause: unknown) => {
+  const url = URL.parse(artifact.source);
+  if (url === null)
+    throw invalidArgument(
+      `${source} is not a valid URL; in a password, write / as %2F, ? as %3F and # as %23`,
+    );
+  const response = await openDownload(url, signal).catch((cause: unknown) => {
     signal.throwIfAborted();
-    throw new SwarmdError('UNAVAILABLE', `${source} cannot be fetched: ${reasonOf(cause)}`, { cause });
+    const isLasting = cause instanceof StatusError && cause.status < 500 && cause.status !== 429;
+    const message = `${source} cannot be fetched: ${errorMessage(cause)}`;
+    throw new SwarmdError(isLasting ? 'NOT_FOUND' : 'UNAVAILABLE', message, { cause });
   });
-  if (!response.ok || response.body === null) {
-    await response.body?.cancel();
-    const code = response.status >= 500 || response.status === 429 ? 'UNAVAILABLE' : 'NOT_FOUND';
-    throw new SwarmdError(code, `${source} cannot be fetched: its server answered ${response.status}`);
-  }
-  const hash = createHash('sha256');
-  // With a content encoding, Content-Length is not the size of the decoded body.
-  const isPlain = response.headers.get('content-encoding') === null;
-  const total = isPlain ? Number(response.headers.get('content-length') ?? 0) : 0;
+  const { 'content-length': total = 0, 'content-encoding': coding } = response.headers;
   let bytes = 0;
   const setTimer = clock.setTimer.bind(clock);
-  const reporter = throttleProgress(setTimer, () => downloadText(source, bytes, total), report);
-  const measure = new Transform({
-    transform(chunk: Buffer, _encoding, done): void {
-      hash.update(chunk);
-      bytes += chunk.byteLength;
-      reporter.changed();
-      done(null, chunk);
-    },
-  });
+  const reporter = throttleProgress(setTimer, () => downloadText(source, bytes, Number(total)), report);
+  let digest: string;
   try {
-    await pipeline(Readable.fromWeb(response.body), measure, createWriteStream(path, { mode: 0o600 }), {
-      signal,
+    digest = await save(response, path, signal, (more) => {
+      bytes += more;
+      reporter.changed();
     });
+    // The digest says which form is meant: curl saves the encoded one, and browsers the decoded one.
+    if (coding !== undefined && digest !== sha256?.toLowerCase()) {
+      await using encoded = await open(path);
+      await rm(path);
+      digest = await save(decoded(encoded.createReadStream(), coding), path, signal);
+    }
   } catch (cause) {
     signal.throwIfAborted();
     throw new SwarmdError('UNAVAILABLE', `${source} was not fetched completely: ${errorMessage(cause)}`, {
@@ -104,27 +103,26 @@ async function download(
   } finally {
     reporter.stop();
   }
-  requireDigest(source, sha256, hash.digest('hex'));
+  requireDigest(source, sha256, digest);
 }
 
-/** `fetch` refuses a URL with credentials. It takes them as a header, which it drops at a redirect to another origin. */
-function requestOf({ source }: Artifact): Request {
-  const url = URL.parse(source);
-  if (url === null)
-    throw invalidArgument(
-      `${maskUrl(source)} is not a valid URL; in a password, write / as %2F, ? as %3F and # as %23`,
-    );
-  if (url.username === '' && url.password === '') return new Request(url);
-  const login = Buffer.from(percentDecoded(`${url.username}:${url.password}`)).toString('base64');
-  url.username = '';
-  url.password = '';
-  return new Request(url, { headers: { authorization: `Basic ${login}` } });
-}
-
-/** The error's cause, since `fetch failed` alone is useless. */
-function reasonOf(error: unknown): string {
-  const cause = error instanceof Error ? error.cause : undefined;
-  return errorMessage(cause ?? error);
+/** Returns the digest. */
+async function save(
+  body: Readable,
+  path: string,
+  signal: AbortSignal,
+  onBytes?: (bytes: number) => void,
+): Promise<string> {
+  const hash = createHash('sha256');
+  const measure = new Transform({
+    transform(chunk: Buffer, _encoding, done): void {
+      hash.update(chunk);
+      onBytes?.(chunk.byteLength);
+      done(null, chunk);
+    },
+  });
+  await pipeline(body, measure, createWriteStream(path, { mode: 0o600 }), { signal });
+  return hash.digest('hex');
 }
 
 export function requireDigest(source: string, expected: string | undefined, found: string): void {

@@ -256,7 +256,7 @@ test('plain HTTP requires the digest of the package', async (t) => {
   assert.match(await does(`${pinned}/moved`), /^db 1.10/);
   assert.match(await refuses(`describe ${at}/db`), /use https, or pass the digest/);
   assert.match(await refuses(`describe --sha256 00 ${at}/db`), /does not match --sha256/);
-  assert.match(await refuses(`${pinned}/none?token=x`), /cannot fetch \S+\/none: the server returned 404/);
+  assert.match(await refuses(`${pinned}/none?token=x`), /cannot fetch \S+\/none: its server answered 404/);
   assert.match(await refuses(`${pinned}/large`), /more than 262144 bytes/);
   assert.match(await refuses(`${pinned}/loop`), /too many redirects/);
 });

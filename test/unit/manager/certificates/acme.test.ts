@@ -77,7 +77,7 @@ describe('an order', () => {
   const nonsense: readonly (readonly [string, Readonly<Record<string, Reply>>, RegExp])[] = [
     ['a wrong URL', { '/directory': json(404, {}) }, /answered 404: .*\/directory$/],
     ['a web page', { '/directory': (response) => response.end('<html>') }, /Unable to locate API resource/],
-    ['a huge response', { '/order': json(201, 'x'.repeat(100_000)) }, /maxContentLength/],
+    ['a huge response', { '/order': json(201, 'x'.repeat(100_000)) }, /larger than 65536 bytes/],
     ['null', { '/order': json(201, null) }, /not valid ACME/],
     ['a redirect', { '/order': json(302, {}) }, /answered 302/],
     ['a plain URL', { '/directory': json(200, { newAccount: 'x', newNonce: 'file:///x' }) }, /not https/],

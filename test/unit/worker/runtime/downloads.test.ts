@@ -1,27 +1,30 @@
-/** The credentials in the URL of an artifact. */
+/** The download of an artifact. */
 import assert from 'node:assert/strict';
+import { hash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { systemClock } from '../../../../src/base/clock.ts';
 import { defaultContainerSpec } from '../../../../src/model/defaults.ts';
-import { fetchArtifacts } from '../../../../src/worker/runtime/artifacts/downloads.ts';
+import { downloadName, fetchArtifacts } from '../../../../src/worker/runtime/artifacts/downloads.ts';
 import { SingleFlight } from '../../../../src/worker/runtime/single-flight.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'swarmd-downloads-'));
 after(() => rmSync(directory, { recursive: true }));
 
-function download(source: string): Promise<void> {
+async function download(source: string, sha256?: string): Promise<Buffer> {
   const downloads = { directory, fetches: new SingleFlight<void>(), clock: systemClock() };
-  const container = { ...defaultContainerSpec, artifacts: [{ source }] };
-  return fetchArtifacts(downloads, container, 't', AbortSignal.timeout(30_000));
+  const container = { ...defaultContainerSpec, artifacts: [{ source, sha256 }] };
+  await fetchArtifacts(downloads, container, 't', AbortSignal.timeout(30_000));
+  return readFileSync(join(directory, downloadName({ source, sha256 }, 't')));
 }
 
-test('they go to the origin of the URL, and to no other', async (t) => {
+test('credentials go to the origin of the URL, and to no other', async (t) => {
   const logins: Record<string, string | undefined> = {};
   const serve = async (redirects: Readonly<Record<string, string>>): Promise<string> => {
     const server = createServer(({ url = '', headers }, response) => {
@@ -44,4 +47,21 @@ test('a password that makes the URL invalid is not quoted', async () => {
     code: 'INVALID_ARGUMENT',
     message: /^http:\/\/<hidden by swarmd>@127.0.0.1\/a is not a valid URL; .*%2F/,
   });
+});
+
+test('a file with a content coding is stored in the form that its digest names, or else decoded', async (t) => {
+  const plain = Buffer.from('content');
+  const packed = gzipSync(plain);
+  const server = createServer(({ url }, response) =>
+    response
+      .writeHead(200, { 'content-encoding': 'gzip' })
+      .end(url === '/cut' ? packed.subarray(0, 12) : packed),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close().closeAllConnections());
+  const source = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  assert.deepEqual(await download(source), plain);
+  for (const form of [plain, packed]) assert.deepEqual(await download(source, hash('sha256', form)), form);
+  await assert.rejects(download(source, '0'.repeat(64)), /has the digest/);
+  await assert.rejects(download(`${source}cut`), /not fetched completely/);
 });

@@ -1,0 +1,58 @@
+/** Chooses the proxy for a URL from the usual environment variables (ADR 102). */
+import { BlockList, isIP } from 'node:net';
+import { ok, refuse, type Result } from '../base/result.ts';
+
+const ALWAYS_DIRECT = ['localhost', '127.0.0.0/8', '::1'];
+
+/** Null for a direct connection. A refusal does not repeat the value, which may have a password. */
+export function proxyFor(url: URL, env: NodeJS.ProcessEnv): Result<URL | null> {
+  const read = (name: string): string => (env[name] || env[name.toUpperCase()] || '').trim();
+  const name = url.protocol === 'https:' ? 'https_proxy' : 'http_proxy';
+  const value = read(name);
+  const exceptions = [
+    ...ALWAYS_DIRECT,
+    ...read('no_proxy')
+      .toLowerCase()
+      .split(/[\s,]+/),
+  ];
+  if (value === '' || exceptions.some((entry) => covers(entry, url))) return ok(null);
+  const proxy = URL.parse(value.includes('://') ? value : `http://${value}`);
+  // An unescaped `/`, `?` or `#` in a password would make its beginning the host and port.
+  return proxy !== null && isHttp(proxy) && !(proxy.pathname + proxy.search + proxy.hash).includes('@')
+    ? ok(proxy)
+    : refuse(`${name} is not the URL of an HTTP or HTTPS proxy; correct it, or add the host to no_proxy`);
+}
+
+/** The end of a message about a failed request: the proxy's name, if it has one. */
+export function proxyNote(url: string | URL): string {
+  const proxy = proxyFor(new URL(url), process.env);
+  return proxy.ok && proxy.value !== null ? ` (through the proxy ${proxy.value.host})` : '';
+}
+
+export function isHttp({ protocol }: URL): boolean {
+  return protocol === 'http:' || protocol === 'https:';
+}
+
+export function endpointOf({ hostname, port, protocol }: URL): { host: string; port: number } {
+  return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || (protocol === 'https:' ? 443 : 80)) };
+}
+
+function covers(entry: string, url: URL): boolean {
+  const { host, port } = endpointOf(url);
+  const [, name = entry, onlyPort] =
+    /^\[(.*)\](?::(\d+))?$/.exec(entry) ?? /^([^:]*):(\d+)$/.exec(entry) ?? [];
+  if (onlyPort !== undefined && Number(onlyPort) !== port) return false;
+  if (name === '*') return true;
+  if (isIP(host) !== 0) return isInRange(host, name);
+  const dotted = (domain: string): string => `.${domain.replace(/^\*?\.|\.$/g, '')}`;
+  return dotted(host).endsWith(dotted(name));
+}
+
+function isInRange(address: string, range: string): boolean {
+  const [family, bits] = isIP(address) === 4 ? (['ipv4', 32] as const) : (['ipv6', 128] as const);
+  const [, base = '', prefix = bits] = /^([^/]*)(?:\/(\d+))?$/.exec(range) ?? [];
+  if (isIP(base) !== isIP(address) || Number(prefix) > bits) return false;
+  const list = new BlockList();
+  list.addSubnet(base, Number(prefix), family);
+  return list.check(address, family);
+}

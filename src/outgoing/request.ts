@@ -1,0 +1,114 @@
+/**
+ * The HTTP client for servers outside the cluster (ADR 102). Each request has a connection of its own.
+ * Invariant: an error has neither the path nor the credentials of a URL.
+ */
+import type { IncomingMessage, RequestOptions } from 'node:http';
+import { createConnection, isIP, type Socket } from 'node:net';
+import { unescape as percentDecoded } from 'node:querystring';
+import type { ConnectionOptions, SecureContext } from 'node:tls';
+import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { endpointOf, proxyFor } from './proxy.ts';
+
+/** For a connection, and for a proxy's tunnel. */
+const CONNECT_TIMEOUT_MS = 30_000;
+/** For the response, and for each part of its body. */
+const SILENCE_TIMEOUT_MS = 300_000;
+
+export interface OutgoingRequest {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | undefined;
+  /** If not empty, these replace the system's authorities for the server, but not for a proxy. */
+  readonly caPem?: string | undefined;
+  /** Also ends the response's body. */
+  readonly signal: AbortSignal;
+}
+
+/** Resolves at the end of the headers, for any status. The caller must read or destroy the response. */
+export async function send(url: URL, request: OutgoingRequest): Promise<IncomingMessage> {
+  const { method = 'GET', body, caPem, signal } = request;
+  const chosen = proxyFor(url, process.env);
+  if (!chosen.ok) throw new SwarmdError('FAILED_PRECONDITION', chosen.reason);
+  const proxy = chosen.value;
+  const headers = {
+    host: url.host,
+    'user-agent': 'swarmd',
+    ...login('authorization', url),
+    ...request.headers,
+  };
+  const options = { method, headers, signal, path: url.pathname + url.search };
+  if (proxy === null) return await exchange(connect(url, caPem), options, body);
+  if (url.protocol === 'https:')
+    return await exchange(connect(url, caPem, await tunnel(proxy, url, signal)), options, body);
+  const forProxy = { ...headers, ...login('proxy-authorization', proxy) };
+  return await exchange(
+    connect(proxy),
+    { ...options, headers: forProxy, path: url.origin + options.path },
+    body,
+  );
+}
+
+/** Why a request failed. `unknownCa` replaces Node's advice, which names a flag of its own. */
+export function failureText(error: unknown, unknownCa = "add its CA to the system's certificates"): string {
+  // The error for a host with several addresses has no message.
+  const text = errorMessage(error) || (systemErrorCode(error) ?? 'unknown error');
+  return text.replace(/; if the root CA .*/, `; ${unknownCa}`);
+}
+
+function login(header: string, { username, password }: URL): Record<string, string> {
+  if (username === '' && password === '') return {};
+  return { [header]: `Basic ${Buffer.from(percentDecoded(`${username}:${password}`)).toString('base64')}` };
+}
+
+/** Parsing the authorities takes longer than a request. */
+let systemTrust: SecureContext | undefined;
+
+function connect(url: URL, caPem = '', socket?: Socket): Socket {
+  const endpoint = endpointOf(url);
+  if (url.protocol === 'http:') return createConnection(endpoint);
+  const tls = process.getBuiltinModule('node:tls');
+  const trust: ConnectionOptions =
+    caPem === ''
+      ? {
+          secureContext: (systemTrust ??= tls.createSecureContext({
+            ca: [...new Set([...tls.getCACertificates('default'), ...tls.getCACertificates('system')])],
+          })),
+        }
+      : { ca: caPem };
+  const servername = isIP(endpoint.host) === 0 ? endpoint.host : undefined;
+  return tls.connect({ ...endpoint, ...trust, servername, socket });
+}
+
+async function tunnel(proxy: URL, url: URL, signal: AbortSignal): Promise<Socket> {
+  const path = `${url.hostname}:${endpointOf(url).port}`;
+  const headers = { host: path, ...login('proxy-authorization', proxy) };
+  const socket = connect(proxy);
+  const { statusCode = 0 } = await exchange(socket, { method: 'CONNECT', path, headers, signal });
+  if (statusCode >= 200 && statusCode < 300) return socket.setTimeout(0);
+  socket.destroy();
+  throw new SwarmdError('UNAVAILABLE', `the proxy answered ${statusCode}`);
+}
+
+function exchange(socket: Socket, options: RequestOptions, body?: string): Promise<IncomingMessage> {
+  return new Promise<IncomingMessage>((resolve, reject) => {
+    let response: IncomingMessage | undefined;
+    socket.on('error', reject).setTimeout(CONNECT_TIMEOUT_MS, () => {
+      const seconds = (socket.timeout ?? 0) / 1_000;
+      (response ?? socket).destroy(new SwarmdError('TIMEOUT', `no response within ${seconds} s`));
+    });
+    const request = process
+      .getBuiltinModule('node:http')
+      .request({ ...options, createConnection: () => socket });
+    if (options.method !== 'CONNECT') request.on('finish', () => socket.setTimeout(SILENCE_TIMEOUT_MS));
+    request
+      .on('response', (message) => resolve((response = message)))
+      .on('connect', resolve)
+      .on('error', reject)
+      // After the status 101, there is neither a response nor an error.
+      .on('close', () => reject(new SwarmdError('UNAVAILABLE', 'connection closed without a response')))
+      .end(body);
+  }).catch((error: unknown) => {
+    socket.destroy();
+    throw error;
+  });
+}
