@@ -81,6 +81,12 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.prepull !== undefined,
   },
   {
+    name: "a webhook's format",
+    level: LEVEL_0_3,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'webhook' && action.object.format !== undefined,
+  },
+  {
     name: 'the cause of an eviction',
     level: LEVEL_0_3,
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.eviction !== undefined,

@@ -3,7 +3,7 @@ import { ACCESS_LEVEL } from '../../base/feature-level.ts';
 import type { AuditPage, AuditQuery } from '../audit/api.ts';
 import type { EventListParams, EventListResult, TimeRange, Timeline } from '../history/event-api.ts';
 import type { ClusterDifference } from '../history/past.ts';
-import type { WebhookView, DeliveryAttempt } from '../history/webhook.ts';
+import type { WebhookFormat, WebhookView, DeliveryAttempt } from '../history/webhook.ts';
 import type { UsageParams, UsageSamples, TrafficParams, TrafficSamples } from '../samples/api.ts';
 import { about, onLeader, onManager } from './contract.ts';
 
@@ -40,6 +40,7 @@ export const recordContracts = {
         url: string;
         alerts?: readonly string[];
         stacks?: readonly string[];
+        format?: WebhookFormat;
         once?: string;
       },
       WebhookView & { readonly secret: string }

@@ -10,6 +10,9 @@ export const alertKinds = [
   'data',
 ] as const satisfies readonly Alert[];
 
+export const webhookFormats = ['slack', 'mattermost', 'discord', 'teams', 'ntfy'] as const;
+export type WebhookFormat = (typeof webhookFormats)[number];
+
 /** The most webhooks in a cluster. */
 export const WEBHOOKS_MAX = 32;
 
@@ -43,6 +46,8 @@ interface WebhookSettings {
   readonly alerts: readonly Alert[];
   /** Patterns of the stacks whose alerts it gets; null for all services. They do not filter the alerts of nodes. */
   readonly stacks: readonly string[] | null;
+  /** Absent for swarmd's own. */
+  readonly format?: WebhookFormat;
   /** Alerts that were given up. */
   readonly dropped: number;
   readonly lastAttempt?: DeliveryAttempt;

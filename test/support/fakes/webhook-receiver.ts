@@ -28,7 +28,7 @@ export class WebhookReceiver {
     const raw = await text(request).catch(() => null);
     if (raw === null) return;
     const { url: path = '', headers } = request;
-    const body = JSON.parse(raw) as Delivery['body'];
+    const body = headers['content-type'] === 'application/json' ? JSON.parse(raw) : raw;
     this.deliveries.push({ path, id: String(headers['webhook-id']), headers, raw, body });
     if (typeof this.answer === 'number') response.writeHead(this.answer).end();
     else this.answer(response);

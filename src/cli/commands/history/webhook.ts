@@ -1,6 +1,11 @@
 /** The `webhook` commands. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { alertKinds, type WebhookView } from '../../../model/history/webhook.ts';
+import {
+  alertKinds,
+  type WebhookFormat,
+  webhookFormats,
+  type WebhookView,
+} from '../../../model/history/webhook.ts';
 import { type Run, type SwarmdCommand } from '../../command.ts';
 import { FlagReader } from '../../flags/values.ts';
 import {
@@ -16,6 +21,13 @@ import { runForEach, runWithApi } from '../../connection/run.ts';
 
 const columns = columnsOf('Name', 'Origin', 'Alerts', 'Stacks', 'Pending', 'Dropped', 'LastAttempt');
 
+/** Teams accepts any body, so `webhook test` would not reveal the mistake. */
+const FORMATS_BY_URL: readonly (readonly [RegExp, WebhookFormat])[] = [
+  [/^https:\/\/[^/]*\.(?:logic\.azure|api\.powerplatform)\.com[:/]/, 'teams'],
+  [/^https:\/\/discord(?:app)?\.com\/(?!.*\/slack)/, 'discord'],
+  [/^https:\/\/(?:[^/]*@)?ntfy\.sh\//, 'ntfy'],
+];
+
 export function registerWebhook(program: SwarmdCommand, run: Run): void {
   const webhook = program.sub('webhook', 'post alerts to a URL');
   registerCreate(webhook, run);
@@ -29,6 +41,7 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
     .sub('create', 'create a webhook, and print its signing secret')
     .argument('<name>', 'name')
     .argument('<url>', 'where to post; - reads it from standard input')
+    .value('--format <receiver>', `the format of ${webhookFormats.join(', ')} (default: swarmd's own)`)
     .list('--alert <kind>', `send only this kind: ${alertKinds.join(', ')}`)
     .list('--stack <pattern>', 'send the alerts of services only for these stacks; * matches any text')
     .flag('-q, --quiet', 'print only the secret');
@@ -36,8 +49,15 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
     const flags = new FlagReader(command.opts());
     const url = given === '-' ? new TextDecoder().decode(await cli.readStdin()).trim() : given;
     const params = { name, url, alerts: flags.list('alert'), stacks: flags.list('stack') };
-    const { secret } = await api.call('webhook.create', params);
+    const format = flags.oneOf('format', webhookFormats);
+    const { secret, origin } = await api.call('webhook.create', { ...params, ...(format && { format }) });
     printLine(cli, secret);
+    const needed = FORMATS_BY_URL.find(([pattern]) => pattern.test(url))?.[1];
+    if (format === undefined && needed !== undefined)
+      printError(
+        cli,
+        `warning: ${origin} may not show swarmd's own format; create the webhook again with --format ${needed}`,
+      );
     if (flags.bool('quiet') !== true)
       printError(
         cli,
@@ -83,12 +103,13 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
 }
 
 function webhookRow(
-  { id, origin, alerts, stacks, pending, dropped, lastAttempt }: WebhookView,
+  { id, origin, format, alerts, stacks, pending, dropped, lastAttempt }: WebhookView,
   nowMs: number,
 ): Row {
   return {
     Name: id,
     Origin: origin,
+    Format: format ?? '',
     Alerts: alerts.length === alertKinds.length ? 'all' : alerts.join(','),
     Stacks: stacks?.join(',') ?? 'all',
     Pending: String(pending),

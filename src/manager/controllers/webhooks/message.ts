@@ -1,13 +1,13 @@
 /**
- * The body and the signature of a webhook's message.
+ * The text and the signature of a webhook's message.
  * @see Standard Webhooks 1.0.0, https://www.standardwebhooks.com
  */
 import { createHmac } from 'node:crypto';
-import { escapeValue } from '../../../base/control-characters.ts';
 import type { Random } from '../../../base/random.ts';
 import type { Alert } from '../../../model/history/event.ts';
-import type { QueuedMessage } from '../../../model/history/webhook.ts';
+import type { QueuedMessage, Webhook, WebhookFormat } from '../../../model/history/webhook.ts';
 import { newId } from '../../../model/ids.ts';
+import { bodyOf } from './formats.ts';
 
 const SECRET_PREFIX = 'whsec_';
 const KEY_WORDS = 8;
@@ -23,7 +23,6 @@ const KINDS: Readonly<Record<Alert, { readonly type: string; readonly one: strin
 
 export interface Message {
   readonly id: string;
-  /** JSON. */
   readonly body: string;
 }
 
@@ -39,18 +38,20 @@ export function newMessageId(random: Random): string {
 export function alertMessage(
   { id, alert, count, events, queuedAt }: QueuedMessage,
   clusterId: string,
+  format?: WebhookFormat,
 ): Message {
   const { type, one, many } = KINDS[alert];
-  const lines = events.map(({ message }) => plainText(message));
+  const texts = events.map(({ message }) => message);
   const omitted = count > events.length ? [`and ${count - events.length} more`] : [];
-  const text =
-    count === 1 ? `${one}: ${lines.join('')}` : [`${count} ${many}:`, ...lines, ...omitted].join('\n');
-  return { id, body: bodyOf(type, events[0]?.atMs ?? queuedAt, text, { clusterId, count, events }) };
+  const lines = count === 1 ? [`${one}: ${texts.join('')}`] : [`${count} ${many}:`, ...texts, ...omitted];
+  const atMs = events[0]?.atMs ?? queuedAt;
+  return { id, body: bodyOf({ type, atMs, lines, data: { clusterId, count, events } }, format) };
 }
 
-export function testMessage(id: string, webhook: string, clusterId: string, nowMs: number): Message {
-  const text = `Test of the swarmd webhook ${plainText(webhook)}`;
-  return { id, body: bodyOf('webhook.test', nowMs, text, { clusterId, count: 0, events: [] }) };
+export function testMessage(id: string, webhook: Webhook, clusterId: string, atMs: number): Message {
+  const lines = [`Test of the swarmd webhook ${webhook.id}`];
+  const data = { clusterId, count: 0, events: [] };
+  return { id, body: bodyOf({ type: 'webhook.test', atMs, lines, data }, webhook.format) };
 }
 
 /** The headers that authenticate one attempt. */
@@ -63,17 +64,4 @@ export function signatureHeaders(
   const key = Buffer.from(secret.slice(SECRET_PREFIX.length), 'base64');
   const signature = createHmac('sha256', key).update(`${id}.${timestamp}.${body}`).digest('base64');
   return { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': `v1,${signature}` };
-}
-
-function bodyOf(type: string, atMs: number, text: string, data: object): string {
-  return JSON.stringify({ type, timestamp: new Date(atMs).toISOString(), text, mrkdwn: false, data });
-}
-
-/** One line that mentions nobody in a chat: Slack's three escapes, and a zero-width space in `@name`. */
-function plainText(text: string): string {
-  return escapeValue(text)
-    .replaceAll('&', '&amp;')
-    .replaceAll('<', '&lt;')
-    .replaceAll('>', '&gt;')
-    .replaceAll('@', '@\u200b');
 }

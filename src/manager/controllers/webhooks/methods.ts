@@ -66,7 +66,11 @@ function parseSettings({
   url,
   alerts = [],
   stacks = [],
-}: ApiParams<'webhook.create'>): Pick<Webhook, 'id' | 'url' | 'alerts' | 'stacks' | 'isSelective'> {
+  format,
+}: ApiParams<'webhook.create'>): Pick<
+  Webhook,
+  'id' | 'url' | 'alerts' | 'stacks' | 'isSelective' | 'format'
+> {
   const invalid = (message: string): SwarmdError => invalidArgument(message);
   const parsed = URL.parse(url);
   if (
@@ -90,11 +94,12 @@ function parseSettings({
     alerts: alertKinds.filter((kind) => alerts.length === 0 || alerts.includes(kind)),
     stacks: stacks.length === 0 ? null : stacks,
     ...(alerts.length > 0 && { isSelective: true }),
+    ...(format && { format }),
   };
 }
 
 function viewOf(webhook: Webhook): WebhookView {
-  const { id, meta, url, stacks, queue, dropped, lastAttempt } = webhook;
+  const { id, meta, url, format, stacks, queue, dropped, lastAttempt } = webhook;
   const pending = queue.reduce((sum, { count }) => sum + count, 0);
   const last = lastAttempt === undefined ? {} : { lastAttempt };
   return {
@@ -105,6 +110,7 @@ function viewOf(webhook: Webhook): WebhookView {
     stacks,
     pending,
     dropped,
+    ...(format && { format }),
     ...last,
   };
 }
@@ -133,7 +139,7 @@ async function testWebhook(
 ): Promise<DeliveryAttempt> {
   const { view, random } = context;
   const webhook = findWebhook(view, name);
-  const message = testMessage(newMessageId(random), name, clusterIdOf(view), context.nowMs());
+  const message = testMessage(newMessageId(random), webhook, clusterIdOf(view), context.nowMs());
   const { error } = await post(webhook, message, systemClock(), signal);
   if (signal.aborted) throw new SwarmdError('CANCELLED', 'the test was cancelled');
   const lastAttempt = { at: context.nowMs(), error };

@@ -6,6 +6,7 @@ import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import type { Webhook } from '../../../model/history/webhook.ts';
 import { proxyNote } from '../../../outgoing/proxy.ts';
 import { send } from '../../../outgoing/request.ts';
+import { contentTypeOf } from './formats.ts';
 import { type Message, signatureHeaders } from './message.ts';
 
 /** The time for one attempt, from the name lookup to the end of the response's headers. */
@@ -26,12 +27,15 @@ const REASONS: Readonly<Record<string, string>> = {
 
 /** Never rejects. */
 export async function post(
-  { url, secret }: Pick<Webhook, 'url' | 'secret'>,
+  { url, secret, format }: Pick<Webhook, 'url' | 'secret' | 'format'>,
   message: Message,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<PostResult> {
-  const headers = { 'content-type': 'application/json', ...signatureHeaders(message, secret, clock.nowMs()) };
+  const headers = {
+    'content-type': contentTypeOf(format),
+    ...signatureHeaders(message, secret, clock.nowMs()),
+  };
   const late = (): Error => new SwarmdError('TIMEOUT', `no response within ${ATTEMPT_TIMEOUT_MS / 1_000} s`);
   using limit = timeLimit(clock, ATTEMPT_TIMEOUT_MS, late, signal);
   const result = await send(new URL(url), {

@@ -134,7 +134,7 @@ export class WebhookSender {
     const { clock, log } = this.#dependencies;
     const { error, retryAfterMs = 0 } = await post(
       webhook,
-      alertMessage(message, clusterIdOf(context.view)),
+      alertMessage(message, clusterIdOf(context.view), webhook.format),
       clock,
       signal,
     );

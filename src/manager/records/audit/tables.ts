@@ -107,8 +107,8 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
     reader: 'deployer',
   },
   webhook: {
-    compared: ['url', 'secret', 'alerts', 'stacks'],
-    shown: ['alerts', 'stacks'],
+    compared: ['url', 'secret', 'alerts', 'stacks', 'format'],
+    shown: ['alerts', 'stacks', 'format'],
     failure: ({ lastAttempt }) => lastAttempt?.error ?? '',
     reader: 'admin',
   },

@@ -1,5 +1,6 @@
 /** The parameters of the methods that manage webhooks. The methods validate the values. */
 import * as z from 'zod';
+import { alertKinds, webhookFormats } from '../../history/webhook.ts';
 
 const name = z.string().describe('The name of the webhook.');
 const optionalList = (about: string): z.ZodType<unknown[] | undefined> =>
@@ -12,9 +13,8 @@ export const webhookShapes = (once: z.ZodType<string | null>) => ({
     parameters: {
       name,
       url: z.string().describe('The http or https URL to post to.'),
-      alerts: optionalList(
-        'Of `update-failed`, `node-lost`, `crash-loop` and `certificate`; absent for all.',
-      ),
+      format: z.enum(webhookFormats).describe("The receiver's format; absent for swarmd's own.").optional(),
+      alerts: optionalList(`Of ${alertKinds.map((kind) => `\`${kind}\``).join(', ')}; absent for all.`),
       stacks: optionalList('Patterns of the stacks whose alerts it gets; absent for all services.'),
       once,
     },

@@ -12,6 +12,7 @@ import {
   RETRY_MAX_MS,
   WebhookSender,
 } from '../../../../src/manager/controllers/webhooks/sender.ts';
+import { featureTable, proposalRefusal } from '../../../../src/manager/state/feature-levels.ts';
 import type { ApiParams } from '../../../../src/model/api.ts';
 import type { Alert, HistoryEvent } from '../../../../src/model/history/event.ts';
 import { WEBHOOKS_MAX } from '../../../../src/model/history/webhook.ts';
@@ -33,8 +34,8 @@ const until = <T>(what: string, probe: () => T | undefined | false): Promise<T> 
   waitFor(what, probe, { everyMs: 1 });
 
 /** A leader, and the backlog of a follower that `elect` makes the next one. */
-function setUp(t: TestContext) {
-  const cluster = new StackCluster(4);
+function setUp(t: TestContext, level = 4) {
+  const cluster = new StackCluster(level);
   const { log, store } = cluster;
   const manual = new ManualClock(log.nowMs);
   /** The delays of the pending timers. */
@@ -285,6 +286,80 @@ describe('webhook delivery', () => {
     pass(GATHER_MS);
     await until('the last timer', () => timers.size === 0);
     assert.equal(got.length, 1);
+  });
+});
+
+describe('webhook formats', () => {
+  const name = '```<!all> @all [a](b)';
+  const text = `Node lost: ${name} has trouble`;
+  const card = {
+    body: [{ type: 'RichTextBlock', inlines: [{ type: 'TextRun', text }] }],
+    type: 'AdaptiveCard',
+    version: '1.2',
+    $schema: 'http://adaptivecards.io/schemas/adaptive-card.json',
+  };
+  for (const [format, body] of Object.entries({
+    slack: {
+      text: 'Node lost: ```&lt;!all&gt; @\u200ball [a](b) has trouble',
+      mrkdwn: false,
+      unfurl_links: false,
+      unfurl_media: false,
+    },
+    mattermost: { text: "```\nNode lost: '''‹!all> @all [a](b) has trouble\n```" },
+    discord: {
+      content: "```\nNode lost: '''<!all> @all [a](b) has trouble\n```",
+      allowed_mentions: { parse: [] },
+    },
+    teams: {
+      type: 'message',
+      attachments: [
+        { contentType: 'application/vnd.microsoft.card.adaptive', contentUrl: null, content: card },
+      ],
+    },
+    ntfy: text,
+  }))
+    it(`${format} gets alerts and tests in its own, with users' text as text`, async (t) => {
+      const { cluster, webhook, raise, pass, drained } = setUp(t, 8);
+      const { got, secret } = await webhook('ops', { format });
+      raise(anAlert('node-lost', name));
+      pass(GATHER_MS);
+      await drained();
+      assert.deepEqual(got[0].body, body);
+      assert.ok(await isSigned(got[0], secret));
+      await cluster.call('webhook.test', { name: 'ops' });
+      assert.equal(got[1].raw, got[0].raw.replace(/Node lost.*trouble/, 'Test of the swarmd webhook ops'));
+      assert.equal((await cluster.call('webhook.list', {}))[0].format, format);
+    });
+
+  it("a storm of long alerts fits the receiver's limit, and names each", async (t) => {
+    const { webhook, raise, pass, drained } = setUp(t, 8);
+    const [discord, ntfy] = [
+      await webhook('a', { format: 'discord' }),
+      await webhook('b', { format: 'ntfy' }),
+    ];
+    raise(
+      ...Array.from({ length: 30 }, (_, i) =>
+        anAlert('node-lost', `n${i}${(i % 2 ? '🔥' : '\n').repeat(400)}`),
+      ),
+    );
+    pass(GATHER_MS);
+    await Promise.all([drained('a'), drained('b')]);
+    for (const [sent, bytesMax] of [
+      [discord.got[0].body.content, 2_000],
+      [ntfy.got[0].raw, 4_096],
+    ]) {
+      assert.ok(Buffer.byteLength(sent) <= bytesMax);
+      assert.match(sent, /30 nodes lost:\n(?:n\d.*…\n){9}n9🔥+…\nand 20 more/u);
+    }
+  });
+
+  it('is refused while a manager would ignore it', async (t) => {
+    const { cluster, webhook } = setUp(t, 7);
+    const refusal = () => proposalRefusal(cluster.store, cluster.log.batches.at(-1), featureTable);
+    await webhook('plain');
+    assert.equal(refusal(), null);
+    await webhook('chat', { format: 'teams' });
+    assert.match(refusal().message, /format needs feature level 8/);
   });
 });
 
