@@ -13,10 +13,10 @@ export class TestRepository {
   readonly path: string;
 
   /** Creates an empty repository whose branch is `main`. */
-  constructor(path: string) {
+  constructor(path: string, ...flags: string[]) {
     this.path = path;
     mkdirSync(path, { recursive: true });
-    this.git('init', '--quiet', '--initial-branch=main');
+    this.git('init', '--quiet', '--initial-branch=main', ...flags);
   }
 
   git(...args: string[]): string {

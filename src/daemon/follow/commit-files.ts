@@ -1,7 +1,7 @@
 /** Reads the files of a commit from git's objects. No path and no symbolic link leads to a file of the host. */
 import { spawnSync } from 'node:child_process';
 import { normalize } from 'node:path/posix';
-import { systemErrorCode } from '../../base/errors.ts';
+import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { ReadFile, ReadMode } from '../../stacks/compose/load-context.ts';
 
@@ -20,6 +20,7 @@ export function isVirtualPath(path: string): boolean {
 export const FILE_BYTES_MAX = 4 * 2 ** 20;
 /** Room for the line that precedes an object. */
 const HEADER_BYTES = 128;
+const LFS_POINTER = /^version https:\/\/git-lfs\.github\.com\/spec\/v1\r?\n(?:oid |ext-)/;
 
 /** A reader of `commit` in the repository that `GIT_DIR` names. It reads each file once. */
 export function commitReader(commit: string): ReadFile {
@@ -31,15 +32,7 @@ export function commitReader(commit: string): ReadFile {
 export function commitModes(commit: string): ReadMode {
   return (absolute) => {
     const path = normalize(absolute).slice(ROOT.length + 1);
-    const { stdout } = spawnSync('git', [
-      '--literal-pathspecs',
-      'ls-tree',
-      '--full-tree',
-      commit,
-      '--',
-      path,
-    ]);
-    const [, mode] = /^100([0-7]{3}) /.exec(String(stdout)) ?? [];
+    const [, mode] = /^100([0-7]{3}) /.exec(treeEntries(commit, [path]).join()) ?? [];
     return mode === undefined ? undefined : Number.parseInt(mode, 8);
   };
 }
@@ -58,9 +51,43 @@ function readBlob(commit: string, absolute: string): Result<Uint8Array> {
   if (status !== 0) return refuse(`git cannot read ${path}`);
   const start = stdout.indexOf('\n') + 1;
   const header = stdout.toString('utf8', 0, start - 1);
-  if (/^[0-9a-f]+ blob \d+$/.test(header)) return ok(stdout.subarray(start, -1));
+  if (/^[0-9a-f]+ blob \d+$/.test(header)) return ok(requireContent(path, stdout.subarray(start, -1)));
   if (/^[0-9a-f]+ tree \d+$/.test(header)) return refuse(`${path} is a directory, not a file`);
   if (header.startsWith('symlink '))
     return refuse(`${path} is a symbolic link that leads out of the repository`);
+  const submodule = submoduleOf(commit, path);
+  if (submodule !== undefined)
+    return refuse(`${path} is in the submodule ${submodule}, which is not fetched`);
   return refuse(`no such file: ${path}`);
+}
+
+/** Throws, because a refusal would pass for the absence of an optional file. */
+function requireContent(path: string, blob: Buffer): Buffer {
+  if (!LFS_POINTER.test(blob.toString('latin1', 0, 64))) return blob;
+  throw new SwarmdError(
+    'COMPOSE',
+    `${path} is kept in Git LFS, which is not fetched; commit it as a regular file`,
+  );
+}
+
+function submoduleOf(commit: string, path: string): string | undefined {
+  const parts = path.split('/');
+  const parents = parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'));
+  if (parents.length === 0) return undefined;
+  const entry = treeEntries(commit, parents).find((one) => one.startsWith('160000 '));
+  return entry?.slice(entry.indexOf('\t') + 1);
+}
+
+/** Each as `MODE TYPE ID`, a tab and its path. */
+function treeEntries(commit: string, paths: readonly string[]): string[] {
+  const { stdout } = spawnSync('git', [
+    '--literal-pathspecs',
+    'ls-tree',
+    '-z',
+    '--full-tree',
+    commit,
+    '--',
+    ...paths,
+  ]);
+  return String(stdout).split('\0');
 }

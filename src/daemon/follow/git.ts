@@ -5,10 +5,10 @@
  * - git reads no configuration of the host, speaks only the URL's protocol and never prompts.
  * - Credentials reach git through its environment or a private file, and are removed from its messages.
  */
-import { readdir, stat, writeFile } from 'node:fs/promises';
+import { readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalidArgument, SwarmdError } from '../../base/errors.ts';
-import { type GitCredentials, type GitUrl, parseGitUrl } from '../../model/follow/git-names.ts';
+import { type GitCredentials, type GitUrl, parseGitUrl, TOKEN_USER } from '../../model/follow/git-names.ts';
 import { type Commit, refOf, refText, type SourceSpec } from '../../model/follow/source.ts';
 import { NOT_INSTALLED, type ProcessResult, runLimited } from './limited-process.ts';
 
@@ -53,6 +53,7 @@ const OUTPUT_BYTES_MAX = 2 ** 20;
 const SUBJECT_LENGTH_MAX = 200;
 const MESSAGE_LENGTH_MAX = 600;
 const FETCHED = 'refs/fetched';
+const INIT = ['init', '--quiet', '--bare', '--template='];
 
 /** The shell's printf is built in, so the password is on no command line. */
 const CREDENTIAL_HELPER = String.raw`!f() { test "$1" != get || printf 'username=%s\npassword=%s\n' "$SWARMD_GIT_USERNAME" "$SWARMD_GIT_PASSWORD"; }; f`;
@@ -126,16 +127,11 @@ export class Git {
 
   /** Fetches the latest commit, and enough history to tell whether it descends from `ancestor`. */
   async fetch(ancestor: string | null): Promise<{ readonly commit: Commit; readonly descends: boolean }> {
-    const { spec } = this.#remote;
     await this.#writeKey();
-    await this.#output(['init', '--quiet', '--bare', '--template=']);
+    await this.#output(INIT);
     let descends = false;
     for (const depth of ancestor === null ? [1] : ANCESTOR_DEPTHS) {
-      const options = ['--quiet', '--no-tags', '--no-recurse-submodules', `--depth=${depth}`];
-      await this.#output(
-        ['fetch', ...options, '--', spec.url, `+${refOf(spec)}:${FETCHED}`],
-        this.#limits.fetchMs,
-      );
+      await this.#download(depth);
       descends =
         ancestor === null || (await this.#run(['merge-base', '--is-ancestor', ancestor, FETCHED])).code === 0;
       if (descends || (await this.#output(['rev-parse', '--is-shallow-repository'])).trim() !== 'true') break;
@@ -169,6 +165,19 @@ export class Git {
     return this.#output(['cat-file', 'blob', id]);
   }
 
+  async #download(depth: number): Promise<void> {
+    const { spec } = this.#remote;
+    const { fetchMs } = this.#limits;
+    const options = ['--quiet', '--no-tags', '--no-recurse-submodules', `--depth=${depth}`];
+    const args = ['fetch', ...options, '--', spec.url, `+${refOf(spec)}:${FETCHED}`];
+    const result = await this.#run(args, fetchMs);
+    if (result.code === 0) return;
+    if (!result.stderr.includes('mismatched algorithms')) return await this.#fail(result, args, fetchMs);
+    await rm(join(this.#directory, 'repository'), { recursive: true });
+    await this.#output([...INIT, '--object-format=sha256']);
+    await this.#output(args, fetchMs);
+  }
+
   async #writeKey(): Promise<void> {
     const { credentials } = this.#remote;
     if (credentials?.kind !== 'key') return;
@@ -178,7 +187,10 @@ export class Git {
 
   async #output(args: readonly string[], timeoutMs = this.#limits.queryMs): Promise<string> {
     const result = await this.#run(args, timeoutMs);
-    if (result.code === 0) return result.stdout;
+    return result.code === 0 ? result.stdout : await this.#fail(result, args, timeoutMs);
+  }
+
+  async #fail(result: ProcessResult, args: readonly string[], timeoutMs: number): Promise<never> {
     const { url } = this.#remote.spec;
     if (result.code === NOT_INSTALLED) throw new SwarmdError('UNAVAILABLE', this.#advice.notInstalled);
     if (result.exceeded === 'time')
@@ -206,6 +218,15 @@ export class Git {
     const { credentials } = this.#remote;
     if (/could not read (?:Username|Password)/.test(stderr))
       return `the server asks for credentials; ${this.#advice.noCredentials}`;
+    // Marking it as safe would let its owner's configuration run commands as this user.
+    if (this.#url.protocol === 'file' && stderr.includes('safe.directory'))
+      return 'it belongs to another user; read it as that user, with ssh://USER@HOST/PATH';
+    if (
+      credentials?.kind === 'password' &&
+      credentials.username === TOKEN_USER &&
+      stderr.includes('Authentication failed')
+    )
+      return 'the server rejects the token; if it needs a user name too, as Bitbucket does, give USER:TOKEN';
     // The server's own text is omitted: it may repeat the request, with the password in any encoding.
     const lines = stderr
       .split(/[\r\n]+/)

@@ -49,8 +49,8 @@ export type GitCredentials =
   | { readonly kind: 'password'; readonly username: string; readonly password: string }
   | { readonly kind: 'key'; readonly privateKey: string; readonly knownHosts: string };
 
-/** The user name that goes with a bare token. Servers that take tokens as passwords accept any. */
-const TOKEN_USER = 'x-access-token';
+/** The user name that goes with a bare token. Most servers accept any. */
+export const TOKEN_USER = 'x-access-token';
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----\n[^]*?\n-----END [A-Z ]*PRIVATE KEY-----/;
 
 /** Parses a secret: `TOKEN` or `USER:PASSWORD` for HTTP, and a private key with lines of `known_hosts` for ssh. */

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,6 +18,7 @@ import {
   repositoryLimits,
 } from '../../../src/daemon/follow/repositories.ts';
 import type { Remote } from '../../../src/manager/calls/repositories.ts';
+import { parseGitCredentials } from '../../../src/model/follow/git-names.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
 import { TestRepository } from '../../support/git-repository.ts';
@@ -110,6 +111,50 @@ test('no path and no link leads to a file of the host', async () => {
     'compose.yaml:10: configs.c4.file: large is larger than 4 MiB',
     'compose.yaml:11: configs.c5.file: no such file: missing',
   ]);
+});
+
+test('a file in Git LFS or in a submodule is refused by that name', async () => {
+  const repository = newRepository();
+  new TestRepository(join(repository.path, 'vendor/lib')).commit('First', { 'etc/a': 'text' });
+  const pointer = `version https://git-lfs.github.com/spec/v1\noid sha256:${'0'.repeat(64)}\nsize 1\n`;
+  for (const [use, problem] of [
+    ['configs: [a]\nconfigs: {a: {file: pointer}}', /pointer is kept in Git LFS/],
+    ['env_file: [{path: pointer, required: false}]', /pointer is kept in Git LFS/],
+    ['configs: [a]\nconfigs: {a: {file: vendor/lib/etc/a}}', /is in the submodule vendor\/lib,/],
+  ]) {
+    repository.commit('Use', { 'compose.yaml': `${WEB}    ${use}\n`, pointer });
+    assert.match(
+      problemOf(await (await open()).load(remote(repository.path), 'shop', null, signal)),
+      problem,
+    );
+  }
+});
+
+test('a repository with SHA-256 ids is followed', async (t) => {
+  const repository = new TestRepository(join(root, 'sha256'), '--object-format=sha256');
+  const first = repository.commit('First', { 'compose.yaml': WEB });
+  const id = repository.commit('Second');
+  const server = await repository.serve(null);
+  t.after(() => server.close());
+  for (const url of [repository.path, server.url])
+    assert.partialDeepStrictEqual(await (await open()).load(remote(url), 'shop', first, signal), {
+      value: { commit: { id } },
+    });
+});
+
+test('a rejected token is answered with the way to give a user name', async (t) => {
+  const server = await newRepository().serve('ann:token');
+  t.after(() => server.close());
+  const source = remote(server.url, {}, parseGitCredentials('http', 'token').value);
+  assert.match(problemOf(await (await open()).head(source, signal)), /give USER:TOKEN$/);
+});
+
+test("another user's repository is refused with advice that works", {
+  skip: process.getuid() !== 0 && 'needs root',
+}, async () => {
+  const { path } = newRepository();
+  for (const one of [path, join(path, '.git')]) chownSync(one, 1000, 1000);
+  assert.match(problemOf(await (await open()).head(remote(path), signal)), /belongs to another user; .*ssh:/);
 });
 
 test('an ancestor is found behind many commits, and an annotated tag is its commit', async () => {
