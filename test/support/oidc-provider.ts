@@ -37,6 +37,8 @@ export class TestProvider {
   acceptsReplays = false;
   /** Serves requests in its place. */
   fault: ((request: IncomingMessage, response: ServerResponse) => void) | null = null;
+  /** May change each response. */
+  habit: ((context) => void) | null = null;
   requests = 0;
   #server;
   #lastTokens: object | null = null;
@@ -73,6 +75,7 @@ export class TestProvider {
     provider.use(async (context, next) => {
       await next();
       if (context.path === '/token') self.#alter(context);
+      self.habit?.(context);
     });
     const serve = provider.callback();
     server.on('request', (request, response) => {

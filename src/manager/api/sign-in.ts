@@ -149,11 +149,19 @@ async function admit(
   return { status: 'signed-in', token, name, ...authority, expiresAt };
 }
 
-function noRole({ name, groups, unverified }: Person, { groupsClaim }: OidcProvider): SwarmdError {
+function noRole(
+  { name, groups, unverified, hasGroupsElsewhere }: Person,
+  { groupsClaim }: OidcProvider,
+): SwarmdError {
   if (unverified.length > 0)
     return new SwarmdError(
       'PERMISSION_DENIED',
       `${name} has no role in this cluster: the provider has not verified their e-mail address; verify it there, or have the provider send the claim "email_verified" or "xms_edov"`,
+    );
+  if (groups === null && hasGroupsElsewhere)
+    return new SwarmdError(
+      'PERMISSION_DENIED',
+      `${name} has no role in this cluster: the provider sent a link in place of their groups, as Entra ID does above 200; have it send only the groups that are assigned to this application`,
     );
   const why =
     groups === null

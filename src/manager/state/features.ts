@@ -87,6 +87,12 @@ export const features: readonly Feature[] = [
       'object' in action && action.table === 'webhook' && action.object.format !== undefined,
   },
   {
+    name: 'a list of scopes for sign-in',
+    level: LEVEL_0_3,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'provider' && action.object.scopes !== undefined,
+  },
+  {
     name: 'the cause of an eviction',
     level: LEVEL_0_3,
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.eviction !== undefined,

@@ -31,6 +31,8 @@ export interface OidcSettings {
   /** The claim that lists a person's groups: its name, or a path such as `realm_access.roles`. */
   readonly groupsClaim: string;
   readonly groups: readonly GroupMapping[];
+  /** Asked for besides `openid`. Absent or empty: the usual ones, as far as the provider lists them. */
+  readonly scopes?: readonly string[];
 }
 
 /** The cluster's identity provider: at most one object. */

@@ -38,7 +38,7 @@ export const accessContracts = {
   }),
 
   ...about('oidc', {
-    /** An absent secret or CA is kept if the issuer and the client stay the same. */
+    /** An absent secret, CA or list of scopes is kept if the issuer and the client stay the same. */
     'oidc.set': onLeader<
       Pick<OidcSettings, 'issuer' | 'clientId' | 'groups'> & Partial<OidcSettings>,
       OidcView & { readonly endedSignIns: number }

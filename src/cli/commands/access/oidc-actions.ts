@@ -40,11 +40,13 @@ export async function setProvider(cli: CliEnv, command: SwarmdCommand): Promise<
     path === '-'
       ? Buffer.from(await cli.readStdin()).toString()
       : readFlagFile(cli, 'client-secret-file', path);
+  const scopes = flags.list('scope');
   const params = {
     issuer,
     clientId,
     groups,
     groupsClaim: flags.text('groups-claim') ?? 'groups',
+    ...(scopes.length > 0 && { scopes: scopes.join(' ').match(/[^\s,]+/g) ?? [] }),
     ...(secretFile === undefined ? {} : { clientSecret: (await readSecret(secretFile)).trim() }),
     ...(caFile === undefined ? {} : { caPem: readFlagFile(cli, 'ca-file', caFile) }),
   };
@@ -72,6 +74,7 @@ function printProvider(cli: CliEnv, provider: OidcView, { apiAddress, advertiseA
     `Client ID:     ${provider.clientId} (${provider.hasClientSecret ? 'with a' : 'no'} secret)`,
   );
   printLine(cli, `Groups claim:  ${provider.groupsClaim}`);
+  if (provider.scopes?.length) printLine(cli, `Scopes:        ${provider.scopes.join(' ')}`);
   printLine(cli, `Sign-ins:      ${provider.signIns}\n`);
   const rows = provider.groups.map(({ group, role, stacks }) => [group, role, stacks.join(',') || 'all']);
   cli.terminal.stdout.write(formatTable(['GROUP', 'ROLE', 'STACKS'], rows));

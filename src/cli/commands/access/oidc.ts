@@ -32,6 +32,7 @@ function registerOidc(program: SwarmdCommand, run: Run): void {
     .value('--client-secret-file <file>', 'file with the client secret; - for standard input')
     .value('--ca-file <file>', "certificates that verify the provider (default: the system's)")
     .value('--groups-claim <claim>', 'claim that lists the groups (default: groups)')
+    .list('--scope <scope>', 'ask for this scope, in place of profile, email and groups; "" restores those')
     .list('--group <group=role[:patterns]>', "a group's role, and its stack patterns separated by commas");
   withConnectionFlags(set).run(run, async (_args, self) => (await actions()).setProvider(run.cli, self));
   const show = oidc

@@ -11,6 +11,8 @@ export interface Person {
   readonly groups: readonly string[] | null;
   /** The values of the claim that are omitted from `groups`, because they are unverified addresses. */
   readonly unverified: readonly string[];
+  /** The provider sent a link in place of the claim. @see OpenID Connect Core §5.6.2 */
+  readonly hasGroupsElsewhere?: true;
 }
 
 const EMAIL = /^[\w.+'-]{1,64}@[\w.-]{1,63}$/;
@@ -28,6 +30,9 @@ export function personOf(subject: string, sources: readonly Claims[], groupsClai
     name: nameOf(subject, sources),
     groups: values?.filter(counts) ?? null,
     unverified: values?.filter((value) => !counts(value)) ?? [],
+    ...(sources.some(({ _claim_names: names }) => isObject(names) && groupsClaim in names) && {
+      hasGroupsElsewhere: true,
+    }),
   };
 }
 
@@ -37,6 +42,11 @@ export function isComplete(claims: Claims, groupsClaim: string): boolean {
   const values = groupsOf(claims, groupsClaim);
   if (values === null || typeof email !== 'string') return false;
   return !values.some((value) => isSameAddress(value, email)) || verdictOn(email, [claims]) !== null;
+}
+
+/** Whether the claims have the groups, and no address among them that another source could deny. */
+export function isSufficient(claims: Claims, groupsClaim: string): boolean {
+  return groupsOf(claims, groupsClaim)?.every((value) => !value.includes('@')) ?? false;
 }
 
 function isSameAddress(address: string, other: unknown): boolean {
@@ -69,5 +79,10 @@ function groupsOf(claims: Claims, name: string): string[] | null {
   const path = Object.hasOwn(claims, name) ? [name] : name.split('.');
   const value = path.reduce<unknown>((at, key) => (isObject(at) ? at[key] : undefined), claims);
   if (typeof value === 'string') return [value];
-  return Array.isArray(value) ? value.filter((one) => typeof one === 'string') : null;
+  if (Array.isArray(value)) return value.filter((one) => typeof one === 'string');
+  // Zitadel maps each role to the organizations that grant it. `{"admin": false}` must give nothing.
+  const isGranted = (by: unknown): boolean =>
+    isObject(by) && Object.values(by).some((one) => typeof one === 'string');
+  const roles = isObject(value) ? Object.keys(value).filter((key) => isGranted(value[key])) : [];
+  return roles.length > 0 ? roles : null;
 }

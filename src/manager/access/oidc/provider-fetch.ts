@@ -9,18 +9,17 @@ import { failureText, send } from '../../../outgoing/request.ts';
 export const PROVIDER_RESPONSE_BYTES_MAX = 1024 * 1024;
 export const PROVIDER_TIMEOUT_MS = 5_000;
 
-interface ProviderRequest {
+export interface ProviderRequest {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   /** A form, if anything. */
   readonly body?: unknown;
 }
 
+export type ProviderFetch = (url: string, request: ProviderRequest) => Promise<Response>;
+
 /** Rejects with TIMEOUT or FAILED_PRECONDITION. UNAVAILABLE would be taken for a lost leader, and retried. */
-export function providerFetch(
-  caPem: string,
-  timeoutMs: number,
-): (url: string, request: ProviderRequest) => Promise<Response> {
+export function providerFetch(caPem: string, timeoutMs: number): ProviderFetch {
   return async (url, { method, headers, body }) => {
     const { origin } = new URL(url);
     const signal = AbortSignal.timeout(timeoutMs);

@@ -53,7 +53,7 @@ function countLive(signIns: readonly Identity[], nowMs: number): number {
 }
 
 export function inspectProvider(context: ApiContext): OidcView {
-  const { issuer, clientId, clientSecret, caPem, groupsClaim, groups } = theProvider(context.view);
+  const { issuer, clientId, clientSecret, caPem, groupsClaim, groups, scopes } = theProvider(context.view);
   const signIns = countLive(signInsOf(context.view), context.nowMs());
   return {
     issuer,
@@ -62,6 +62,7 @@ export function inspectProvider(context: ApiContext): OidcView {
     caPem,
     groupsClaim,
     groups,
+    ...(scopes && { scopes }),
     signIns,
     rootDigest: rootDigest(theCluster(context.view).rootCertificatePem),
   };
@@ -75,7 +76,9 @@ export async function setProvider(
   const { view } = context;
   const known = view.get('provider', PROVIDER_ID);
   const isSameClient = known?.issuer === params.issuer && known.clientId === params.clientId;
-  const kept = isSameClient ? { clientSecret: known.clientSecret, caPem: known.caPem } : {};
+  const kept = isSameClient
+    ? { clientSecret: known.clientSecret, caPem: known.caPem, ...(known.scopes && { scopes: known.scopes }) }
+    : {};
   const settings = checkedSettings({ ...kept, ...params });
   // An admin must be able to take a role away while the provider is down.
   if (!isSameClient || known.caPem !== settings.caPem)

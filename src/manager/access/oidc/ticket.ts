@@ -14,7 +14,7 @@ export type Attempt =
       readonly nonce: string;
       readonly verifier: string;
     }
-  | { readonly flow: 'device'; readonly deviceCode: string };
+  | { readonly flow: 'device'; readonly deviceCode: string; readonly verifier?: string };
 
 export interface Ticket {
   /** The idempotency key of the sign-in's log entry, which makes a ticket good for one token. */

@@ -76,7 +76,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   chunk: null,
   source: { ...namedByStack, compared: ['spec', 'registryAuth'], shown: ['spec'] },
   identity: { name: ({ name }) => name, compared: identityTerms, shown: identityTerms, reader: 'admin' },
-  provider: { shown: ['issuer', 'clientId', 'groupsClaim', 'groups'], reader: 'admin' },
+  provider: { shown: ['issuer', 'clientId', 'groupsClaim', 'groups', 'scopes'], reader: 'admin' },
   grant: { stack: ({ id }) => id, shown: ['allows'], reader: 'admin' },
   quota: { shown: ['limits'], reader: 'admin' },
   joinToken: { shown: ['role', 'usesMax', 'labels', 'expiresAt', 'uses'], reader: 'admin' },

@@ -19,6 +19,10 @@ export const oidcShapes = {
       clientId: string("The cluster's client ID at the provider."),
       clientSecret: string('Empty for none. If absent, that of the same client is kept.').optional(),
       caPem: string("The provider's CA; empty for the system's. If absent, it is kept likewise.").optional(),
+      scopes: z
+        .array(z.unknown())
+        .describe('The scopes to ask for; empty for the usual ones. If absent, they are kept likewise.')
+        .optional(),
       groupsClaim: string('The claim with the groups; `groups` if absent.').optional(),
       groups: z.array(z.unknown()).describe('Objects with `group`, `role` and `stacks`.'),
     },
@@ -51,6 +55,7 @@ const settingsSchema = object<OidcSettings>({
   clientId: short,
   clientSecret: text.max(TEXT_MAX).default(''),
   caPem: text.max(CA_LENGTH_MAX).default(''),
+  scopes: list(short).exactOptional(),
   groupsClaim: short.default('groups'),
   groups: list(object<GroupMapping>({ group: short, role: z.enum(roles), stacks: list(text).default([]) })),
 });
@@ -59,7 +64,7 @@ const settingsSchema = object<OidcSettings>({
 export function parseOidcSettings(value: unknown): Parsed<OidcSettings> {
   const settings = parse(settingsSchema, value);
   if (!settings.ok) return settings;
-  const { issuer, groups } = settings.value;
+  const { issuer, groups, scopes = [] } = settings.value;
   const problems: Problems = [];
   if (!isSafeUrl(issuer) || /[?#]/.test(issuer))
     problems.push('issuer: must be an https URL without user or query; http is allowed only on loopback');
@@ -68,5 +73,7 @@ export function parseOidcSettings(value: unknown): Parsed<OidcSettings> {
     problems.push('issuer: give the URL without /.well-known/...');
   if (groups.length === 0 || groups.length > GROUP_MAPPINGS_MAX)
     problems.push(`groups: give 1 to ${GROUP_MAPPINGS_MAX} groups with their roles`);
+  if (scopes.join(' ').length > TEXT_MAX || scopes.some((scope) => /[^!-~]/.test(scope)))
+    problems.push(`scopes: must be ASCII without spaces, and at most ${TEXT_MAX} characters in all`);
   return resultOf(settings.value, problems);
 }

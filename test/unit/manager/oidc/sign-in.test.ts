@@ -1,10 +1,12 @@
 /** Sign-in against the real `oidc-provider`, with the manager's methods on a log in memory. */
 import assert from 'node:assert/strict';
+import { hash } from 'node:crypto';
 import { after, beforeEach, describe, it } from 'node:test';
 import { identify } from '../../../../src/manager/access/identity-records.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { RelyingParty } from '../../../../src/manager/access/oidc/relying-party.ts';
 import { PROVIDER_CALLS_MAX } from '../../../../src/manager/api/sign-in.ts';
+import { featureTable, proposalRefusal } from '../../../../src/manager/state/feature-levels.ts';
 import { LOCAL_ADMIN, anonymousCaller } from '../../../../src/model/access/caller.ts';
 import {
   SIGN_IN_ATTEMPT_MS,
@@ -86,7 +88,13 @@ async function start(): Promise<void> {
   log.apply([{ kind: 'create', table: 'cluster', object }]);
   context = apiContext(log);
   for (const one of [provider, second])
-    Object.assign(one, { forged: null, signsWithUnknownKey: false, acceptsReplays: false, fault: null });
+    Object.assign(one, {
+      forged: null,
+      signsWithUnknownKey: false,
+      acceptsReplays: false,
+      fault: null,
+      habit: null,
+    });
   await set();
 }
 beforeEach(start);
@@ -323,6 +331,99 @@ describe('the settings', () => {
     );
     await set({ issuer: secure.issuer, caPem: authority.certificatePem });
     assert.ok((await begin(null)).url.startsWith(secure.issuer));
+  });
+});
+
+describe('the habits of providers', () => {
+  const refuse = (context, status: number, error: string) =>
+    Object.assign(context, { status, body: { error } });
+  async function signInByDevice(): Promise<string> {
+    provider.subject = '2';
+    const { ticket, url } = await begin(null);
+    await provider.browse(url);
+    return (await finish({ ticket })).name;
+  }
+
+  it('the page of the device flow may be named verification_url', async () => {
+    provider.habit = ({ path, body }) => {
+      if (path !== '/device/auth') return;
+      Object.assign(body, {
+        verification_url: body.verification_uri_complete,
+        verification_uri: undefined,
+        verification_uri_complete: undefined,
+      });
+    };
+    assert.equal(await signInByDevice(), 'bob@example.com');
+  });
+
+  it('the device flow has PKCE where it is demanded', async () => {
+    const sent = {};
+    provider.habit = (context) => {
+      Object.assign(sent, context.oidc?.body);
+      if (context.path === '/device/auth' && !sent.code_challenge) refuse(context, 400, 'invalid_request');
+    };
+    assert.equal(await signInByDevice(), 'bob@example.com');
+    assert.equal(hash('sha256', sent.code_verifier, 'base64url'), sent.code_challenge);
+  });
+
+  it('the secret moves to the header after one refusal', async () => {
+    let refusals = 0;
+    provider.habit = (context) => {
+      if (context.oidc?.body?.client_secret === undefined) return;
+      refusals += 1;
+      refuse(context, 401, 'invalid_client');
+    };
+    assert.deepEqual(
+      [await signInByDevice(), (await signIn('1')).role, refusals],
+      ['bob@example.com', 'deployer', 1],
+    );
+  });
+
+  it('listed scopes replace the usual ones until they are cleared', async () => {
+    const asked = async () => new URL((await begin()).url).searchParams.get('scope');
+    await set({ scopes: ['email', 'openid'] });
+    assert.match(
+      proposalRefusal(log.store, log.batches.at(-1), featureTable).message,
+      /needs feature level 8/,
+    );
+    assert.deepEqual((await set()).scopes, ['email', 'openid']);
+    assert.equal(await asked(), 'openid email');
+    await assert.rejects(set({ scopes: ['a\nb'] }), /scopes: must be/);
+    await set({ scopes: [] });
+    assert.equal(await asked(), 'openid profile email groups');
+    provider.habit = (context) => refuse(context, 400, 'invalid_scope');
+    await assert.rejects(begin(null), /oidc set --scope/);
+  });
+
+  it('a refused userinfo is passed over only if the ID token decides the role', async () => {
+    provider.habit = (context) => {
+      if (context.path === '/me')
+        refuse(context, 401, 'invalid_token').set('www-authenticate', 'Bearer error="invalid_token"');
+    };
+    provider.forged = { groups: ['all'] };
+    assert.equal((await signIn('2')).role, 'viewer');
+    for (provider.forged of [{}, { groups: ['ann@example.com'] }])
+      await assert.rejects(signIn('2'), refused(/refuses to return the userinfo/));
+  });
+
+  it('roles may be an object, in which only granted ones count', async () => {
+    provider.forged = { groups: { all: { 1: 'example.com' }, shop: false, blog: {} } };
+    assert.equal((await signIn('5')).role, 'viewer');
+  });
+
+  it('what cannot work is refused with its remedy', async () => {
+    provider.forged = { _claim_names: { groups: 'src1' } };
+    await assert.rejects(signIn('5'), /a link in place of their groups/);
+    for (const listed of [['RS256'], ['HS256']]) {
+      provider.habit = ({ body }) => {
+        if (body?.issuer) body.id_token_signing_alg_values_supported = listed;
+        if (body?.id_token) body.id_token = body.id_token.replace(/^[^.]*/, btoa('{"alg":"HS256"}'));
+      };
+      await set();
+      await assert.rejects(signIn('1'), refused(/give it a signing key/));
+    }
+    second.habit = ({ body }) => (body.issuer += '/app/');
+    await assert.rejects(set({ issuer: second.issuer }), /name for itself, http:\S+\/app\/$/);
   });
 });
 
