@@ -1,11 +1,21 @@
 /** A GET that follows redirects, and the decoding of its body. */
 import type { IncomingMessage } from 'node:http';
-import { PassThrough, pipeline, type Readable, type Transform } from 'node:stream';
+import { pipeline, type Readable } from 'node:stream';
 import { isHttp, proxyNote } from './proxy.ts';
 import { failureText, send } from './request.ts';
 
 const REDIRECTS_MAX = 20;
 const REDIRECTS = [301, 302, 303, 307, 308];
+const CODINGS_MAX = 5;
+const DECODERS = new Map(
+  Object.entries({
+    gzip: 'createUnzip',
+    'x-gzip': 'createUnzip',
+    deflate: 'createUnzip',
+    br: 'createBrotliDecompress',
+    zstd: 'createZstdDecompress',
+  } as const),
+);
 
 /** A response with neither content nor a redirect. */
 export class StatusError extends Error {
@@ -43,19 +53,18 @@ export async function openDownload(
 
 function get(url: URL, signal: AbortSignal): Promise<IncomingMessage> {
   return send(url, { signal, headers: { accept: '*/*' } }).catch((cause: unknown) => {
-    throw new Error(failureText(signal.aborted ? signal.reason : cause) + proxyNote(url), { cause });
+    throw new Error(failureText(cause) + proxyNote(url), { cause });
   });
 }
 
 /** No content coding is asked for, but object stores send a file as it was uploaded. An unknown one is left as it is. */
 export function decoded(body: Readable, contentEncoding = ''): Readable {
-  // The error of either stream reaches the reader.
-  return pipeline(body, decoderOf(contentEncoding.toLowerCase()), () => {});
-}
-
-function decoderOf(coding: string): Transform {
   const zlib = process.getBuiltinModule('node:zlib');
-  if (['gzip', 'x-gzip', 'deflate'].includes(coding)) return zlib.createUnzip();
-  if (coding === 'br') return zlib.createBrotliDecompress();
-  return coding === 'zstd' ? zlib.createZstdDecompress() : new PassThrough();
+  const decoders = contentEncoding
+    .toLowerCase()
+    .split(',')
+    .map((coding) => DECODERS.get(coding.trim()));
+  if (decoders.length > CODINGS_MAX || !decoders.every((name) => name !== undefined)) return body;
+  // The error of any stream reaches the reader.
+  return decoders.reduceRight<Readable>((stream, name) => pipeline(stream, zlib[name](), () => {}), body);
 }

@@ -1,21 +1,17 @@
 /** Chooses the proxy for a URL from the usual environment variables (ADR 102). */
 import { BlockList, isIP } from 'node:net';
 import { ok, refuse, type Result } from '../base/result.ts';
-
-const ALWAYS_DIRECT = ['localhost', '127.0.0.0/8', '::1'];
+import { isLoopback } from '../model/access/oidc.ts';
 
 /** Null for a direct connection. A refusal does not repeat the value, which may have a password. */
 export function proxyFor(url: URL, env: NodeJS.ProcessEnv): Result<URL | null> {
   const read = (name: string): string => (env[name] || env[name.toUpperCase()] || '').trim();
   const name = url.protocol === 'https:' ? 'https_proxy' : 'http_proxy';
   const value = read(name);
-  const exceptions = [
-    ...ALWAYS_DIRECT,
-    ...read('no_proxy')
-      .toLowerCase()
-      .split(/[\s,]+/),
-  ];
-  if (value === '' || exceptions.some((entry) => covers(entry, url))) return ok(null);
+  const exceptions = read('no_proxy')
+    .toLowerCase()
+    .split(/[\s,]+/);
+  if (value === '' || isLoopback(url) || exceptions.some((entry) => covers(entry, url))) return ok(null);
   const proxy = URL.parse(value.includes('://') ? value : `http://${value}`);
   // An unescaped `/`, `?` or `#` in a password would make its beginning the host and port.
   return proxy !== null && isHttp(proxy) && !(proxy.pathname + proxy.search + proxy.hash).includes('@')

@@ -6,6 +6,7 @@ import type { IncomingMessage, RequestOptions } from 'node:http';
 import { createConnection, isIP, type Socket } from 'node:net';
 import { unescape as percentDecoded } from 'node:querystring';
 import type { ConnectionOptions, SecureContext } from 'node:tls';
+import { onAbort } from '../base/abort.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { endpointOf, proxyFor } from './proxy.ts';
 
@@ -41,11 +42,10 @@ export async function send(url: URL, request: OutgoingRequest): Promise<Incoming
   if (url.protocol === 'https:')
     return await exchange(connect(url, caPem, await tunnel(proxy, url, signal)), options, body);
   const forProxy = { ...headers, ...login('proxy-authorization', proxy) };
-  return await exchange(
-    connect(proxy),
-    { ...options, headers: forProxy, path: url.origin + options.path },
-    body,
-  );
+  const path = url.origin + options.path;
+  const response = await exchange(connect(proxy), { ...options, headers: forProxy, path }, body);
+  if (response.statusCode === 407) throw refusal(response);
+  return response;
 }
 
 /** Why a request failed. `unknownCa` replaces Node's advice, which names a flag of its own. */
@@ -83,19 +83,33 @@ async function tunnel(proxy: URL, url: URL, signal: AbortSignal): Promise<Socket
   const path = `${url.hostname}:${endpointOf(url).port}`;
   const headers = { host: path, ...login('proxy-authorization', proxy) };
   const socket = connect(proxy);
-  const { statusCode = 0 } = await exchange(socket, { method: 'CONNECT', path, headers, signal });
-  if (statusCode >= 200 && statusCode < 300) return socket.setTimeout(0);
-  socket.destroy();
-  throw new SwarmdError('UNAVAILABLE', `the proxy answered ${statusCode}`);
+  const response = await exchange(socket, { method: 'CONNECT', path, headers, signal });
+  if (Math.floor((response.statusCode ?? 0) / 100) !== 2) throw refusal(response);
+  return socket.setTimeout(0);
 }
 
-function exchange(socket: Socket, options: RequestOptions, body?: string): Promise<IncomingMessage> {
+function refusal({ statusCode, socket }: IncomingMessage): SwarmdError {
+  socket.destroy();
+  return new SwarmdError('UNAVAILABLE', `the proxy answered ${statusCode}`);
+}
+
+function exchange(
+  socket: Socket,
+  { signal, ...options }: RequestOptions & { signal: AbortSignal },
+  body?: string,
+): Promise<IncomingMessage> {
   return new Promise<IncomingMessage>((resolve, reject) => {
     let response: IncomingMessage | undefined;
-    socket.on('error', reject).setTimeout(CONNECT_TIMEOUT_MS, () => {
-      const seconds = (socket.timeout ?? 0) / 1_000;
-      (response ?? socket).destroy(new SwarmdError('TIMEOUT', `no response within ${seconds} s`));
-    });
+    // Node would end a body without a length as if it were whole.
+    const fail = (error: Error): void => {
+      if (response?.complete === false) response.destroy(error);
+      reject(error);
+    };
+    const link = onAbort(signal, () => fail(signal.reason as Error));
+    socket.on('error', fail).on('close', () => link[Symbol.dispose]());
+    socket.setTimeout(CONNECT_TIMEOUT_MS, () =>
+      fail(new SwarmdError('TIMEOUT', `no response within ${(socket.timeout ?? 0) / 1_000} s`)),
+    );
     const request = process
       .getBuiltinModule('node:http')
       .request({ ...options, createConnection: () => socket });
@@ -103,7 +117,7 @@ function exchange(socket: Socket, options: RequestOptions, body?: string): Promi
     request
       .on('response', (message) => resolve((response = message)))
       .on('connect', resolve)
-      .on('error', reject)
+      .on('error', fail)
       // After the status 101, there is neither a response nor an error.
       .on('close', () => reject(new SwarmdError('UNAVAILABLE', 'connection closed without a response')))
       .end(body);

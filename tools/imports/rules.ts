@@ -56,7 +56,7 @@ export const importRules: readonly ImportRule[] = [
   },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
-  { files: ['outgoing/**'], mayImport: ['base/**'] },
+  { files: ['outgoing/**'], mayImport: LEAVES },
   { files: ['registry/**'], mayImport: LEAVES },
   { files: ['pki/**'], mayImport: ['base/**'] },
   { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts', 'system/open-files.ts'] },

@@ -6,13 +6,15 @@ import { createServer } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
+import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { systemClock } from '../../../src/base/clock.ts';
 import { providerFetch } from '../../../src/manager/access/oidc/provider-fetch.ts';
 import { AcmeOrders } from '../../../src/manager/controllers/certificates/acme.ts';
 import { post } from '../../../src/manager/controllers/webhooks/post.ts';
-import { openDownload } from '../../../src/outgoing/download.ts';
+import { decoded, openDownload } from '../../../src/outgoing/download.ts';
 import { proxyFor } from '../../../src/outgoing/proxy.ts';
 import { send } from '../../../src/outgoing/request.ts';
 import { issueApiCertificate } from '../../../src/pki/api-certificate.ts';
@@ -105,6 +107,41 @@ for (const scheme of ['http', 'https'])
     await assert.rejects(ask(`https://b.test:${secure}`, more), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
     await waitFor('the connections to close', () => proxy.sockets.size === 0);
   });
+
+test('a body without a length is not taken for whole after an abort or a reset', async (t) => {
+  let peer;
+  const server = createServer(({ socket }) => (peer = socket).write('HTTP/1.0 200 OK\r\n\r\npart'));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close().closeAllConnections());
+  const read = async (end): Promise<string> => {
+    const abort = new AbortController();
+    const response = await send(new URL(`http://127.0.0.1:${server.address().port}`), {
+      signal: abort.signal,
+    });
+    end(abort);
+    return await text(response);
+  };
+  assert.equal(await read(() => peer.end()), 'part');
+  await assert.rejects(
+    read((abort) => abort.abort(new Error('too late'))),
+    /too late/,
+  );
+  await assert.rejects(
+    read(() => peer.resetAndDestroy()),
+    { code: 'ECONNRESET' },
+  );
+});
+
+test("a proxy's demand for a password is not taken for the server's answer", async (t) => {
+  (await behindProxy(t)).answer = 407;
+  await assert.rejects(ask('http://a.test'), /the proxy answered 407/);
+});
+
+test('content codings are undone in reverse order, unless one is unknown', async () => {
+  const read = (body: Buffer, codings: string) => text(decoded(Readable.from([body]), codings));
+  assert.equal(await read(brotliCompressSync(gzipSync('a')), 'GZIP, br'), 'a');
+  assert.equal(await read(Buffer.from('a'), 'gzip, constructor'), 'a');
+});
 
 const url = 'https://a.test/T0KEN';
 const users = {

@@ -14,6 +14,7 @@ import {
 } from '../../../model/history/webhook.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import { checkFileObjectName } from '../../../model/validation/names.ts';
+import { isHttp } from '../../../outgoing/proxy.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Outcome } from '../../state/actions.ts';
@@ -73,11 +74,7 @@ function parseSettings({
 > {
   const invalid = (message: string): SwarmdError => invalidArgument(message);
   const parsed = URL.parse(url);
-  if (
-    parsed === null ||
-    !['http:', 'https:'].includes(parsed.protocol) ||
-    parsed.href.length > URL_LENGTH_MAX
-  )
+  if (parsed === null || !isHttp(parsed) || parsed.href.length > URL_LENGTH_MAX)
     throw invalid(
       `invalid URL: give one that starts with https:// or http://, of up to ${URL_LENGTH_MAX} characters`,
     );

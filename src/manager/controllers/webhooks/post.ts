@@ -45,7 +45,7 @@ export async function post(
     signal: limit.signal,
   }).then(
     (response) => resultOf(response.destroy()),
-    (error: unknown) => ({ error: reasonOf(limit.signal.reason ?? error) }),
+    (error: unknown) => ({ error: reasonOf(error) }),
   );
   return { ...result, error: result.error && result.error + proxyNote(url) };
 }
