@@ -18,6 +18,7 @@ export interface Person {
 const EMAIL = /^[\w.+'-]{1,64}@[\w.-]{1,63}$/;
 /** The claims that hold a person's own address, also at the end of a path or URL. */
 const ADDRESS_CLAIM = /(?:^|[./:])(?:e?mail|emails|email_?address)$/i;
+const ZITADEL_ROLES = /^urn:zitadel:iam:org:project:(?:\w+:)?roles$/;
 const ALIAS_LENGTH_MAX = 48;
 
 /** @param sources the ID token's claims, then those of the userinfo endpoint if it was asked. */
@@ -80,9 +81,6 @@ function groupsOf(claims: Claims, name: string): string[] | null {
   const value = path.reduce<unknown>((at, key) => (isObject(at) ? at[key] : undefined), claims);
   if (typeof value === 'string') return [value];
   if (Array.isArray(value)) return value.filter((one) => typeof one === 'string');
-  // Zitadel maps each role to the organizations that grant it. `{"admin": false}` must give nothing.
-  const isGranted = (by: unknown): boolean =>
-    isObject(by) && Object.values(by).some((one) => typeof one === 'string');
-  const roles = isObject(value) ? Object.keys(value).filter((key) => isGranted(value[key])) : [];
-  return roles.length > 0 ? roles : null;
+  // Zitadel maps each role to the organizations that grant it. In another object, a key may stand for a denial.
+  return ZITADEL_ROLES.test(name) && isObject(value) ? Object.keys(value) : null;
 }

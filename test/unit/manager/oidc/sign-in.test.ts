@@ -406,8 +406,14 @@ describe('the habits of providers', () => {
       await assert.rejects(signIn('2'), refused(/refuses to return the userinfo/));
   });
 
-  it('roles may be an object, in which only granted ones count', async () => {
-    provider.forged = { groups: { all: { 1: 'example.com' }, shop: false, blog: {} } };
+  it("an object counts only as Zitadel's roles", async () => {
+    const groupsClaim = 'urn:zitadel:iam:org:project:roles';
+    provider.forged = {
+      groups: { shop: { granted: 'false' } },
+      [groupsClaim]: { all: { 1: 'example.com' } },
+    };
+    await assert.rejects(signIn('5'), { code: 'PERMISSION_DENIED' });
+    await set({ groupsClaim });
     assert.equal((await signIn('5')).role, 'viewer');
   });
 
