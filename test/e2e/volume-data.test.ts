@@ -237,6 +237,10 @@ test('a daemon that was killed during pre_backup ends it when it is back, and ru
   assert.match(await swarmd('volume', 'inspect', 'k_data'), /post_backup hook for volume k_data/);
   await h1.host.run(['touch', join(pathOf(h1, 'k_data'), 'ok')]);
   await waitFor('the retry', async () => !(await warns()));
+  await waitFor('the end of the interrupted backup', async () => {
+    const { volumes } = await h1.daemon.call('volume.list', { name: 'k_data' });
+    return volumes[0].managed[0].operations.every(({ phase }) => phase === 'done' || phase === 'failed');
+  });
 });
 
 test('a backup says whether pre_backup ran', async () => {
