@@ -63,6 +63,15 @@ function possibleUser(view: StateView, task: Task): Task | undefined {
   return undefined;
 }
 
+/** Whether the slot's tasks reach back to its last container, or to the last move of its volumes. */
+export function hasKnownPast(view: StateView, task: Task): boolean {
+  const prefix = anonymousPrefix(task);
+  const movedAt = Math.max(0, ...liveVolumes(view, prefix).map(({ left }) => left?.lastTaskAt ?? 0));
+  return [...view.derived(slotIndex).ids.get(prefix)]
+    .flatMap((id) => view.get('task', id) ?? [])
+    .some((one) => hadContainer(one) || one.meta.createdAt <= movedAt);
+}
+
 /** The newest other task of the slot that has had a container. */
 export function lastUser(view: StateView, task: Task): Task | undefined {
   return lastUserOf(view, anonymousPrefix(task), task.id);

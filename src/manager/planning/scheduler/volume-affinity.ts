@@ -24,18 +24,20 @@ import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { anonymousPrefix, isOfProject } from '../../../model/stack/project.ts';
-import { anonymousHolders, lastUser } from '../../state/anonymous-volumes.ts';
+import { anonymousHolders, hasKnownPast, lastUser } from '../../state/anonymous-volumes.ts';
 import { constraintsOf, requiredOf } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
 import { type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage } from './usage.ts';
 import { holderOf, isDeleted, placedAt, requiredCopies } from './volume-data.ts';
-import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
+import { currentHolder, isRejoined, volumeIndex } from '../../state/volume-index.ts';
 import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import { holdsTasks } from '../../../model/volumes/objects.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
 import { doubtOf, doubtText } from '../../state/volume-doubts.ts';
+
+const CHOICE = 'to choose, constrain the service to one of these nodes';
 
 /** The nodes that a task is currently restricted to. */
 export interface VolumeBinding {
@@ -100,7 +102,9 @@ export function volumeBinding(view: StateView, task: Task, time: PlanTime): Volu
     anonymous?.untilMs === null &&
     required.every(({ user }) => user?.service !== task.serviceAnnotations.name)
   )
-    return required.length === 0 ? anonymous : bindBoth(bindRequired(search, required), anonymous);
+    return required.length === 0
+      ? unlessAmbiguous(search, anonymous)
+      : bindBoth(bindRequired(search, required), anonymous);
   if (required.length > 0) return bindRequired(search, required);
   // A job, such as a backup, follows the data of the service it works on.
   const shared = mode?.kind === 'replicated-job' ? bindToOtherServices(search, true) : null;
@@ -195,7 +199,7 @@ function bindBoth(named: VolumeBinding, anonymous: VolumeBinding): VolumeBinding
   };
   return {
     ...binding,
-    reason: `${describeWait(binding)}; to choose, constrain the service to one of these nodes`,
+    reason: `${describeWait(binding)}; ${CHOICE}`,
   };
 }
 
@@ -311,6 +315,23 @@ function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | n
     !isOfProject(last.serviceAnnotations) ||
     last.specVersion !== task.specVersion;
   return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(last.nodeId), false) : null;
+}
+
+/** A slot that has changed nodes has anonymous volumes on each, and only its earlier tasks tell which are current. */
+function unlessAmbiguous({ view, task }: Search, binding: VolumeBinding): VolumeBinding {
+  if (task.nodeId !== '' || hasKnownPast(view, task)) return binding;
+  const prefix = anonymousPrefix(task);
+  const others = view
+    .derived(volumeIndex)
+    .reporters.get(prefix)
+    .filter(({ id }) => !liveVolumes(view, prefix).some((one) => isOutdatedOn(view, one, id)))
+    .flatMap((node) => view.derived(clusterUsage).get(currentHolder(view, node, prefix).id) ?? [])
+    .filter((info) => isCandidate(task, info, true));
+  const holders = [...new Set([...binding.holders, ...others])];
+  if (holders.length === 1) return binding;
+  const hosts = holders.map(({ node }) => node.description.hostname).toSorted();
+  const reason = `nodes ${hosts.join(' and ')} each have a version of volume ${prefix}-*; ${CHOICE} by node.hostname, or remove the outdated version`;
+  return { ...binding, holders, nodes: new Set(), reason };
 }
 
 /** Replicas that share a name still spread: each takes a copy that no other one uses. */

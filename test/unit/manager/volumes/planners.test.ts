@@ -446,6 +446,34 @@ test('moving an anonymous volume that its slot has left does not make it the cur
   assert.deepEqual(places(site), [N3]);
 });
 
+for (const wasMoved of [false, true])
+  test(`a stopped slot does not guess between anonymous volumes, of which ${wasMoved ? 'one' : 'none'} was moved`, () => {
+    const site = new Site({ svc: { labels } });
+    for (const id of [N1, N3]) report(site, id, listing([ANONYMOUS]));
+    if (wasMoved) site.manage(ANONYMOUS, { nodeId: N1, left: { nodeIds: [N3], lastTaskAt: 0 } });
+    for (const replicas of [0, 1]) {
+      site.scale(replicas);
+      site.advance(DAY_MS);
+    }
+    assert.deepEqual(places(site), []);
+    assert.match(current(site).status.error, /n1 and \S*n3 .*; to choose, constrain the service/);
+    place(site, { constraints: [`node.hostname==${site.node(N3).description.hostname}`] });
+    site.advance(60_000);
+    assert.deepEqual(places(site), [N3]);
+  });
+
+test('a stopped slot starts where its anonymous volumes were moved', () => {
+  const site = new Site({ svc: { labels } });
+  report(site, N3, listing([ANONYMOUS]));
+  site.scale(0);
+  site.advance(DAY_MS);
+  site.hold({}, [ANONYMOUS]);
+  site.finish();
+  site.scale(1);
+  site.advance(60_000);
+  assert.deepEqual(places(site), [N2]);
+});
+
 test('removing the former owner abandons nothing', () => {
   const site = new Site({ svc: using(['data'], {}) });
   report(site, N3, listing(['data']));
