@@ -5,7 +5,7 @@ import type { Daemon } from '../e2e/lib/daemon.ts';
 import type { Task } from '../../src/model/objects.ts';
 import { FakeEngine } from '../support/fakes/engine.ts';
 import { waitFor } from '../support/wait.ts';
-import { addressOf, LocalCluster, NODE_FLAGS, waitUntilReady } from './lib/cluster.ts';
+import { addressOf, LocalCluster, waitUntilReady } from './lib/cluster.ts';
 
 const cluster = new LocalCluster();
 const engines: FakeEngine[] = [];
@@ -20,7 +20,18 @@ async function workerWithEngine(name: string, manager: Daemon, token: string): P
   await engine.start();
   engines.push(engine);
   const daemon = cluster.daemon(name);
-  const flags = [...NODE_FLAGS, '--engine-host', engine.host, '--token', token];
+  // With the same host name and address, a later worker would be taken for an earlier one that has rejoined.
+  const address = `127.0.0.${1 + engines.length}`;
+  const flags = [
+    '--listen-addr',
+    `${address}:0`,
+    '--advertise-addr',
+    address,
+    '--engine-host',
+    engine.host,
+    '--token',
+    token,
+  ];
   await daemon.start('join', ...flags, await addressOf(manager));
   await waitUntilReady(daemon, manager);
   return daemon;
