@@ -8,6 +8,8 @@ import type { Authority } from './access/caller.ts';
 import type { Identity } from './access/identity.ts';
 import type { OidcProvider } from './access/oidc.ts';
 import type { TrustRule } from './access/trust.ts';
+import type { MemberStatus } from './pod.ts';
+import type { KubernetesObject } from './kubernetes/objects.ts';
 import type { StackGrant, VolumeOrigin } from './access/grant.ts';
 import type { Quota } from './access/quota.ts';
 import type { NamedJoinToken } from './access/join-token.ts';
@@ -307,6 +309,8 @@ export interface TaskStatus {
   /** What went wrong; empty when nothing did. */
   readonly error: string;
   readonly container?: ContainerStatus;
+  /** Each container of a task whose containers restart in place, init containers included. */
+  readonly members?: readonly MemberStatus[];
   /** The task's ports on its node's own address (process runtime, host-mode ports, network mode `host-ports`). */
   readonly ports?: readonly PortMapping[];
   /** False while its health check is starting or failing. Absent if it has none, which counts as healthy. */
@@ -493,6 +497,7 @@ export interface Tables {
   readonly managedVolume: ManagedVolume;
   readonly volumeBackup: VolumeBackup;
   readonly volumeOperation: VolumeOperation;
+  readonly kubernetesObject: KubernetesObject;
 }
 
 export type TableName = keyof Tables;
@@ -529,6 +534,7 @@ export const tableNames = [
   'managedVolume',
   'volumeBackup',
   'volumeOperation',
+  'kubernetesObject',
 ] as const satisfies TableName[];
 
 export { STACK_LABEL } from './meta.ts';

@@ -64,3 +64,24 @@ export function stopTimeMs(spec: TaskSpec): number {
 }
 
 export const hookKinds = ['postStart', 'preStop', 'preBackup', 'postBackup'] as const;
+
+/** One run of a container. Times are its node's wall clock. */
+export interface MemberRun {
+  readonly startedAt: number;
+  readonly finishedAt?: number;
+  readonly exitCode?: number;
+  readonly isOutOfMemory?: true;
+}
+
+/** A container of a task, as its node reports it. */
+export interface MemberStatus {
+  /** '' for the main container. */
+  readonly name: string;
+  /** `backoff`: it has ended, and waits to start again. */
+  readonly state: 'waiting' | 'running' | 'backoff' | 'ended';
+  readonly isReady: boolean;
+  readonly restarts: number;
+  /** The current or last run, and the one before it. */
+  readonly run?: MemberRun;
+  readonly previousRun?: MemberRun;
+}

@@ -240,6 +240,18 @@ const checks = {
       'traefik: export PATH="$(.ci/fetch-conda traefik 3):$PATH"',
     ),
   ],
+  kubectl: [
+    condition(
+      (machine) => machine.hasCommand('kubectl'),
+      'kubectl: export PATH="$(.ci/fetch-conda kubectl 1.34 kubernetes-client):$PATH"',
+    ),
+  ],
+  helm: [
+    condition(
+      (machine) => machine.hasCommand('helm'),
+      'helm: export PATH="$(.ci/fetch-conda helm 4 kubernetes-helm):$PATH"',
+    ),
+  ],
   compose: [
     condition(
       (machine) => machine.hasCurrentCompose(),

@@ -62,6 +62,7 @@ export const featureTable: FeatureTable = {
     managedVolume: LEVEL_0_3,
     volumeBackup: LEVEL_0_3,
     volumeOperation: LEVEL_0_3,
+    kubernetesObject: LEVEL_0_3,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1, switch: 3 },
   features,

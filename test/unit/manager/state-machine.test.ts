@@ -253,6 +253,7 @@ describe('state digest', () => {
           managedVolume: [],
           volumeBackup: [],
           volumeOperation: [],
+          kubernetesObject: [],
         },
       });
     };

@@ -9,6 +9,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { BASE_FEATURE_LEVEL } from '../../../base/feature-level.ts';
 import { isObject } from '../../../base/is-object.ts';
 import { OUTPUT_LINES_MAX, outputTail } from '../../../model/history/failure-output.ts';
+import type { MemberRun, MemberStatus } from '../../../model/pod.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 import type {
   ContainerStatus,
@@ -159,6 +160,22 @@ const containerStatus = openObject<ContainerStatus>({
   hasLastingVolumes: ifValid(z.literal(true)),
 });
 
+const memberRun = openObject<MemberRun>({
+  startedAt: z.number(),
+  finishedAt: ifValid(z.number()),
+  exitCode: ifValid(z.int()),
+  isOutOfMemory: ifValid(z.literal(true)),
+}).overwrite(compact);
+
+const memberStatus = openObject<MemberStatus>({
+  name: text,
+  state: z.enum(['waiting', 'running', 'backoff', 'ended']),
+  isReady: z.boolean(),
+  restarts: amount,
+  run: ifValid(memberRun),
+  previousRun: ifValid(memberRun),
+}).overwrite(compact);
+
 const status = openObject<Omit<TaskStatus, 'nominatedNodeId'>>({
   state: z.enum(workerStates),
   at: z.number(),
@@ -173,6 +190,7 @@ const status = openObject<Omit<TaskStatus, 'nominatedNodeId'>>({
       openObject<PortMapping>({ protocol: z.enum(['tcp', 'udp', 'sctp']), targetPort: port, hostPort: port }),
     ),
   ),
+  members: ifValid(validItems(memberStatus)),
   healthy: ifValid(z.boolean()),
   portFaults: ifValid(portFaults),
   isPrepull: ifValid(z.literal(true)),

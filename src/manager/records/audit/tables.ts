@@ -107,6 +107,13 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
     shown: ['kind', 'fromNode', 'toNode', 'target'],
     reader: 'deployer',
   },
+  kubernetesObject: {
+    name: ({ kind, namespace, name }) => `${kind} ${namespace === '' ? '' : `${namespace}/`}${name}`,
+    stack: ({ stack }) => stack || undefined,
+    compared: ['json'],
+    shown: [],
+    reader: 'deployer',
+  },
   webhook: {
     compared: ['url', 'secret', 'alerts', 'stacks', 'format'],
     shown: ['alerts', 'stacks', 'format'],

@@ -90,6 +90,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'managedVolume':
       case 'volumeBackup':
       case 'volumeOperation':
+      case 'kubernetesObject':
         break;
     }
   }

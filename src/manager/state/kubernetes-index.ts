@@ -1,0 +1,87 @@
+/** The stored objects of Kubernetes by stack, name and derived service, maintained incrementally. */
+import { type Authority, isInScope } from '../../model/access/caller.ts';
+import type { KubernetesObject, ObjectName } from '../../model/kubernetes/objects.ts';
+import type { Change } from './actions.ts';
+import type { Follower, StateView } from './view.ts';
+
+type Groups = Map<string, Map<string, KubernetesObject>>;
+
+const nameKey = ({ namespace, kind, name }: ObjectName): string => `${namespace}/${kind}/${name}`;
+
+/** Obtain with `view.derived(kubernetesIndex)`. */
+export class KubernetesIndex implements Follower {
+  readonly #byStack: Groups = new Map();
+  readonly #byNamespace: Groups = new Map();
+  readonly #byName: Groups = new Map();
+  readonly #byService: Groups = new Map();
+
+  constructor(view: StateView) {
+    for (const object of view.all('kubernetesObject')) this.#note(object, true);
+  }
+
+  changed(change: Change): void {
+    if (change.table !== 'kubernetesObject') return;
+    if (change.before !== null) this.#note(change.before, false);
+    if (change.after !== null) this.#note(change.after, true);
+  }
+
+  /** The stacks that have objects; '' for the objects outside stacks. */
+  stacks(): string[] {
+    return [...this.#byStack.keys()];
+  }
+
+  has(stack: string): boolean {
+    return this.#byStack.has(stack);
+  }
+
+  ofStack(stack: string): KubernetesObject[] {
+    return [...(this.#byStack.get(stack)?.values() ?? [])];
+  }
+
+  /** Of all stacks; '' for the kinds without namespaces. */
+  ofNamespace(namespace: string): KubernetesObject[] {
+    return [...(this.#byNamespace.get(namespace)?.values() ?? [])];
+  }
+
+  /** The object from which the service with this full name is derived. */
+  ownerOf(service: string): KubernetesObject | undefined {
+    return this.#byService.get(service)?.values().next().value;
+  }
+
+  /** The objects of all stacks that have this name, in the order of {@link precedence}. */
+  namesakes(name: ObjectName): KubernetesObject[] {
+    return [...(this.#byName.get(nameKey(name))?.values() ?? [])].sort(precedence);
+  }
+
+  /** The object that the name means to a caller. Those outside stacks are visible to everyone. */
+  find(name: ObjectName, caller: Authority): KubernetesObject | undefined {
+    return this.namesakes(name).find(({ stack }) => stack === '' || isInScope(caller, stack));
+  }
+
+  #note(object: KubernetesObject, exists: boolean): void {
+    const note = (groups: Groups, key: string): void => {
+      const group = groups.getOrInsertComputed(key, () => new Map());
+      if (exists) group.set(object.id, object);
+      else group.delete(object.id);
+      if (group.size === 0) groups.delete(key);
+    };
+    note(this.#byStack, object.stack);
+    note(this.#byNamespace, object.namespace);
+    note(this.#byName, nameKey(object));
+    if (object.service !== undefined) note(this.#byService, object.service);
+  }
+}
+
+/** Of namesakes in several stacks, the oldest has the name, and a private one comes last. */
+export function precedence(a: KubernetesObject, b: KubernetesObject): number {
+  return (
+    Number(a.isPrivate === true) - Number(b.isPrivate === true) ||
+    a.meta.createdAt - b.meta.createdAt ||
+    (a.stack < b.stack ? -1 : 1)
+  );
+}
+
+/** Factory for `view.derived`. */
+export function kubernetesIndex(view: StateView): KubernetesIndex {
+  return new KubernetesIndex(view);
+}

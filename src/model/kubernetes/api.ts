@@ -1,0 +1,55 @@
+/** How the front end of Kubernetes' API reads and writes the state. */
+import type { Caller } from '../access/caller.ts';
+import type { KubernetesDocument } from './document.ts';
+import type { ObjectName } from './objects.ts';
+
+/** The change of one stored object. */
+export interface ObjectWrite extends ObjectName {
+  readonly verb: 'create' | 'update' | 'delete';
+  /** Null for a deletion. */
+  readonly document: KubernetesDocument | null;
+  /** The call fails with CONFLICT if the document has changed since this version, or the object has another uid. */
+  readonly resourceVersion?: number;
+  readonly uid?: string;
+  readonly dryRun: boolean;
+}
+
+export interface WriteResult {
+  /** As it is stored, or was before its deletion; without a status. */
+  readonly document: KubernetesDocument;
+  /** What is ignored, and what the object waits for. */
+  readonly warnings: readonly string[];
+}
+
+export interface ObjectQuery {
+  readonly kind: string;
+  /** Null: all that the caller may see. */
+  readonly namespace: string | null;
+  readonly name?: string;
+  /** In the syntax of Kubernetes' query parameters. */
+  readonly labelSelector?: string;
+  readonly fieldSelector?: string;
+}
+
+export interface ObjectList {
+  /** With their status, by namespace and name. An unchanged object is the same value in every list and event. */
+  readonly items: readonly KubernetesDocument[];
+  readonly resourceVersion: number;
+}
+
+export type ObjectEvent =
+  | { readonly type: 'ADDED' | 'MODIFIED' | 'DELETED'; readonly object: KubernetesDocument }
+  /** Everything up to this version has been sent. */
+  | { readonly type: 'BOOKMARK'; readonly resourceVersion: number };
+
+/** The stored kinds with their status, and those that follow from the state, such as the Pods of a Deployment. */
+export interface ObjectReader {
+  list(query: ObjectQuery, signal: AbortSignal, caller: Caller): Promise<ObjectList>;
+  /** The changes after `resourceVersion`. Fails with CONFLICT and the reason `expired` if they are not kept. */
+  watch(
+    query: ObjectQuery,
+    resourceVersion: number,
+    signal: AbortSignal,
+    caller: Caller,
+  ): AsyncIterable<ObjectEvent>;
+}

@@ -1,0 +1,99 @@
+/**
+ * The stored objects of Kubernetes, from which services are derived (ADR 116).
+ * Invariants:
+ * - Each belongs to one stack, which has what is derived from it and decides who may see and change it.
+ * - Two stacks may hold objects of one namespace, kind and name, as when the same files are deployed twice.
+ */
+import type { Caller } from '../access/caller.ts';
+import type { Meta } from '../meta.ts';
+import type { KubernetesDocument } from './document.ts';
+
+/** The longest JSON text of an object, as in etcd. */
+export const KUBERNETES_OBJECT_BYTES_MAX = 1_572_864;
+
+export interface ObjectName {
+  readonly kind: string;
+  /** '' for a kind without namespaces. */
+  readonly namespace: string;
+  readonly name: string;
+}
+
+/** A pod template that a workload has or had. */
+export interface TemplateRevision {
+  readonly revision: number;
+  /** The JSON text of `spec.template`. */
+  readonly json: string;
+  readonly createdAt: number;
+  /** The `specVersion` of the service from which new tasks had it. */
+  readonly specVersion: number;
+  readonly changeCause?: string;
+}
+
+export interface KubernetesObject extends ObjectName {
+  /** @see objectId */
+  readonly id: string;
+  readonly meta: Meta;
+  /** '' for an object without a namespace that came through the API, except a Namespace. */
+  readonly stack: string;
+  readonly uid: string;
+  /** Rises when anything but its metadata changes. */
+  readonly generation: number;
+  /** The document as it was given, without `status` and the metadata that a server sets. A Secret's has its values. */
+  readonly json: string;
+  /** The `meta.version` at which the document last changed, if only other members have changed since. */
+  readonly documentVersion?: number;
+  /** Its name within the stack. It never changes, because the names of services and volumes follow from it. */
+  readonly key: string;
+  /** The full name of the service that is derived from it. */
+  readonly service?: string;
+  /** Identifies that derivation. A service is written only when it changes, so `service update` lasts until then. */
+  readonly derivation?: string;
+  /** Set if `stack deploy` applied it: the JSON text that the files had, if that differs from the document. */
+  readonly fromFiles?: { readonly json?: string };
+  /** The pinned image for each image that it names. */
+  readonly images?: Readonly<Record<string, string>>;
+  /** The non-admin who wrote it, within whose rights its service is derived. */
+  readonly by?: Caller;
+  /** Its writer's stacks do not include its namespace, so other stacks do not get it by that name. */
+  readonly isPrivate?: true;
+  /** Of a claim that is in use: its PersistentVolume, or '' for a local volume. */
+  readonly boundTo?: string;
+  /** Why it has no effect yet, or not its whole effect: `waits for ConfigMap app`. */
+  readonly pending?: readonly string[];
+  /** Of a Deployment, StatefulSet or DaemonSet; oldest first. */
+  readonly templates?: readonly TemplateRevision[];
+}
+
+export function objectId(stack: string, { namespace, kind, name }: ObjectName): string {
+  return `${stack}/${namespace}/${kind}/${name}`;
+}
+
+/** The version against which a client's `resourceVersion` is checked: a lower one is stale. */
+export function documentVersion(object: KubernetesObject): number {
+  return object.documentVersion ?? object.meta.version;
+}
+
+const parsed = new WeakMap<KubernetesObject, KubernetesDocument>();
+
+/** The document with the metadata that a server sets. Callers share it, and must not change it. */
+export function documentOf(object: KubernetesObject): KubernetesDocument {
+  return parsed.getOrInsertComputed(object, () => {
+    const { name, namespace, uid, generation, meta } = object;
+    const given = JSON.parse(object.json) as KubernetesDocument;
+    const metadata = {
+      ...given.metadata,
+      name,
+      ...(namespace !== '' && { namespace }),
+      uid,
+      generation,
+      resourceVersion: String(documentVersion(object)),
+      creationTimestamp: timestampOf(meta.createdAt),
+    };
+    return { ...given, metadata };
+  });
+}
+
+/** Kubernetes' times have whole seconds. */
+export function timestampOf(ms: number): string {
+  return `${new Date(ms).toISOString().slice(0, 19)}Z`;
+}
