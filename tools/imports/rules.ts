@@ -204,6 +204,13 @@ export const importRules: readonly ImportRule[] = [
   { files: ['stacks/formats/**'], mayImport: [...LEAVES, 'stacks/plan/**', 'stacks/compose/**'], pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
+  // The front end of Kubernetes' API. The daemon loads it only when it is on.
+  { files: ['kubernetes/**'], mayImport: [...LEAVES, 'kubernetes/schema/**'] },
+  {
+    files: ['kubernetes/{views,tables}/**'],
+    mayImport: [...LEAVES, 'kubernetes/{schema,views,tables}/**', 'manager/*/**', 'stacks/**'],
+  },
+  { files: ['kubernetes/server/**'], mayImport: [...LEAVES, 'kubernetes/**', 'http/**'] },
   { files: ['client/**'], mayImport: [...LEAVES, 'http/client.ts'] },
   { files: ['host/install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },
   { files: ['host/remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'host/install/**'] },
@@ -270,7 +277,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   level: ['raft/storage/level-database.ts'],
   dockerode: ['worker/runtime/docker/**'],
   dns2: ['dns/codec.ts'],
-  ws: ['rpc/**', 'http/streams/**'],
+  ws: ['rpc/**', 'http/streams/**', 'kubernetes/streams/**'],
   '@peculiar/x509': ['pki/**'],
   'openid-client': ['manager/access/oidc/relying-party.ts'],
   jose: ['manager/access/oidc/token-issuer.ts'],
