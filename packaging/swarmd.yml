@@ -11,6 +11,7 @@
 #data-path-addr: 192.0.2.10
 
 #api-addr: 0.0.0.0:2376
+#kube-api-addr: 0.0.0.0:6443
 #api-certs: /etc/swarmd/certs
 #metrics-addr: 127.0.0.1:9323
 #dashboard-addr: 0.0.0.0:8378

@@ -1,5 +1,5 @@
 /**
- * The API over TCP with TLS.
+ * An API over TCP with TLS: swarmd's own, or that of Kubernetes.
  *
  * Unless certificate files are configured, the cluster issues the certificate, which is renewed long before it expires.
  * A failed request is retried while the node keeps running. Clients of a root that the cluster no longer trusts are
@@ -10,7 +10,7 @@ import { hostname } from 'node:os';
 import { type Clock, sleep } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { HttpServer, type HttpServerOptions, type TlsCredentials } from '../http/server.ts';
+import type { HttpServer, HttpServerOptions, TlsCredentials, TlsOptions } from '../http/server.ts';
 import { OWN_CALLER } from '../model/access/caller.ts';
 import type { ApiResult } from '../model/api.ts';
 import type { ApiAddress } from './types.ts';
@@ -20,7 +20,12 @@ import { isWildcard } from '../model/network/ip-address.ts';
 const RENEW_MS = 24 * 3_600_000;
 const RETRY_MS = 5_000;
 
+type TlsServer = Pick<HttpServer, 'port' | 'setCredentials' | 'close'>;
+
 interface ApiListenerOptions {
+  /** What the log calls it. */
+  readonly subject: 'the API' | "Kubernetes' API";
+  listen(tls: TlsOptions): Promise<TlsServer>;
   readonly address: ApiAddress;
   /** Address by which other nodes and clients know this node. */
   readonly advertised: string;
@@ -32,7 +37,7 @@ interface ApiListenerOptions {
 export class ApiListener {
   readonly #options: ApiListenerOptions;
   readonly #stop = new AbortController();
-  #server: HttpServer | null = null;
+  #server: TlsServer | null = null;
   #running: Promise<void> = Promise.resolve();
   /** The cluster's credentials in use; null before the first, and with certificates from files. */
   #issued: TlsCredentials | null = null;
@@ -68,7 +73,7 @@ export class ApiListener {
   }
 
   async #serveAsMember(): Promise<void> {
-    const { clock, log } = this.#options;
+    const { subject, clock, log } = this.#options;
     let hasWarned = false;
     while (!this.#stop.signal.aborted) {
       let waitMs = RENEW_MS;
@@ -79,7 +84,7 @@ export class ApiListener {
         hasWarned = false;
       } catch (error) {
         if (!hasWarned && !this.#stop.signal.aborted)
-          log.warn('the API is not served on TCP yet', { error: errorMessage(error) });
+          log.warn(`${subject} is not served on TCP yet`, { error: errorMessage(error) });
         hasWarned = true;
         waitMs = RETRY_MS;
       }
@@ -104,13 +109,13 @@ export class ApiListener {
   }
 
   async #serve(credentials: TlsCredentials): Promise<void> {
-    const { address, http, log } = this.#options;
+    const { subject, address, log } = this.#options;
     if (this.#server !== null) {
       this.#server.setCredentials(credentials);
       return;
     }
     const { host, port } = address;
-    this.#server = await HttpServer.listenTls(http, {
+    this.#server = await this.#options.listen({
       host,
       port,
       credentials,
@@ -118,7 +123,7 @@ export class ApiListener {
     });
     // The root may have been rotated while the port was opened.
     if (this.#issued !== null && this.#issued !== credentials) this.#server.setCredentials(this.#issued);
-    log.info('the API is served on TCP', { host, port: this.#server.port });
+    log.info(`${subject} is served on TCP`, { host, port: this.#server.port });
   }
 }
 

@@ -21,7 +21,6 @@ import { parseParams } from '../model/validation/api-schema.ts';
 import { releaseRegularly } from '../system/trim-memory.ts';
 import { askHelper } from './credential-helpers.ts';
 import { abandonMembership } from './recovery/abandon.ts';
-import { ApiListener } from './api-listener.ts';
 import { DashboardListener } from './dashboard-listener.ts';
 import { DUPLICATE_EXIT_CODE } from './identity/duplicates.ts';
 import { formatAddress } from '../rpc/address.ts';
@@ -36,6 +35,7 @@ import { becomeMember, type Membership } from './membership.ts';
 import { ScrapeCache } from './metrics/scrape-cache.ts';
 import { loadSteadyClock, steadyClock } from './steady-clock.ts';
 import { TaskApiSocket } from './task-api-socket.ts';
+import { TcpListeners } from './tcp-listeners.ts';
 import type { NodeOptions, RunningNode, StartMode, StopOptions } from './types.ts';
 import { version } from '../system/program.ts';
 import { Auditor } from './audit/auditor.ts';
@@ -87,7 +87,7 @@ class Daemon implements RunningNode {
   /** The member has stopped, and its successor is starting. */
   #isMoving = false;
   #http: HttpServer | null = null;
-  #api: ApiListener | null = null;
+  readonly #tcp: TcpListeners;
   readonly #taskApi: TaskApiSocket;
   readonly #audit: Auditor;
   readonly #scrapes = new ScrapeCache(clock, async (signal) => ({
@@ -110,6 +110,7 @@ class Daemon implements RunningNode {
     const sink = () => this.#member?.auditSink ?? (this.#isLocked ? LOCKED_SINK : null);
     this.#audit = new Auditor({ clock, random, log, sink });
     this.#taskApi = new TaskApiSocket(options.dataDir, this.#httpOptions(), async () => await this.#starting);
+    this.#tcp = new TcpListeners(options, { http: this.#httpOptions(), member: () => this.#member, clock });
     const { metrics: address } = options;
     const read = (): Promise<Buffer> => this.#scrapes.read();
     this.#metrics = address === undefined ? null : new MetricsListener({ address, read, clock, log });
@@ -165,8 +166,9 @@ class Daemon implements RunningNode {
     if (mode.kind === 'force-new-cluster') await this.#audit.forcedNewCluster();
     try {
       this.#http = await withReserve(this.#options.dataDir, () => HttpServer.listen(this.#httpOptions()));
-      await this.#serveOnTcp();
+      await this.#tcp.start();
     } catch (error) {
+      await this.#tcp.stop();
       await this.#http?.close();
       await this.#member?.stop();
       if (['init', 'join', 'from-backup'].includes(mode.kind)) await removeIdentity(this.#options.dataDir);
@@ -216,7 +218,7 @@ class Daemon implements RunningNode {
       onFatal: (error) => failed.reject(error),
       onMoved: () => this.#move(member, options),
       onTrust: (rootsPem) => {
-        this.#api?.trust(rootsPem);
+        this.#tcp.trust(rootsPem);
         this.#dashboard?.trust(rootsPem);
       },
     });
@@ -285,16 +287,6 @@ class Daemon implements RunningNode {
     };
   }
 
-  /** A listener that uses cluster-issued certificates exists only while the node is in a cluster. */
-  async #serveOnTcp(): Promise<void> {
-    const { api: address } = this.#options;
-    if (address === undefined || (address.files === undefined && this.#member === null)) return;
-    const advertised = this.#member?.advertisedHost ?? '';
-    const api = new ApiListener({ address, advertised, http: this.#httpOptions(), clock, log: this.#log });
-    this.#api = api;
-    await api.start();
-  }
-
   async #call(method: string, params: unknown, signal: AbortSignal, caller: Caller): Promise<unknown> {
     switch (method) {
       case 'info':
@@ -341,11 +333,11 @@ class Daemon implements RunningNode {
   }
 
   #info(): InfoView {
-    const { dataDir, api, metrics } = this.#options;
+    const { dataDir, metrics } = this.#options;
     const common = {
       version,
       dataDir,
-      ...(api === undefined ? {} : { apiAddress: formatAddress(api.host, api.port) }),
+      ...this.#tcp.view(),
       ...(metrics === undefined ? {} : { metricsAddress: formatAddress(metrics.host, metrics.port) }),
       ...(this.#dashboard === null ? {} : { dashboard: this.#dashboard.view() }),
     };
@@ -462,10 +454,8 @@ class Daemon implements RunningNode {
 
   #restartTcp(): void {
     void this.#enqueue(async () => {
-      const before = this.#api;
-      this.#api = null;
-      await before?.stop();
-      await this.#serveOnTcp();
+      await this.#tcp.stop();
+      await this.#tcp.start();
     }).catch((error: unknown) => {
       if (this.#stopping === null)
         this.#log.error('failed to restart the TCP API listener', { error: errorMessage(error) });
@@ -497,7 +487,7 @@ class Daemon implements RunningNode {
       ['start', () => this.#starting?.catch(() => {})],
       // Before the listeners, whose closing would look as if the frameworks had left.
       ['frameworks', async () => this.#member?.endFrameworkStreams()],
-      ['api', () => this.#api?.stop()],
+      ['api', () => this.#tcp.stop()],
       ['dashboard', () => this.#dashboard?.stop()],
       ['http', () => this.#http?.close()],
       ['membership change', () => this.#change],

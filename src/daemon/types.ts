@@ -21,6 +21,8 @@ export interface NodeOptions {
   readonly socketPath: string;
   /** An additional TLS listener for the API. */
   readonly api?: ApiAddress;
+  /** The TLS listener for Kubernetes' API. */
+  readonly kubeApi?: ApiAddress;
   /** An unauthenticated listener for metrics. Without it they are served only on the API. */
   readonly metrics?: MetricsAddress;
   /** Where the dashboard is served while the node is a manager. */

@@ -55,7 +55,7 @@ import type { AskHelper } from '../model/image-origin.ts';
  * The idle timeout. It is longer than a stall of the daemon, during which a request may be waiting on an idle
  * connection.
  */
-const IDLE_TIMEOUT_MS = 120_000;
+export const IDLE_TIMEOUT_MS = 120_000;
 
 /** The address and credentials for listening on TCP. */
 export interface TlsOptions {
@@ -357,7 +357,7 @@ export class HttpServer {
   }
 }
 
-function contextOf({
+export function contextOf({
   certificatePem,
   privateKeyPem,
   caPem,
@@ -366,7 +366,7 @@ function contextOf({
 }
 
 /** Creates a TLS server. A client may have a token instead of a certificate, so each request is authenticated. */
-function secureServer(common: ServerOptions, tls: TlsOptions, handler: RequestListener): Server {
+export function secureServer(common: ServerOptions, tls: TlsOptions, handler: RequestListener): Server {
   const optional = { requestCert: true, rejectUnauthorized: false } as const;
   const server = createSecureServer({ ...common, ...contextOf(tls.credentials), ...optional }, handler);
   return server as unknown as Server;

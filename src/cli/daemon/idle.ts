@@ -18,7 +18,7 @@ import { retryOnConflict } from '../../presentation/conflict-retry.ts';
 const STARTUP_FLAGS = [
   ...['socket', 'api-addr', 'api-certs', 'dns-addr', 'engine-host', 'node-generic-resource'],
   ...['metrics-addr', 'keep-images', 'keep-volumes', 'sample-interval', 'log-level', 'log-format'],
-  ...['dashboard-addr', 'dashboard-certs', 'dashboard-url'],
+  ...['dashboard-addr', 'dashboard-certs', 'dashboard-url', 'kube-api-addr'],
 ];
 
 /** How long `init` and `join` wait for a process that holds the data directory to respond or exit. */

@@ -22,6 +22,7 @@ export interface SavedOptions {
   readonly genericResources?: readonly string[];
   readonly keep?: NonNullable<NodeOptions['keep']>;
   readonly apiAddress?: string;
+  readonly kubeApiAddress?: string;
   /** Directory of the certificates for the API over TCP. */
   readonly apiCertificates?: string;
   readonly metricsAddress?: string;
@@ -38,6 +39,7 @@ type TextOption =
   | 'dnsAddress'
   | 'socket'
   | 'apiAddress'
+  | 'kubeApiAddress'
   | 'apiCertificates'
   | 'metricsAddress'
   | 'sampleInterval'
@@ -52,6 +54,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   socket: 'socket',
   genericResources: 'node-generic-resource',
   apiAddress: 'api-addr',
+  kubeApiAddress: 'kube-api-addr',
   apiCertificates: 'api-certs',
   metricsAddress: 'metrics-addr',
   sampleInterval: 'sample-interval',
@@ -84,6 +87,7 @@ export function readSavedOptions(dataDir: string): SavedOptions {
     ...list('genericResources'),
     ...(Object.keys(keep).length === 0 ? {} : { keep }),
     ...text('apiAddress'),
+    ...text('kubeApiAddress'),
     ...text('apiCertificates'),
     ...text('metricsAddress'),
     ...text('sampleInterval'),
@@ -162,6 +166,7 @@ function keepOf(value: unknown): NonNullable<NodeOptions['keep']> {
 
 /** Saves the daemon's options on a best-effort basis. */
 export function saveOptions(options: NodeOptions, fromFile: readonly string[] = []): void {
+  const files = (options.api ?? options.kubeApi)?.files;
   const saved: SavedOptions = {
     engineHost: options.engineHost ?? 'none',
     dnsAddress: options.dns === null ? 'none' : formatAddress(options.dns),
@@ -171,7 +176,8 @@ export function saveOptions(options: NodeOptions, fromFile: readonly string[] = 
       : { genericResources: textsOf(options.genericResources) }),
     ...(options.keep === undefined ? {} : { keep: options.keep }),
     ...(options.api === undefined ? {} : { apiAddress: formatAddress(options.api) }),
-    ...(options.api?.files === undefined ? {} : { apiCertificates: dirname(options.api.files.cert) }),
+    ...(options.kubeApi === undefined ? {} : { kubeApiAddress: formatAddress(options.kubeApi) }),
+    ...(files === undefined ? {} : { apiCertificates: dirname(files.cert) }),
     ...(options.metrics === undefined ? {} : { metricsAddress: formatAddress(options.metrics) }),
     ...(options.sampleInterval === undefined ? {} : { sampleInterval: options.sampleInterval }),
     ...(options.dashboard === undefined ? {} : savedDashboard(options.dashboard)),

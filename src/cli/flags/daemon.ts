@@ -44,8 +44,12 @@ export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
     .value('--socket <path>', 'API socket (default: swarmd.sock in the data directory)')
     .value('--api-addr <host:port>', 'also serve the API over TCP, with TLS (port: 2376)')
     .value(
+      '--kube-api-addr <host:port>',
+      `as a manager, serve Kubernetes' API to kubectl and helm, with TLS (port: ${KUBE_API_PORT})`,
+    )
+    .value(
       '--api-certs <dir>',
-      "directory with cert.pem, key.pem and the clients' ca.pem for --api-addr (default: the cluster's own)",
+      "directory with cert.pem, key.pem and the clients' ca.pem for --api-addr and --kube-api-addr (default: the cluster's own)",
     )
     .value(
       '--metrics-addr <host:port>',
@@ -135,7 +139,7 @@ export function configKeys(): ReadonlyMap<string, ConfigKey> {
 
 /** Flags that have an environment variable, such as SWARMD_LISTEN_ADDR. */
 const IN_ENVIRONMENT: readonly string[] = [
-  ...['listen-addr', 'advertise-addr', 'socket', 'api-addr', 'metrics-addr', 'dns-addr'],
+  ...['listen-addr', 'advertise-addr', 'socket', 'api-addr', 'kube-api-addr', 'metrics-addr', 'dns-addr'],
   ...['dashboard-addr', 'dashboard-url', 'engine-host', 'log-level', 'log-format'],
 ];
 
@@ -214,7 +218,8 @@ export function resolveOptions(
   const clusterSpec = settingsOf(flags);
   const generic = flags.list('node-generic-resource');
   const offered = generic.length > 0 ? generic : (saved.genericResources ?? []);
-  const api = apiAddressOf(command, cli, flags, saved);
+  const api = apiAddressOf('api-addr', command, cli, flags, saved);
+  const kubeApi = apiAddressOf('kube-api-addr', command, cli, flags, saved);
   const metrics = metricsAddressOf(command, flags, saved);
   const dashboard = dashboardAddressOf(command, cli.cwd, flags, saved);
   const sampleInterval = flags.text('sample-interval') ?? saved.sampleInterval;
@@ -229,6 +234,7 @@ export function resolveOptions(
     dataPathAddress: flags.text('data-path-addr') ?? '',
     socketPath,
     ...(api === undefined ? {} : { api }),
+    ...(kubeApi === undefined ? {} : { kubeApi }),
     ...(metrics === undefined ? {} : { metrics }),
     ...(dashboard === undefined ? {} : { dashboard }),
     dns: dns === undefined || dns === 'none' ? null : parseAddress(command, 'dns-addr', dns, 53),
@@ -253,16 +259,20 @@ function keepOf(flags: FlagReader, what: string, key: string): Record<string, nu
 
 /** Docker's port for its API over TLS. */
 export const API_PORT = 2376;
+/** Kubernetes' usual port. */
+export const KUBE_API_PORT = 6443;
 
 function apiAddressOf(
+  flag: 'api-addr' | 'kube-api-addr',
   command: SwarmdCommand,
   cli: CliEnv,
   flags: FlagReader,
   saved: SavedOptions,
 ): NodeOptions['api'] {
-  const given = flags.text('api-addr') ?? saved.apiAddress;
+  const isOwn = flag === 'api-addr';
+  const given = flags.text(flag) ?? (isOwn ? saved.apiAddress : saved.kubeApiAddress);
   if (given === undefined || given === 'none') return undefined;
-  const { host, port } = parseAddress(command, 'api-addr', given, API_PORT);
+  const { host, port } = parseAddress(command, flag, given, isOwn ? API_PORT : KUBE_API_PORT);
   const address = { host: host || everyAddress(), port };
   const directory = flags.text('api-certs') ?? saved.apiCertificates;
   if (directory === undefined) return address;

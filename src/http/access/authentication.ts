@@ -133,12 +133,13 @@ export class Authenticator {
   }
 
   /**
-   * Authenticates an upgrade. Resolves with a signal that aborts when the caller loses access, shortly before the
-   * connection is destroyed, or with null after rejecting the request. `reject` replaces the HTTP response.
+   * Authenticates an upgrade, or a request of a server without {@link guard}. Resolves with a signal that aborts when
+   * the caller loses access, shortly before `client` is destroyed, or with null after rejecting the request. `reject`
+   * replaces the HTTP response.
    */
   async upgrade(
     request: IncomingMessage,
-    client: Duplex,
+    client: Duplex | ServerResponse,
     reject?: (error: SwarmdError) => void,
   ): Promise<AbortSignal | null> {
     const lost = new AbortController();
@@ -153,7 +154,7 @@ export class Authenticator {
     } catch (error) {
       const refusal = this.#refuse(request, error);
       await new Promise<void>((resolve) => this.#options.pacer.pace(resolve));
-      if (reject === undefined) rejectUpgrade(request, client, refusal);
+      if (reject === undefined) rejectUpgrade(request, client as Duplex, refusal);
       else reject(refusal);
       return null;
     }

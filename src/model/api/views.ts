@@ -135,6 +135,10 @@ export interface InfoView {
   readonly dnsAddress: string;
   /** The host:port of the API over TLS; absent if it is disabled. */
   readonly apiAddress?: string;
+  /** The host:port of Kubernetes' API; absent if it is disabled. */
+  readonly kubeApiAddress?: string;
+  /** The CA of that API as PEM, if it has certificates of the operator's. */
+  readonly kubeApiCaPem?: string;
   /** The host:port of the metrics listener; absent if metrics are served only on the socket. */
   readonly metricsAddress?: string;
   /** Absent without `--dashboard-addr`. */

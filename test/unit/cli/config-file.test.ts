@@ -21,6 +21,7 @@ const SAMPLES: Readonly<Record<string, string>> = {
   'data-path-addr': '192.0.2.2',
   socket: '/run/other.sock',
   'api-addr': '127.0.0.1:2401',
+  'kube-api-addr': '127.0.0.1:2404',
   'api-certs': '/srv/certs',
   'metrics-addr': '127.0.0.1:2402',
   'dashboard-addr': '127.0.0.1:2403',
