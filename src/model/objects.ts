@@ -373,6 +373,8 @@ export interface Task {
   readonly preemptedBy?: Preemptor;
   /** Why its node no longer suits it. Once the task has stopped, the node reports it as rejected with this error. */
   readonly eviction?: string;
+  /** When a user removed it, by the leader's clock. Its record stays as history. */
+  readonly removedAt?: number;
   /** Set on a successor that gets its place only once a ready task has stopped: the node that pulls its images first. */
   readonly prepull?: {
     readonly nodeId: NodeId;

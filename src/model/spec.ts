@@ -174,6 +174,8 @@ export interface TaskSpec {
   readonly shares?: readonly Share[];
   /** The containers get `NAME_SERVICE_HOST` and its relatives for each selector service on the task's networks. */
   readonly discoveryVariables?: boolean;
+  /** What the spec still lacks, such as `waits for ConfigMap app`. Its tasks stay pending with this message. */
+  readonly waitsFor?: string;
 }
 
 export interface UpdateConfig {

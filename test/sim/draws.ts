@@ -113,6 +113,8 @@ export interface Draws {
   readonly movesData?: boolean;
   /** Nodes of the mix run short of disk, inodes or memory. */
   readonly hasPressure?: boolean;
+  /** The mix uses what Kubernetes' controllers need: removed tasks, held rollouts and the limits of jobs. */
+  readonly hasControllers?: boolean;
   /** Whether the overlay of workers dies for a while. */
   readonly losesOverlay?: boolean;
   /** Kinds of fault this run injects. */
@@ -236,6 +238,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     movesData: seed % 4 === 2,
     // Not drawn, so that the fixed seeds keep their features.
     hasPressure: seed % 17 === 4,
+    hasControllers: [13, 19].includes(seed % 23),
     losesOverlay: seed % 16 === 12,
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),

@@ -60,11 +60,17 @@ function outOfScope(caller: Caller, object: string, stack: string): Finding[] {
 export function checkConfinement({ caller, view, changes, others }: Proposal): SwarmdError | null {
   if (caller.role === 'admin') return null;
   const judge = judgeOf(view, caller, changes);
-  const unknown =
-    caller.stacks === null || others.length === 0
-      ? []
-      : problem('a task', 'is changed only through its service');
-  return refusalOf(caller, [...changes.flatMap((change) => findingsOf(judge, change)), ...unknown]);
+  const patches = caller.stacks === null ? [] : others.flatMap((one) => patchFindings(view, caller, one));
+  return refusalOf(caller, [...changes.flatMap((change) => findingsOf(judge, change)), ...patches]);
+}
+
+/** Removing a task does no more than scaling down and up, so a locked service allows it too. */
+function patchFindings(view: StateView, caller: Caller, action: Action): Finding[] {
+  const isRemoval = action.kind === 'patch-task' && deepEqual(Object.keys(action.patch), ['removedAt']);
+  const task = isRemoval ? view.get('task', action.id) : undefined;
+  if (task === undefined) return problem('a task', 'is changed only through its service');
+  const owner = view.get('service', task.serviceId)?.spec ?? task.serviceAnnotations;
+  return outOfScope(caller, `task ${task.id}`, stackOf(owner));
 }
 
 function findingsOf(judge: Judge, change: Change): Finding[] {

@@ -30,6 +30,7 @@ import { objectHandlers } from './objects.ts';
 import { payloadHandlers } from './payloads.ts';
 import { rootRotationHandlers } from './root-rotation.ts';
 import { serviceHandlers } from './services.ts';
+import { taskRemovalHandlers } from './task-removal.ts';
 import { frameworkHandlers } from '../controllers/frameworks/methods.ts';
 import { quotaHandlers } from './quotas.ts';
 import { stackHandlers } from './stacks.ts';
@@ -67,6 +68,7 @@ export const handlers: Required<Handlers> = {
   ...routeErrorHandlers,
   ...sampleHandlers,
   ...serviceHandlers,
+  ...taskRemovalHandlers,
   ...stackHandlers,
   ...statsHandlers,
   ...hostUsageHandlers,

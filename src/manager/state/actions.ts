@@ -25,6 +25,7 @@ export type TaskPatch = Partial<
     | 'preemptedBy'
     | 'eviction'
     | 'prepull'
+    | 'removedAt'
   >
 >;
 

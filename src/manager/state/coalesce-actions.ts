@@ -27,6 +27,7 @@ const patchable = [
   'preemptedBy',
   'eviction',
   'prepull',
+  'removedAt',
 ] as const satisfies (keyof TaskPatch)[];
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;

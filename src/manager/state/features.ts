@@ -88,6 +88,11 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.prepull !== undefined,
   },
   {
+    name: 'removing a task',
+    level: LEVEL_0_3,
+    isUsedBy: (action) => action.kind === 'patch-task' && action.patch.removedAt !== undefined,
+  },
+  {
     name: "a webhook's format",
     level: LEVEL_0_3,
     isUsedBy: (action) =>

@@ -39,6 +39,7 @@ const taskMembers = [
   'preemptedBy',
   'eviction',
   'prepull',
+  'removedAt',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

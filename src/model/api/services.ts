@@ -1,4 +1,5 @@
 /** The methods of services, tasks, routes and certificates. */
+import { LEVEL_0_3 } from '../../base/feature-level.ts';
 import type { IdentityTerms, IdentityView } from '../access/identity.ts';
 import type {
   Keyed,
@@ -78,6 +79,12 @@ export const serviceContracts = {
     >('viewer', 'read', { readsPast: true }),
     'task.inspect': onManager<{ ref: string } & AtTime, TaskView>('viewer', 'read', { readsPast: true }),
     'task.explain': onLeader<{ ref: string }, TaskPlacementExplanation>('viewer', 'read'),
+    /** Stops a task. Its service replaces it in the same slot, unless it had ended for good. */
+    'task.remove': onLeader<{ ref: string } & Keyed, null>('deployer', 'change', {
+      locks: 'none',
+      retriedBy: 'manager',
+      level: [LEVEL_0_3, 'removing a task'],
+    }),
     /** The resource usage of a service's running tasks, of one task, or of all tasks (null). */
     'task.stats': onLeader<{ service: string | null }, TaskStatsView>('viewer', 'read'),
   }),

@@ -1,11 +1,16 @@
 /** The settings of a task. */
-import { CONTAINER_SETTINGS_LEVEL, SHARING_LEVEL, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
+import {
+  CONTAINER_SETTINGS_LEVEL,
+  LEVEL_0_3,
+  SHARING_LEVEL,
+  WORKLOADS_LEVEL,
+} from '../../base/feature-level.ts';
 import type { RestartPolicy, TaskSpec } from '../spec.ts';
 import { defaultRestartBackoff, type RestartBackoff } from '../workload/rollout.ts';
 import { containerSettings } from './container.ts';
 import { placementSettings, resourceSettings } from './placement.ts';
 import { flag, safeInDocker, type Settings } from './setting.ts';
-import { boolean, choice, duration, integer, number, options, text } from './values.ts';
+import { boolean, choice, duration, integer, nonEmptyText, number, options, text } from './values.ts';
 
 export const restartSettings = {
   ...safeInDocker({
@@ -145,6 +150,13 @@ export const taskSettings = {
     absent: false,
     line: { label: 'Discovery variables', group: 'Container' },
     since: { level: WORKLOADS_LEVEL, name: 'discovery variables', workers: true },
+    access: 'safe',
+  },
+  waitsFor: {
+    value: nonEmptyText,
+    key: 'x-waits-for',
+    line: { label: 'Held', group: 'Dependencies' },
+    since: { level: LEVEL_0_3, name: 'a task that waits for an object' },
     access: 'safe',
   },
 } satisfies Settings<TaskSpec>;

@@ -10,6 +10,8 @@ export type OriginReason =
   | { readonly kind: 'ended'; readonly state: TaskState; readonly error: string }
   | ({ readonly kind: 'node-down' } & DownReason)
   | { readonly kind: 'node-drained' | 'node-removed' }
+  /** A user removed the task. */
+  | { readonly kind: 'removed' }
   | { readonly kind: 'preempted'; readonly by: Preemptor }
   /** The task of `service`, whose namespaces or volumes it used, was replaced. */
   | { readonly kind: 'provider'; readonly service: string }

@@ -360,6 +360,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   'task.inspect': { summary: 'Returns a task.', parameters: { ref, at } },
   'task.explain': { summary: 'Explains why a task is on its node, or on none.', parameters: { ref } },
+  'task.remove': { summary: 'Stops a task, which its service replaces.', parameters: { ref, once } },
   'task.stats': { summary: 'Returns the resource usage of running tasks.', parameters: { service } },
   ...grantShapes(once),
   'network.create': {

@@ -46,9 +46,14 @@ export function taskSpecOf(spec: Named): TaskSpec {
   return named;
 }
 
-/** Whether updates leave the task's slot as it is. */
-export function isBelowPartition({ identity }: ServiceSpec, { slot }: InSlot): boolean {
-  return identity?.partition !== undefined && slot <= identity.partition;
+/** Whether updates leave the task's slot as it is. A task whose spec lacks something would never start. */
+export function isBelowPartition(
+  { identity }: ServiceSpec,
+  task: InSlot & { readonly spec: TaskSpec },
+): boolean {
+  return (
+    identity?.partition !== undefined && task.slot <= identity.partition && task.spec.waitsFor === undefined
+  );
 }
 
 /** Why `before` cannot be updated to `after`; null if it can. With other ordinals, two slots would share one meanwhile. */

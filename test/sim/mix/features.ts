@@ -5,6 +5,7 @@ import {
   serviceKinds,
   type ServiceSetting,
   serviceSettings,
+  controllerSettings,
   dataSettings,
 } from './service-settings.ts';
 import { dataActionNames } from './data-actions.ts';
@@ -17,6 +18,7 @@ export const actionNames = [
   'rollback',
   'promote',
   'runJob',
+  'removeTask',
   'remove',
   'recreate',
   'deploy',
@@ -111,6 +113,7 @@ const dataThemes: typeof themes = [
   ['backup', 'slotVolume', 'restoreSnapshot', 'chooseOwner', 'rejoin'],
 ];
 const dataFeatures: readonly string[] = [...Object.keys(dataSettings), ...dataActionNames, 'evacuate', 'pin'];
+const controllerFeatures = [...Object.keys(controllerSettings), 'removeTask'] as readonly Feature[];
 
 /** One theme, and a random subset of everything. */
 export function drawFeatures(
@@ -118,13 +121,19 @@ export function drawFeatures(
   isRecovery = false,
   movesData = false,
   hasPressure = false,
+  hasControllers = false,
 ): Features {
   const drawn = dice.pick(movesData ? dataThemes : isRecovery ? recoveryThemes : themes) ?? [];
-  const theme: readonly Feature[] = hasPressure ? [...drawn, 'pressure'] : drawn;
+  const theme: readonly Feature[] = [
+    ...drawn,
+    ...(hasPressure ? (['pressure'] as const) : []),
+    ...(hasControllers ? controllerFeatures : []),
+  ];
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
     all
       .filter((feature) => movesData || !dataFeatures.includes(feature))
       .filter((feature) => hasPressure || feature !== 'pressure')
+      .filter((feature) => hasControllers || !controllerFeatures.includes(feature))
       .filter((feature) => theme.includes(feature) || dice.chance(permille));
   return {
     theme,

@@ -35,7 +35,8 @@ function pathsOf(value: unknown, path: string): string[] {
 /** What a seed sets itself, without defaults and without the settings that validation refuses. */
 function drawnBy(seed: number): string[] {
   const dice = new Dice(seed);
-  const { kinds, settings } = drawFeatures(dice, false, mixDraws(seed).movesData);
+  const { movesData, hasControllers } = mixDraws(seed);
+  const { kinds, settings } = drawFeatures(dice, false, movesData, false, hasControllers);
   const recipe = newRecipe(dice, { name: 'b', other: 'a' }, dice.oneOf('replicated', ...kinds), settings);
   cook(recipe, parseServiceSpec);
   return [

@@ -58,6 +58,7 @@ export class Operator {
       ledger.world.draws.survivorLagMs !== undefined,
       ledger.world.draws.movesData,
       ledger.world.draws.hasPressure,
+      ledger.world.draws.hasControllers,
     );
     this.#dataActions = dataActions({
       ledger,
@@ -114,6 +115,7 @@ export class Operator {
       await this.#call('service.promote', await this.#current(ready ?? name));
     },
     runJob: (ref) => this.#call('service.run', { ref, replace: this.#dice.chance(500) }),
+    removeTask: (name) => this.#call('task.remove', { ref: `${name}.${this.#dice.below(3)}` }),
     remove: (ref) => this.#call('service.remove', { ref }),
     recreate: async (ref) => {
       await this.#call('service.remove', { ref });

@@ -143,7 +143,13 @@ export const dataSettings = {
   },
 } satisfies Record<string, Setting>;
 
+/** Only the seeds with `hasControllers` draw these. */
+export const controllerSettings = {
+  waitsFor: (dice) => task({ waitsFor: dice.chance(300) ? 'waits for ConfigMap app' : undefined }),
+} satisfies Record<string, Setting>;
+
 export const serviceSettings = {
+  ...controllerSettings,
   ...dataSettings,
   process: () => task({ runtime: 'process', container: { image: '' } }),
   engineRuntime: () => task({ engineRuntime: 'nvidia' }),

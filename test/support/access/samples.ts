@@ -146,6 +146,7 @@ function methodParams({
     'task.list': { service: null, node: null, stack: null },
     'task.inspect': { ref: taskId },
     'task.explain': { ref: taskId },
+    'task.remove': { ref: taskId },
     'task.stats': { service: null },
     'samples.usage': { scope: { kind: 'stack', name: stack }, members: 5 },
     'samples.traffic': { serviceId },

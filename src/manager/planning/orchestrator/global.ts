@@ -85,6 +85,6 @@ export function leaveNode(
   verdict: Exclude<NodeVerdict, 'run'>,
 ): void {
   for (const task of active)
-    if (verdict === 'stop' || hasEnded(task))
+    if (verdict === 'stop' || hasEnded(task) || task.removedAt !== undefined)
       stopTask(builder, view, task, restartCause(view, task) ?? 'eviction');
 }

@@ -1,5 +1,5 @@
 /**
- * Supervises a slot: asks for a successor of a task that ended, or whose node is drained or lost.
+ * Supervises a slot: asks for a successor of a task that ended or was removed, or whose node is drained or lost.
  * Invariants:
  * 1. A slot gets at most one successor per plan, and none while it has a newer active task.
  * 2. `finished` is decided once, when the task terminates.
@@ -21,6 +21,7 @@ import { awaitsMove } from '../../state/volume-holds.ts';
 
 /** Why the task needs a successor; null when it does not. A task without a node waits for the scheduler. */
 export function restartCause(view: StateView, task: Task): StopCause | null {
+  if (task.removedAt !== undefined) return 'request';
   if (hasEnded(task)) return 'ended';
   if (task.nodeId === '') return null;
   const node = view.get('node', task.nodeId);
@@ -55,7 +56,12 @@ export function superviseSlot(
   const cause = restartCause(view, task);
   if (cause === null) return true;
   const { nowMs } = builder.context;
-  if (isStillDelayed(task, nowMs) && !isNodeGone(view, task) && mayRestart(task, cause)) {
+  if (
+    cause !== 'request' &&
+    isStillDelayed(task, nowMs) &&
+    !isNodeGone(view, task) &&
+    mayRestart(task, cause)
+  ) {
     wakeBy(builder, task.delayedStart?.notBefore ?? nowMs);
     return true;
   }

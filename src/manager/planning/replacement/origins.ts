@@ -17,8 +17,9 @@ import type { StateView } from '../../state/view.ts';
 /** Characters kept of the replaced task's error. */
 const ERROR_LENGTH_MAX = 200;
 
-/** Why a task that has ended, or whose node is lost or drained, is replaced. */
-export function replacementReason(view: StateView, { status, nodeId }: Task): OriginReason {
+/** Why a task that has ended or was removed, or whose node is lost or drained, is replaced. */
+export function replacementReason(view: StateView, { status, nodeId, removedAt }: Task): OriginReason {
+  if (removedAt !== undefined) return { kind: 'removed' };
   const { state, error } = status;
   if (isTerminalState(state))
     return { kind: 'ended', state, error: error.slice(0, ERROR_LENGTH_MAX).toWellFormed() };

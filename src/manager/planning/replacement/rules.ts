@@ -48,6 +48,8 @@ export const rules = {
   sharing: { ...PLAIN, delay: 'inherited', keepsUpdate: true },
   /** It was about to start in the state from which the cluster was recovered. */
   recovery: { ...PLAIN, keepsUpdate: true },
+  /** A user removed it. */
+  request: { ...PLAIN, keepsUpdate: true },
   /** Another task of its gang needs a successor. */
   gang: PLAIN,
   /** It is not needed any more: a slot's second task, a canary that lost, an earlier run, a framework's kill. */

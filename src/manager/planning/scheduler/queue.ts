@@ -17,6 +17,15 @@ export function effectivePriority(view: StateView, id: ServiceId): number {
   return sharers.linkedWith(service).reduce((highest, one) => Math.max(highest, priorityOf(one)), -Infinity);
 }
 
+/** The tasks whose specs lack nothing. The others are passed to `wait`. */
+export function withoutHeld(tasks: Iterable<Task>, wait: (task: Task, message: string) => void): Task[] {
+  const free: Task[] = [];
+  for (const task of tasks)
+    if (task.spec.waitsFor === undefined) free.push(task);
+    else wait(task, task.spec.waitsFor);
+  return free;
+}
+
 /** Splits the tasks by priority, the highest first. If all services have the same, it is given as infinite. */
 export function byPriority(
   view: StateView,

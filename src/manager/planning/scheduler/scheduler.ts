@@ -55,7 +55,7 @@ import {
   withObstacle,
   withoutNomination,
 } from './nominations.ts';
-import { byPriority, groupTasks } from './queue.ts';
+import { byPriority, groupTasks, withoutHeld } from './queue.ts';
 import { volumeHold } from '../../state/volume-holds.ts';
 
 /** Status text of a task that was just assigned. */
@@ -154,7 +154,7 @@ export function planScheduling(
   usage.unschedulable.clear();
   usage.attempt(() => {
     let previous = Infinity;
-    for (const [priority, tier] of byPriority(view, pending.values())) {
+    for (const [priority, tier] of byPriority(view, withoutHeld(pending.values(), placerOf(draft).wait))) {
       holdForRetries(view, usage, priority, previous);
       draft.held += draft.delayed.length;
       for (const [info, task] of draft.delayed.splice(0)) usage.place(info, task);

@@ -47,7 +47,7 @@ export function couldPlace(
   service: Service,
   task: Task,
 ): boolean {
-  if (isAddressKept(view, task)) return false;
+  if (task.spec.waitsFor !== undefined || isAddressKept(view, task)) return false;
   const usage = view.derived(clusterUsage);
   if (task.nodeId !== '') {
     const home = usage.get(task.nodeId);

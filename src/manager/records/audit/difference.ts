@@ -14,7 +14,7 @@ import { STACK_IMAGE_LABEL, type TableName } from '../../../model/objects.ts';
 import { differences } from '../../../stacks/plan/fields.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
-import { type TableRule, tableRules } from './tables.ts';
+import { removedTaskRule, type TableRule, tableRules } from './tables.ts';
 
 /** Characters of JSON for the objects of one record, and as many again for their fields. */
 export const DIFFERENCE_LENGTH_MAX = 8_000;
@@ -86,6 +86,11 @@ function writesOf(view: StateView, actions: readonly Action[]): Write[] {
       return action.chunks.flatMap((id) =>
         writesOf(view, (view.get('chunk', id)?.actions ?? []) as Action[]),
       );
+    if (action.kind === 'patch-task' && action.patch.removedAt !== undefined) {
+      const before = view.get('task', action.id) as Fields | undefined;
+      const rule = removedTaskRule as unknown as Rule;
+      return before === undefined ? [] : [{ table: 'task', rule, id: action.id, before, after: undefined }];
+    }
     if (!('table' in action)) return [];
     const { table } = action;
     const rule = tableRules[table] as Rule | null;

@@ -37,6 +37,14 @@ const namedByStack = { stack: ({ id }: { readonly id: string }) => id, reader: '
 
 const identityTerms = ['kind', 'role', 'stacks', 'expiresAt'] as const;
 
+/** A task's only change that a user makes. */
+export const removedTaskRule: TableRule<Tables['task']> = {
+  name: ({ serviceAnnotations, slot }) => `${serviceAnnotations.name}.${slot}`,
+  stack: ({ serviceAnnotations }) => serviceAnnotations.labels[STACK_LABEL],
+  shown: [],
+  reader: 'deployer',
+};
+
 /** Null: swarmd's bookkeeping, which only repeats other objects or follows from them. */
 export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | null } = {
   cluster: {

@@ -30,6 +30,7 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
   const service = store.get('service', task.serviceId);
   const node = store.get('node', task.nodeId);
   if (service === undefined || service.pendingDelete || task.desiredState === 'remove') return 'forced';
+  if (task.removedAt !== undefined) return 'forced';
   if (node === undefined || node.status.state === 'down' || !suits(node, task)) return 'forced';
   if (task.status.healthy === false || !['running', 'rejected'].includes(task.status.state)) return 'forced';
   if (task.preemptedBy !== undefined) return 'preemption';

@@ -233,6 +233,16 @@ describe('a service with access that is not granted', () => {
     });
   }
 
+  test('its task can be removed', async () => {
+    const cluster = new TeamCluster(8);
+    await cluster.deployAs(LOCAL_ADMIN, PRIVILEGED);
+    await cluster.run(1);
+    const { id } = taskOf(cluster, 'shop_web');
+    await cluster.as(DEPLOYER, 'task.remove', { ref: id });
+    await cluster.run(1);
+    assert.equal(cluster.store.get('task', id)?.desiredState, 'shutdown');
+  });
+
   test('a job cannot be run, by a run or by its own spec', async () => {
     const cluster = new TeamCluster();
     await cluster.deployAs(

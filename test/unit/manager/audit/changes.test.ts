@@ -13,6 +13,7 @@ import { contracts } from '../../../../src/model/access/permissions.ts';
 import { defaultContainerSpec } from '../../../../src/model/defaults.ts';
 import { tableNames } from '../../../../src/model/objects.ts';
 import { aServiceSpec, aTaskSpec } from '../../../support/fixtures/builders.ts';
+import { makeTask } from '../../../support/fixtures/planner.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
 import { createCertificateAuthority } from '../../../../src/pki/certificate-authority.ts';
 
@@ -176,9 +177,22 @@ it('masks every field that a table does not list, with the keys inside it', () =
 
 /** Methods that change the state, but need more than a cluster in memory. Those with secrets are in following.test.ts and sign-in.test.ts;
  * canary-stacks.test.ts has the promotion, and ../frameworks/access.test.ts the calls of frameworks.
- * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. */
+ * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. `task.remove` is above. */
 const ELSEWHERE =
-  /^(?:source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
+  /^(?:task\.remove|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
+
+it('records the removal of a task, once', async () => {
+  const cluster = new StackCluster(8);
+  const { id } = await cluster.call('service.create', { spec: web() });
+  const task = makeTask('t1', { service: id, serviceAnnotations: { name: 'web', labels: {} } });
+  cluster.log.apply([{ kind: 'create', table: 'task', object: task }]);
+  for (const ref of ['web.1', 't1']) await cluster.call('task.remove', { ref });
+  const removals = (await records(cluster)).filter(({ operation }) => operation === 'task.remove');
+  assert.deepEqual(
+    removals.map(({ objects }) => objects),
+    [[{ kind: 'task', id: 't1', name: 'web.1', action: 'remove' }]],
+  );
+});
 
 it('every method leaves a record, and none has a secret that was sent or made', async () => {
   const root = await createCertificateAuthority({ clusterId: 'cluster', nowMs: 1_000 });

@@ -69,6 +69,8 @@ function originCause(view: StateView, name: string, origin: TaskOrigin): EventCa
       return { kind: 'node-drained', message: `${where} drained` };
     case 'node-removed':
       return { kind: 'node-removed', message: `${where} removed` };
+    case 'removed':
+      return removalCause(name);
     case 'preempted':
       return { kind: 'preemption', message: preemptedText(origin.by) };
     case 'provider':
@@ -81,6 +83,8 @@ function originCause(view: StateView, name: string, origin: TaskOrigin): EventCa
       return { kind: 'provider', message: `the services that it shares with cannot run on ${where}` };
   }
 }
+
+const removalCause = (name: string): EventCause => ({ kind: 'task-ended', message: `${name} was removed` });
 
 const REBALANCE: EventCause = { kind: 'rebalance', message: 'rebalancing' };
 const UPDATE: EventCause = { kind: 'update', message: 'update' };
@@ -125,6 +129,7 @@ function runCause({ jobIteration = 0 }: Pick<Task, 'jobIteration'>): EventCause 
 
 /** Why the managers stop a task that has not ended; undefined if only its replacement records that. */
 export function stopCause(view: StateView, task: Task): EventCause | undefined {
+  if (task.removedAt !== undefined) return removalCause(slotNameOf(view, task));
   if (task.preemptedBy !== undefined) return { kind: 'preemption', message: preemptedText(task.preemptedBy) };
   if (task.eviction !== undefined)
     return endCause('', nodeNameOf(view, task.nodeId), { state: 'rejected', error: task.eviction });
