@@ -22,6 +22,9 @@ function isRelevant(before: Task, after: Task): boolean {
     before.nodeId !== after.nodeId ||
     before.specVersion !== after.specVersion ||
     before.prepull?.isDone !== after.prepull?.isDone ||
+    before.removedAt !== after.removedAt ||
+    // Restarts in place count against the failure limit of a job.
+    (after.desiredState === 'complete' && !deepEqual(was.members, is.members)) ||
     was.healthy !== is.healthy ||
     was.error !== is.error ||
     // An old task stops once its successor is prepared, or turns out to need its place.
