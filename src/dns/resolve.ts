@@ -170,9 +170,12 @@ function addressRecord(name: string, address: string): AnswerRecord[] {
   return version === 0 ? [] : [{ type: version === 4 ? 'A' : 'AAAA', name, address }];
 }
 
+function networkIdsOf(names: Names, client: ContainerClient): readonly string[] {
+  return (client.client ?? names.clientAt(client.address))?.networkIds ?? [client.networkId];
+}
+
 function networksOf(names: Names, client: ContainerClient): readonly (NameScope & ClaimScope)[] {
-  const known = (client.client ?? names.clientAt(client.address))?.networkIds ?? [client.networkId];
-  return [...new Set(known)].flatMap((id) => names.scope(id) ?? []);
+  return [...new Set(networkIdsOf(names, client))].flatMap((id) => names.scope(id) ?? []);
 }
 
 function scopesOf(names: Names, client: QueryClient): readonly NameScope[] {
@@ -180,8 +183,10 @@ function scopesOf(names: Names, client: QueryClient): readonly NameScope[] {
 }
 
 function askerOf(names: Names, client: ContainerClient, name: string): Asker {
-  const stack = (client.client ?? names.clientAt(client.address))?.stack ?? '';
-  return { stack, holders: holdersOf(name, stack, networksOf(names, client)) };
+  const { stack = '', namespace } = client.client ?? names.clientAt(client.address) ?? {};
+  const isBare = !CLUSTER_DOMAIN.test(name) && !name.replace(/^tasks\./, '').startsWith(`${stack}_`);
+  const holders = holdersOf(name, stack, networksOf(names, client));
+  return { stack, holders, namespace: isBare ? namespace : undefined };
 }
 
 function targetsOf(names: Names, client: QueryClient, name: string): readonly NameTarget[] {
@@ -214,6 +219,8 @@ function sharedTargets(names: Names, client: ContainerClient, name: string): rea
   const asker = askerOf(names, client, name);
   const { stack } = asker;
   const found = networksOf(names, client).flatMap((scope) => scope.targets(name, asker));
+  if (found.length === 0 && CLUSTER_DOMAIN.test(name))
+    return names.offered(name, networkIdsOf(names, client));
   if (stack === '' || found.every((target) => target.stack === stack)) return found;
   const own = found.filter((target) => target.stack === stack);
   return own.length > 0 ? own : found;

@@ -36,6 +36,8 @@ export interface DnsClient {
   readonly networkIds: readonly string[];
   /** Lower case; '' for none. */
   readonly stack: string;
+  /** Of a pod. */
+  readonly namespace?: string;
   readonly own?: readonly OwnNames[];
   /**
    * Who resolves names outside the cluster: the host's name servers, nobody, or the listed ones. If none of the listed ones

@@ -22,6 +22,7 @@ import { UNREADY } from '../model/network/selected-endpoints.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
+import { OfferedNames } from './offered-names.ts';
 import { updateIndexes, RecordIndex } from './record-index.ts';
 import { addressesIn, addressesOf, containerNames, containersOn, type NameTarget } from './record-names.ts';
 import { primaryName, SelectorNames } from './selector-names.ts';
@@ -33,15 +34,22 @@ export interface KnownClient {
   readonly networkIds: readonly string[];
   readonly own?: readonly OwnNames[];
   readonly stack: string;
+  readonly namespace?: string;
 }
 
 /** Who asks for a name, and the stacks that hold it for them (name-claims.ts). Without one, every stack answers. */
 export interface Asker {
   readonly stack: string;
   readonly holders: ReadonlySet<string>;
+  /** Of a pod that asks for a bare name, which the objects of other namespaces do not have for it. */
+  readonly namespace?: string | undefined;
 }
 
-function answers({ stack }: { readonly stack: string }, asker: Asker | undefined): boolean {
+function answers(
+  { stack, namespace }: Pick<ServiceRecord, 'stack' | 'namespace'>,
+  asker: Asker | undefined,
+): boolean {
+  if (namespace !== undefined && namespace !== (asker?.namespace ?? namespace)) return false;
   if (asker === undefined || asker.holders.size === 0) return true;
   const lower = stack.toLowerCase();
   return asker.holders.has(lower) || (lower !== '' && lower === asker.stack);
@@ -65,6 +73,8 @@ export interface NameScope {
 export interface Names {
   /** Undefined for unknown networks, and for the ingress network, which has no names of its own. */
   scope(networkId: string): (NameScope & ClaimScope) | undefined;
+  /** The targets of `name` in the other stacks that a task on these networks reaches. */
+  offered(name: string, networkIds: readonly string[]): readonly NameTarget[];
   /** The scope of the host's listener. */
   readonly host: NameScope;
   /** Whether any service with this name has an endpoint; undefined if there is no such service. */
@@ -128,6 +138,7 @@ export class NameTable implements Names {
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   #hasVirtualIps = true;
   readonly #selectors = new SelectorNames();
+  readonly #offers = new OfferedNames();
   readonly #servicesByName = new RecordIndex<ServiceRecord>((service) =>
     service.selector === undefined ? serviceNames(service) : [],
   );
@@ -162,6 +173,7 @@ export class NameTable implements Names {
       this.#servicesByClaim,
       this.#servicesByAddress,
       this.#selectors.services,
+      this.#offers.services,
     ]);
     updateIndexes(endpoints, routing.endpoints, [
       this.#endpointsByService,
@@ -188,6 +200,22 @@ export class NameTable implements Names {
         this.#peerNameAt(address, networkId) ??
         this.#qualifiedNameAt(address, network),
     };
+  }
+
+  offered(name: string, networkIds: readonly string[]): readonly NameTarget[] {
+    const { networks } = this.#routing;
+    const own = networkIds.flatMap((id) => networks.get(id) ?? []);
+    // The name is a Service's, or that of one of its pods.
+    for (const base of [name, name.slice(name.indexOf('.') + 1)]) {
+      if (own.some(({ id }) => this.#selectors.services.get(`${id} ${base}`).size > 0)) return [];
+      const found = this.#offers.find(base, own, networks);
+      if (found === undefined) continue;
+      const { service, network } = found;
+      const virtualIp = (one: ServiceRecord): NetworkAttachment | undefined =>
+        this.#virtualIp(one, network.id);
+      return this.#selectors.inNetwork(name, network.id, virtualIp, (one) => one === service);
+    }
+    return [];
   }
 
   serviceState(name: string, asker?: Asker): 'reachable' | 'empty' | undefined {
@@ -316,8 +344,11 @@ export class NameTable implements Names {
     if (services.length > 0 || name.startsWith('@')) return services;
     const tasks = this.#tasksNamed(name).flatMap((endpoint) => {
       const addresses = addressesIn(endpoint, network.id);
-      const { ports = [], stack = '' } = this.#ownerOf(endpoint) ?? {};
-      return addresses.length === 0 ? [] : [{ addresses, endpoint, ports, stack: stack.toLowerCase() }];
+      const owner = this.#ownerOf(endpoint);
+      const { ports = [], stack = '' } = owner ?? {};
+      return addresses.length === 0 || !answers(owner ?? { stack }, asker)
+        ? []
+        : [{ addresses, endpoint, ports, stack: stack.toLowerCase() }];
     });
     const containers = [...containersOn(network).get(name)];
     return [
@@ -354,7 +385,7 @@ export class NameTable implements Names {
   #targets(networkId: string, { base, tasks }: Reading, asker: Asker | undefined): NameTarget[] {
     const found: NameTarget[] = [];
     const add = (endpoint: EndpointRecord, service: ServiceRecord): void => {
-      if (!isMeant(endpoint, tasks)) return;
+      if (!isMeant(endpoint, tasks) || !answers(service, asker)) return;
       if (endpoint.networks.length === 0 && !isKnownAs(service, base, asker)) return;
       const addresses = addressesIn(endpoint, networkId);
       const { ports, stack } = service;
@@ -367,7 +398,7 @@ export class NameTable implements Names {
       if (virtual === undefined) return false;
       const addresses = addressesOf(virtual);
       const { ports, stack } = service;
-      if (!known.has(service) && addresses.length > 0) {
+      if (!known.has(service) && addresses.length > 0 && answers(service, asker)) {
         found.push({ addresses, endpoint: null, ports, stack: stack.toLowerCase() });
       }
       known.add(service);
@@ -383,7 +414,7 @@ export class NameTable implements Names {
       if (service === undefined || named.has(service) || !hasAlias(endpoint, networkId, base)) continue;
       if (!resolvesToVip(service)) add(endpoint, service);
     }
-    return found.filter((target) => answers(target, asker));
+    return found;
   }
 
   /** A service's full name always resolves; an alias or short name only if exactly one service has it. */

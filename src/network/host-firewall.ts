@@ -1,7 +1,7 @@
 /**
  * Keeps task networks working beside the other owners of the host's firewall: the engine, ufw and firewalld (ADR 38).
  *
- * Owns the iptables chains `SWARMD-*`, one rule in the engine's nftables table, the bindings of our bridges to a firewalld
+ * Owns the iptables chains `SWARMD-*`, exceptions in the engine's tables, the bindings of our bridges to a firewalld
  * zone, and the rich rules for the router's ports.
  * Invariants: runs never overlap; a run waits for the engine only to restore the engine's rules; nothing rejects.
  */
@@ -12,8 +12,15 @@ import type { CommandRunner } from './kernel/commands.ts';
 import type { EngineNetworks } from './engine-networks.ts';
 import type { KernelView } from './kernel/view.ts';
 import { engineRules, restoreEngineRules, translatedBridges } from './plan/engine-rules.ts';
-import { type FirewallBridge, type FirewallNeeds, planIptables } from './plan/iptables.ts';
+import {
+  concernsRawTable,
+  type FirewallBridge,
+  type FirewallNeeds,
+  planIptables,
+  planRawTable,
+} from './plan/iptables.ts';
 import { MESH_MARK, MESH_MASK } from './plan/mesh.ts';
+import { REACH_MARK, REACH_MASK } from './plan/reach.ts';
 import { lateAcceptedPorts, planRichRules } from './plan/firewalld.ts';
 
 export interface HostFirewallDependencies {
@@ -110,9 +117,11 @@ export class HostFirewall {
         const own = bridges.filter(({ ipv6 }) => ipv6 || one.family === 'ip');
         await attempt(this.#keepEngineRules(one, 'nat', restores, signal));
         await attempt(this.#keepEngineRules(one, 'filter', restores, signal));
-        await attempt(this.#keepOwnChains(one, { ...needs, bridges: own }, signal));
-        if (tables.includes(`table ${one.family} ${ENGINE_TABLE}`))
-          await attempt(this.#admitMesh(one, own, signal));
+        const routesStacks = needs.routesStacks === true && one.family === 'ip';
+        await attempt(this.#keepOwnChains(one, { ...needs, bridges: own, routesStacks }, signal));
+        if (!tables.includes(`table ${one.family} ${ENGINE_TABLE}`)) return;
+        await attempt(this.#admitMesh(one, own, signal));
+        if (routesStacks) await attempt(this.#admitStacks(signal));
       }),
     );
     if (zones !== null) await attempt(this.#bindToZone(bridges, zones, signal));
@@ -131,7 +140,10 @@ export class HostFirewall {
 
   async #keepOwnChains({ tool }: Family, needs: FirewallNeeds, signal: AbortSignal): Promise<void> {
     const listing = await this.#iptables(tool, 'filter', signal);
-    if (listing !== null) await this.#restore(tool, 'filter', planIptables(needs, listing), signal);
+    if (listing === null) return;
+    const raw = concernsRawTable(needs, listing) ? await this.#iptables(tool, 'raw', signal) : null;
+    if (raw !== null) await this.#restore(tool, 'raw', planRawTable(needs, raw), signal);
+    await this.#restore(tool, 'filter', planIptables(needs, listing), signal);
   }
 
   /** Saves the engine's rules of one table while they are there, and restores them once they are gone. */
@@ -191,6 +203,17 @@ export class HostFirewall {
     if (!/ drop\b/.test(rules) || rules.includes('comment "swarmd"')) return;
     const rule = `ct mark and ${MESH_MASK} == ${MESH_MARK} accept comment "swarmd"`;
     await this.#command(['nft', '-f', '-'], `insert rule ${chain.join(' ')} ${rule}\n`, signal);
+  }
+
+  /** The same backend drops what is routed from one of its bridges to another. */
+  async #admitStacks(signal: AbortSignal): Promise<void> {
+    for (const name of ['raw-PREROUTING', 'filter-FORWARD']) {
+      const chain = ['ip', ENGINE_TABLE, name];
+      const rules = await this.#list(signal, 'nft', '-s', 'list', 'chain', ...chain);
+      if (rules === null || rules.some((line) => line.includes('comment "swarmd"'))) continue;
+      const rule = `meta mark and ${REACH_MASK} == ${REACH_MARK} accept comment "swarmd"`;
+      await this.#command(['nft', '-f', '-'], `insert rule ${chain.join(' ')} ${rule}\n`, signal);
+    }
   }
 
   /**

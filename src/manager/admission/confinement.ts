@@ -21,6 +21,7 @@ import { need, type Need } from './needs.ts';
 import { stackOf } from './patterns.ts';
 import { type Proposal, proposalOf } from './proposal.ts';
 import { ProposedState } from './proposed-state.ts';
+import { isOwnReach } from './reach-grants.ts';
 import { type Finding, refusalOf } from './refusal.ts';
 import { ServiceNeeds } from './service-needs.ts';
 import { HostNeeds } from './route-hosts.ts';
@@ -87,6 +88,7 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
     return outOfScope(caller, `service ${service.name}`, stackOf(service));
   }
   if (change.table === 'framework') return frameworkFindings(judge, change);
+  if (change.table === 'grant' && isOwnReach(caller, change)) return [];
   // The task of a launch is created with its service, which is checked.
   if (change.table === 'task' && change.before === null) {
     if (state.get('service', change.after?.serviceId ?? '')?.launch?.taskId === change.id) return [];

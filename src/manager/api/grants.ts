@@ -11,18 +11,17 @@ import {
 } from '../../model/access/grant.ts';
 import { patternsOverlap } from '../../model/access/quota.ts';
 import type { ApiParams } from '../../model/api.ts';
-import { NEW_META } from '../../model/meta.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { stackOf } from '../admission/patterns.ts';
 import { proposalOf } from '../admission/proposal.ts';
 import { ProposedState } from '../admission/proposed-state.ts';
+import { grantActions } from '../admission/reach-grants.ts';
 import { ServiceNeeds } from '../admission/service-needs.ts';
 import { commitLatest } from '../calls/commit.ts';
 import type { ApiContext, StackContext } from '../calls/context.ts';
 import { commitPrepared } from '../controllers/stacks/methods.ts';
 import type { Action } from '../state/actions.ts';
-import type { StateView } from '../state/view.ts';
 import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
 
@@ -33,17 +32,6 @@ function parseRequest({ stack, allows }: ApiParams<'grant.add'>): Grant[] {
     if (typeof text === 'string') return required(parseGrant(text));
     throw invalidArgument('parameter allows must be a list of strings');
   });
-}
-
-/** The action that makes `allows` the grants of the pattern; none if they already are. */
-function replacement(view: StateView, id: string, allows: readonly string[]): Action[] {
-  const current = view.get('grant', id);
-  if (allows.length === (current?.allows.length ?? 0)) return [];
-  if (current === undefined)
-    return [{ kind: 'create', table: 'grant', object: { id, meta: NEW_META, allows } }];
-  const expect = current.meta.version;
-  if (allows.length === 0) return [{ kind: 'delete', table: 'grant', id, expect }];
-  return [{ kind: 'update', table: 'grant', object: { ...current, allows }, expect }];
 }
 
 function linkWarnings(grants: readonly Grant[]): string[] {
@@ -66,7 +54,7 @@ async function addGrants(
   const stored = (): readonly string[] => view.get('grant', params.stack)?.allows ?? [];
   const build = (): Action[] => {
     const allows = [...new Set([...stored(), ...grants.map(grantText)])].sort();
-    if (allows.length <= GRANTS_MAX) return replacement(view, params.stack, allows);
+    if (allows.length <= GRANTS_MAX) return grantActions(view, params.stack, allows);
     throw new SwarmdError(
       'RESOURCE_EXHAUSTED',
       `a pattern has ${GRANTS_MAX} grants at most; remove some first`,
@@ -128,7 +116,7 @@ function removeGrants(
         `${stack} has no grant${missing === undefined ? 's' : ` ${missing}`}; see: swarmd grant ls`,
       );
     const allows = removed.length === 0 ? [] : stored.filter((text) => !removed.includes(text));
-    const actions = replacement(view, stack, allows);
+    const actions = grantActions(view, stack, allows);
     const affected = affectedServices(context, stack, actions);
     return {
       actions: [...actions, ...affected.flatMap(endAutoUpdates)],

@@ -206,7 +206,11 @@ export class DirtySet implements Follower, Scope {
           this.#nodeChanged(change.after ?? (change.before as ClusterNode));
         break;
       case 'network':
+      case 'grant':
         this.allocation = this.attachments = true;
+        break;
+      case 'kubernetesObject':
+        if (change.before?.service !== change.after?.service) this.attachments = true;
         break;
       case 'framework':
         if (change.after !== null) break;

@@ -1,6 +1,7 @@
 /** The stored objects of Kubernetes by stack, name and derived service, maintained incrementally. */
 import { type Authority, isInScope } from '../../model/access/caller.ts';
 import type { KubernetesObject, ObjectName } from '../../model/kubernetes/objects.ts';
+import { compareHolders, type NameHolder } from '../../model/network/reach.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
@@ -74,11 +75,11 @@ export class KubernetesIndex implements Follower {
 
 /** Of namesakes in several stacks, the oldest has the name, and a private one comes last. */
 export function precedence(a: KubernetesObject, b: KubernetesObject): number {
-  return (
-    Number(a.isPrivate === true) - Number(b.isPrivate === true) ||
-    a.meta.createdAt - b.meta.createdAt ||
-    (a.stack < b.stack ? -1 : 1)
-  );
+  return compareHolders(holderOf(a), holderOf(b));
+}
+
+function holderOf({ stack, isPrivate, meta }: KubernetesObject): NameHolder {
+  return { stack, isPrivate: isPrivate === true, createdAt: meta.createdAt };
 }
 
 /** Factory for `view.derived`. */

@@ -4,7 +4,7 @@ import { nearestName } from '../../base/nearest-name.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { Meta } from '../meta.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../network/ip-address.ts';
-import { matchesPattern } from './caller.ts';
+import { matchesPattern, stackPatternProblem } from './caller.ts';
 import { normalizeHost } from '../routes/normalize.ts';
 
 export interface StackGrant {
@@ -73,6 +73,7 @@ export const grantKinds = {
   host: 'NAME',
   'anti-affinity': null,
   'framework-role': 'NAME',
+  reach: 'PATTERN',
 } as const satisfies Readonly<Record<string, KindShape>>;
 
 export type GrantKind = keyof typeof grantKinds;
@@ -138,6 +139,7 @@ function withValue(kind: GrantKind, value: string): Grant | null {
   if (typeof shape !== 'string') return shape.includes(value) ? { kind, value } : null;
   if (kind === 'port' && !(/^[1-9]\d{0,4}$/.test(value) && Number(value) <= 65_535)) return null;
   if (kind === 'service-priority' && !/^[1-9]\d{0,9}$/.test(value)) return null;
+  if (kind === 'reach' && stackPatternProblem(value) !== null) return null;
   if (kind === 'address' && parseIpAddress(value) === null) return null;
   if (kind === 'subnet' && parseIpPrefix(value) === null) return null;
   if (kind === 'host' || kind === 'forward-auth') return hostGrant(kind, value);

@@ -6,9 +6,12 @@ export type Direction = (typeof DIRECTIONS)[number];
 /** As a peer: every task on the networks of the policy's service, except the ingress network. */
 export const ANY_SERVICE = '*';
 
+/** As a peer: the same, and the pods of all Kubernetes stacks. To an older node it is a service without tasks. */
+export const ANY_POD = '**';
+
 /** The other end of a connection. Exactly one of `service` and `cidr` is set. */
 export interface PolicyPeer {
-  /** The full name of a service, or {@link ANY_SERVICE}. */
+  /** The full name of a service, {@link ANY_SERVICE} or {@link ANY_POD}. */
   readonly service?: string;
   readonly cidr?: string;
   /** Ranges inside `cidr` that are left out. */
@@ -45,7 +48,11 @@ export function peerServices(policy: NetworkPolicy | undefined): Set<string> {
   const peers = DIRECTIONS.flatMap((direction) => policy?.[direction] ?? []).flatMap(
     (rule) => rule.peers ?? [],
   );
-  return new Set(peers.flatMap(({ service = ANY_SERVICE }) => (service === ANY_SERVICE ? [] : service)));
+  return new Set(
+    peers.flatMap(({ service = ANY_SERVICE }) =>
+      service === ANY_SERVICE || service === ANY_POD ? [] : service,
+    ),
+  );
 }
 
 /** Whether tasks must not run without it. */

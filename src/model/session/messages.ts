@@ -28,6 +28,7 @@ import type { PortFault } from '../routes/port-faults.ts';
 import type { Draining } from '../routes/task-ports.ts';
 import type { Selection, SelectorRecord } from '../network/selector-records.ts';
 import type { StopTimeout } from '../stack/stop-timeout.ts';
+import type { Reach, ServiceOffer } from '../network/reach.ts';
 import type { OverlayReport } from '../network/overlay-report.ts';
 
 export interface SessionRequest {
@@ -65,6 +66,8 @@ export interface AssignedNetwork {
   readonly ingress: boolean;
   /** It belongs to a Compose project. */
   readonly project?: true;
+  /** Set for the network of a Kubernetes stack. */
+  readonly reach?: Reach;
   /** Traffic between nodes goes through WireGuard. */
   readonly encrypted?: true;
   /** This node's own address on the network, with prefix length: gateway, DNS and source address. */
@@ -131,6 +134,9 @@ export interface ServiceRecord {
   readonly selector?: SelectorRecord;
   readonly networkPolicy?: NetworkPolicy;
   readonly stopTimeout?: StopTimeout;
+  /** Of the stored Kubernetes object from which it is derived. */
+  readonly namespace?: string;
+  readonly offer?: ServiceOffer;
 }
 
 /**

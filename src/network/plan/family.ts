@@ -13,6 +13,8 @@ export interface FamilyNetwork {
   readonly internal: boolean;
   readonly ingress: boolean;
   readonly project: boolean;
+  /** It is the network of a Kubernetes stack. */
+  readonly hasPods?: boolean;
   readonly subnet: string;
   /** This node's address on the network. */
   readonly gateway: string;
@@ -107,6 +109,7 @@ function inFamily(network: AssignedNetwork, family: 'ip' | 'ip6'): FamilyNetwork
       internal,
       ingress,
       project: network.project === true,
+      ...(network.reach && { hasPods: true }),
       subnet,
       gateway: gatewayOf(network),
       mac: gatewayMac(bareAddress(network.gateway)),

@@ -2,7 +2,7 @@
  * Plans the nftables rules that filter traffic forwarded to and from task networks.
  *
  * - A packet of an established connection is accepted by the first rule.
- * - Networks cannot reach one another, and internal networks cannot reach the outside.
+ * - Networks cannot reach one another, except as reach.ts allows, and internal networks cannot reach the outside.
  * - On the ingress network a task is reachable only from nodes, at the ports that its service publishes, and from the
  *   tasks to which the engine gives that address: those of its project's networks, and its neighbours on the node.
  */
@@ -24,7 +24,11 @@ export interface TablePart {
 export const LINK_CONTROL = 'icmpv6 type 130-143 accept';
 
 /** The forward hook of one family. `rejectRules` reject connections to virtual IPs that have no task. */
-export function forwardFilter(networks: readonly FamilyNetwork[], rejectRules: readonly string[]): TablePart {
+export function forwardFilter(
+  networks: readonly FamilyNetwork[],
+  rejectRules: readonly string[],
+  reachRules: readonly string[] = [],
+): TablePart {
   const names = (some: readonly FamilyNetwork[]): string[] => some.map((one) => `"${bridgeName(one)}"`);
   const ingress = networks.find((network) => network.ingress);
   const toIngress = ingress === undefined ? null : ingressFilter(ingress, networks);
@@ -35,6 +39,7 @@ export function forwardFilter(networks: readonly FamilyNetwork[], rejectRules: r
     'iifname . oifname @within accept',
     'iifname @internal drop',
     'oifname @internal drop',
+    ...reachRules,
     // A port that the engine publishes in host mode.
     'ct status dnat accept',
     'iifname @bridges oifname @bridges drop',

@@ -4,7 +4,7 @@
  * An accept in swarmd's own nftables table cannot override a drop in another table, so traffic that the engine's rules
  * or the FORWARD policy would drop is accepted here.
  * - DOCKER-USER is evaluated before anything is accepted.
- * - No other chain is changed, except for the jumps to swarmd's.
+ * - No other chain is changed, except for the jumps to swarmd's, and one rule in the raw table.
  * - The plan for a table that is already as desired is empty.
  */
 import { allPorts } from '../../model/network/port-addresses.ts';
@@ -12,6 +12,7 @@ import type { AssignedNetwork, ServiceRecord } from '../../model/session/message
 import { bridgeName } from './family.ts';
 import { MESH_MARK, MESH_MASK } from './mesh.ts';
 import { NODE_TASK_MARK } from './node-tasks.ts';
+import { podNetworks, REACH_MARK, REACH_MASK } from './reach.ts';
 
 /** A bridge of an overlay network. */
 export interface FirewallBridge {
@@ -30,10 +31,14 @@ export interface FirewallNeeds {
   readonly routerPorts?: readonly number[];
   /** Whether tasks of an overlay network listen at the node's address. */
   readonly hasNodeTasks?: boolean;
+  /** Whether swarmd's rules route between the networks of stacks. */
+  readonly routesStacks?: boolean;
 }
 
 const USER_CHAIN = 'DOCKER-USER';
 const ROUTER_CHAIN = 'SWARMD-ROUTER';
+/** swarmd's own filter decides on the packets that have this mark. */
+const REACH_RULE = `-m mark --mark ${REACH_MARK}/${REACH_MASK} -j ACCEPT`;
 
 interface OwnChain {
   readonly name: string;
@@ -52,7 +57,8 @@ export function firewallNeeds(
   services: Iterable<ServiceRecord>,
   foreignPorts: ReadonlySet<string>,
 ): FirewallNeeds {
-  const bridges = [...networks]
+  const all = [...networks];
+  const bridges = all
     .filter(({ driver }) => driver === undefined)
     .toSorted((a, b) => a.vni - b.vni)
     .map((network) => ({
@@ -67,7 +73,7 @@ export function firewallNeeds(
     .map(({ protocol, publishedPort: port }) => ({ protocol, port }))
     .filter(({ protocol, port }) => port !== 0 && !foreignPorts.has(`${protocol}/${port}`))
     .toSorted((a, b) => a.port - b.port || a.protocol.localeCompare(b.protocol));
-  return { bridges, ports };
+  return { bridges, ports, ...(podNetworks(all).length > 0 && { routesStacks: true }) };
 }
 
 /** The rules of `chain` in the output of `iptables -S`, without its name. */
@@ -82,7 +88,7 @@ export function planIptables(needs: FirewallNeeds, listing: readonly string[]): 
   const hasUserChain = listing.includes(`-N ${USER_CHAIN}`);
   const { routerPorts = [] } = needs;
   const chains = [
-    forwardChain(needs.bridges, hasUserChain && !parents.FORWARD.includes(`-j ${USER_CHAIN}`)),
+    forwardChain(needs, hasUserChain && !parents.FORWARD.includes(`-j ${USER_CHAIN}`)),
     outboundChain(needs.bridges),
     inputChain(
       hasUserChain ? [...needs.ports, ...routerPorts.map((port) => ({ protocol: 'tcp', port }))] : [],
@@ -114,15 +120,33 @@ export function planIptables(needs: FirewallNeeds, listing: readonly string[]): 
   return lines;
 }
 
+/** Whether the raw table has to be read, given a listing of the filter table. */
+export function concernsRawTable(needs: FirewallNeeds, filter: readonly string[]): boolean {
+  return needs.routesStacks === true || rulesOf(filter, 'SWARMD-FORWARD').includes(REACH_RULE);
+}
+
+/** Engines from 28 drop packets for a container that arrive on another interface than its bridge, in the raw table. */
+export function planRawTable({ routesStacks = false }: FirewallNeeds, listing: readonly string[]): string[] {
+  const rules = rulesOf(listing, 'PREROUTING');
+  const own = rules.indexOf(REACH_RULE);
+  const drop = rules.findIndex((rule) => /! -i sw\d+ .*-j DROP$/.test(rule));
+  if (routesStacks && own >= 0 && (drop < 0 || own < drop)) return [];
+  return [
+    ...(own < 0 ? [] : [`-D PREROUTING ${REACH_RULE}`]),
+    ...(routesStacks ? [`-I PREROUTING ${(drop < 0 ? rules.length : drop) + 1} ${REACH_RULE}`] : []),
+  ];
+}
+
 /**
  * Accepts the mesh and traffic within a network. It follows DOCKER-USER and precedes the engine's rules, which drop packets
  * between bridges. `callsUserChain`: FORWARD has lost its jump to DOCKER-USER, as after a flush.
  */
-function forwardChain(bridges: readonly FirewallBridge[], callsUserChain: boolean): OwnChain {
+function forwardChain({ bridges, routesStacks }: FirewallNeeds, callsUserChain: boolean): OwnChain {
   const place = (others: readonly string[]): number => others.indexOf(`-j ${USER_CHAIN}`) + 1;
   const rules = [
     ...(callsUserChain ? [`-i sw+ -j ${USER_CHAIN}`, `! -i sw+ -o sw+ -j ${USER_CHAIN}`] : []),
     `-m connmark --mark 0x${MESH_MARK.toString(16)}/${MESH_MASK} -j ACCEPT`,
+    ...(routesStacks === true ? [REACH_RULE] : []),
     ...bridges.map(({ name }) => `-i ${name} -o ${name} -j ACCEPT`),
   ];
   return {

@@ -12,6 +12,7 @@ import { formatIpAddress, parseIpPrefix, prefixStart } from '../../model/network
 import type { MemberRecord } from '../../model/network/policy-members.ts';
 import type { ServiceRecord } from '../../model/session/messages.ts';
 import {
+  ANY_POD,
   ANY_SERVICE,
   type Direction,
   type NetworkPolicy,
@@ -58,9 +59,13 @@ const selectorsByName = new Grouping<ServiceRecord>(
 );
 const lastPlan = new LastResult<PolicyPlan>();
 
+export function membersOn(routing: RoutingState, nodeId: string): readonly MemberRecord[] | undefined {
+  return membersByNode.of(routing.members ?? NO_ENTRIES).get(nodeId);
+}
+
 /** The same plan for as long as the networks, this node's tasks and the services that their policies name are. */
 export function planPolicies(routing: RoutingState, nodeId: string): PolicyPlan {
-  const local = membersByNode.of(routing.members ?? NO_ENTRIES).get(nodeId) ?? [];
+  const local = membersOn(routing, nodeId) ?? [];
   const subjects = [...Map.groupBy(local, ({ serviceId }) => serviceId)].flatMap(
     ([id, tasks]): Subject | [] => {
       const policy = routing.services.get(id)?.networkPolicy;
@@ -234,19 +239,30 @@ class FamilyRules {
     if (peers === undefined) return [verdict];
     const matches = peers.flatMap((peer) => this.#rangeMatch(peer, end));
     const services = peers.flatMap(({ service }) => service ?? []);
-    if (services.includes(ANY_SERVICE)) {
+    if (services.includes(ANY_POD)) matches.push(this.#anyPod(end));
+    if (services.includes(ANY_SERVICE) || services.includes(ANY_POD)) {
       const networks = new Set(
         own.flatMap((task) => task.networks.map(({ networkId }) => this.#networks.get(networkId))),
       );
       for (const network of networks)
         if (network?.ingress === false) matches.push(`${end} ${network.subnet}`);
     }
-    if (services.some((service) => service !== ANY_SERVICE)) {
+    if (services.some((service) => service !== ANY_SERVICE && service !== ANY_POD)) {
       const tasks = services.flatMap((service) => this.#peers.get(service) ?? []);
       this.#sets.push([name, plainSet(this.#type, this.#addresses(tasks))]);
       matches.unshift(`${end} @${name}`);
     }
     return matches.map((match) => `${match} ${verdict}`);
+  }
+
+  /** A caller on this node may still have its ingress address, from which only pods are routed here (reach.ts). */
+  #anyPod(end: string): string {
+    const isCaller = end.endsWith('saddr');
+    const name = isCaller ? 'policy_from_pods' : 'policy_to_pods';
+    const networks = [...this.#networks.values()].filter((one) => one.hasPods || (isCaller && one.ingress));
+    const subnets = networks.map(({ subnet }) => subnet);
+    this.#sets.push([name, plainSet(this.#type, subnets, 'flags interval')]);
+    return `${end} @${name}`;
   }
 
   #rangeMatch({ cidr = '', except = [] }: PolicyPeer, end: string): string[] {

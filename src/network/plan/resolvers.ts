@@ -17,6 +17,7 @@ import { NODE_DNS_PORT, resolverMac } from './dns.ts';
 import { bareAddress, bridgeName } from './family.ts';
 import { VXLAN_OVERHEAD_BYTES, WIREGUARD_OVERHEAD_BYTES } from './types.ts';
 import { isOfProject } from '../../model/stack/project.ts';
+import { NAMESPACE_LABEL } from '../../model/network/reach.ts';
 import { canonicalName, serviceNames } from '../../model/network/name-claims.ts';
 
 type Networks = ReadonlyMap<string, AssignedNetwork>;
@@ -40,9 +41,12 @@ export function dnsGateways(
   clients: readonly DnsClient[] = [],
 ): DnsGateway[] {
   const sources = new Set(clients.flatMap(({ addresses }) => addresses));
+  const used = new Set(clients.flatMap(({ networkIds }) => networkIds));
   return [...networks.values()].flatMap((network) => {
     const address = bareAddress(network.gateway);
     if (network.driver !== undefined || address === '') return [];
+    // The node only routes to it.
+    if (network.reach !== undefined && !used.has(network.id)) return [];
     const gateway = { networkId: network.id, address, subnet: network.subnet, internal: network.internal };
     // Small enough for any container of the network to receive.
     const fitting = pathMtu - VXLAN_OVERHEAD_BYTES - WIREGUARD_OVERHEAD_BYTES;
@@ -64,10 +68,12 @@ export function dnsClients(
     if (joined.length === 0 || namesOnlyNetworks(task.spec).length > 0) return [];
     const isContainer = task.spec.runtime === 'docker';
     const own = task.spec.container.dns?.nameservers ?? [];
+    const namespace = task.spec.container.labels[NAMESPACE_LABEL];
     return {
       addresses: task.networks.map(({ address }) => bareAddress(address)).filter((one) => one !== ''),
       networkIds: joined.map(({ id }) => id),
       stack: stackOf(task),
+      ...(namespace !== undefined && { namespace }),
       ...(isOfProject(task.serviceAnnotations) && { own: ownNames(task, networks) }),
       upstreams: upstreamsOf(own, joined, networks, isContainer ? engineServers : null),
     };

@@ -18,7 +18,8 @@ import { peerGateways, servicesByPort, taskRoutes } from './mesh.ts';
 import type { NftChain, NftSet, NftTable } from './nft.ts';
 import { nodeTaskMarks, nodeTaskPorts } from './node-tasks.ts';
 import type { RoutingEntry } from './operations.ts';
-import { NO_POLICIES, type PolicyPlan } from './policy.ts';
+import { membersOn, NO_POLICIES, type PolicyPlan } from './policy.ts';
+import { reachPart } from './reach.ts';
 import { type FamilyView, networksPart, type RulePart, servicePart, TABLE } from './services.ts';
 import type { RuleSettings } from './types.ts';
 
@@ -87,6 +88,10 @@ export class RulePlanner {
         tables: [[view.family, nodeTaskMarks(ports, [...view.networks.values()])]],
       }));
     });
+    const members = membersOn(routing, settings.nodeId);
+    this.#keep('reach', [members, ...networks], () => [
+      { tables: [['ip', reachPart(routing.networks, members ?? [])]] },
+    ]);
     this.#keep('policies', [policies], () => [{ tables: [...policies.parts] }]);
     for (const id of changedServices(before, inputs)) {
       const [service, tasks = []] = [services.get(id), byService.get(id)];

@@ -2,7 +2,7 @@
  * Plans the kernel rules for virtual IPs and published ports, which DNAT each connection to a task.
  *
  * - A task is a backend exactly while it has an endpoint record.
- * - A virtual IP is reachable only from its own network and from the host.
+ * - A virtual IP is reachable only from its own network, from those that reach it (reach.ts), and from the host.
  * - The client's address is preserved wherever the reply takes the same path back.
  * - A port with a backend that only the user-space proxy can reach is left to the proxy.
  *
@@ -25,6 +25,7 @@ import {
 } from './filter.ts';
 import { meshFrontends, type MeshPlan, planMesh, portMaps } from './mesh.ts';
 import { type NftChain, type NftSet, type NftTable, plainSet as set } from './nft.ts';
+import { type ReachRules, reachRules } from './reach.ts';
 import { dispatchPorts, type PortDispatch } from './selectors.ts';
 import { localRoute, proxiedNeighbour } from './routes.ts';
 import type { RoutingEntry } from './operations.ts';
@@ -69,9 +70,10 @@ export function networksPart(assigned: readonly AssignedNetwork[], settings: Rul
     const networks = familyNetworks(assigned, family);
     if (networks.length === 0) continue;
     const mesh = planMesh(networks, family, settings);
+    const reach = reachRules(family === 'ip' ? assigned : [], settings.features);
     tables.push(
-      [family, serviceTable(family, networks, mesh, settings)],
-      [family, forwardFilter(networks, rejectRules(family))],
+      [family, serviceTable(family, networks, mesh, reach, settings)],
+      [family, forwardFilter(networks, rejectRules(family), reach.forward)],
     );
     if (family === 'ip') tables.push([family, loopbackGuard()]);
     ingress.push(...networks.filter((network) => network.ingress));
@@ -196,6 +198,7 @@ function serviceTable(
   family: 'ip' | 'ip6',
   networks: readonly FamilyNetwork[],
   mesh: MeshPlan,
+  reach: ReachRules,
   settings: RuleSettings,
 ): TablePart {
   const subnets = networks.map(({ subnet }) => subnet);
@@ -215,6 +218,7 @@ function serviceTable(
         chain(
           'type nat hook prerouting priority -110',
           `${PROTOCOLS} iifname . ${family} daddr vmap @services`,
+          ...reach.prerouting,
           ...mesh.prerouting,
         ),
       ],
@@ -237,6 +241,7 @@ function serviceTable(
           `${family} saddr @virtual masquerade`,
           ...(vipMark(settings) === '' ? [] : [`ct mark ${VIP_MARK} masquerade`]),
           ...mesh.postrouting,
+          ...reach.postrouting,
           ...outboundRules(family, networks, settings.translated?.[family] ?? []),
         ),
       ],

@@ -8,6 +8,7 @@ import type { Task } from '../../../model/objects.ts';
 import { holdsPlace } from '../../../model/task-state.ts';
 import type { Change } from '../../state/actions.ts';
 import { ingressChoiceOf } from '../../state/ingress-nodes.ts';
+import { type PodNetworks, reachIndex } from '../../state/reach-index.ts';
 import type { Follower, StateView } from '../../state/view.ts';
 
 /** Whether the task requires its node to be attached to networks. */
@@ -21,6 +22,7 @@ export class DirtyNodes implements Follower {
   readonly #ids = new Set<string>();
   /** The ingress network and the choice of its nodes at the last check; undefined before the first. */
   #ingress: string | null | undefined;
+  #podNetworks: PodNetworks | undefined;
 
   constructor(view: StateView) {
     this.#view = view;
@@ -29,8 +31,11 @@ export class DirtyNodes implements Follower {
   /** The dirty nodes, given that the entry nodes must be attached to `ingressId` (null: to no ingress network). */
   ids(ingressId: string | null): Set<string> {
     const ingress = ingressId && `${ingressId} ${ingressChoiceOf(this.#view)}`;
-    if (ingress !== this.#ingress) for (const { id } of this.#view.all('node')) this.#ids.add(id);
+    const { networks } = this.#view.derived(reachIndex);
+    if (ingress !== this.#ingress || networks !== this.#podNetworks)
+      for (const { id } of this.#view.all('node')) this.#ids.add(id);
     this.#ingress = ingress;
+    this.#podNetworks = networks;
     return this.#ids;
   }
 

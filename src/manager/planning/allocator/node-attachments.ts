@@ -5,6 +5,7 @@
  * - A gateway never collides with a task's address.
  * - While containers are published through the routing mesh or routed, every overlay-capable node at which ports or routes
  *   enter is attached to the ingress network. So it is while any node {@link needsPeers}, and so is that node.
+ * - A node on the network of a Kubernetes stack is also on those of the stacks that it reaches, or that reach it.
  * - Removed standalone containers hold no address.
  */
 import type { AttachedContainer, ClusterNode, Network, NetworkAttachment } from '../../../model/objects.ts';
@@ -15,6 +16,7 @@ import type { StateView } from '../../state/view.ts';
 import type { NetworkPool } from './network-pools.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import { needsGateways, dirtyNodes } from './dirty-nodes.ts';
+import { reachIndex } from '../../state/reach-index.ts';
 import { needsPeers } from '../../state/overlay-index.ts';
 
 /** The attachments that a node keeps, and the networks that it must join. */
@@ -67,6 +69,7 @@ function needOf(
   for (const task of view.tasksOfNode(node.id))
     if (needsGateways(task)) for (const { networkId } of task.networks) desired.add(networkId);
   for (const { networkId } of containers) desired.add(networkId);
+  for (const id of view.derived(reachIndex).linkedTo(node, desired)) desired.add(id);
   const keep = node.attachments.filter(({ networkId }) => desired.has(networkId));
   for (const { networkId } of keep) desired.delete(networkId);
   const waiting = containers.filter(({ address }) => address === '').map(({ networkId }) => networkId);

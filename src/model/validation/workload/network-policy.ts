@@ -3,6 +3,7 @@ import { parseIpPrefix, prefixesOverlap } from '../../network/ip-address.ts';
 import { networkProvider } from '../../placement/sharing.ts';
 import type { ServiceSpec } from '../../spec.ts';
 import {
+  ANY_POD,
   ANY_SERVICE,
   DIRECTIONS,
   POLICY_ENTRIES_MAX,
@@ -54,7 +55,8 @@ function checkRule({ peers, ports }: PolicyRule, at: string, problems: Problems)
 function checkPeer({ service, cidr, except }: PolicyPeer, at: string, problems: Problems): void {
   if ((service === undefined) === (cidr === undefined))
     problems.push(`${at}: needs exactly one of service and cidr`);
-  if (service !== undefined && service !== ANY_SERVICE) checkDnsName(service, `${at}.service`, problems);
+  if (service !== undefined && service !== ANY_SERVICE && service !== ANY_POD)
+    checkDnsName(service, `${at}.service`, problems);
   if (cidr === undefined) {
     if (except !== undefined) problems.push(`${at}.except: only a range has exceptions`);
     return;

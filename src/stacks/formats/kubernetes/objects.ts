@@ -2,8 +2,7 @@
 import type { Labels, PortProtocol, ServiceSpec } from '../../../model/spec.ts';
 import type { Field } from '../field.ts';
 
-/** The container label by which selector services keep to their namespace. */
-export const NAMESPACE_LABEL = 'swarmd.namespace';
+export { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 
 export interface Manifest {
   readonly kind: string;

@@ -70,7 +70,7 @@ class Site extends TeamCluster {
     table.update(
       routing({
         networks: store.all('network').map(({ id, spec }, vni) => network(spec.name, vni, { id })),
-        services: store.all('service').map((service) => serviceItem(service).value),
+        services: store.all('service').map((service) => serviceItem(store, service).value),
         endpoints: store
           .all('task')
           .filter((task) => ready(stackOf(task.serviceAnnotations)))

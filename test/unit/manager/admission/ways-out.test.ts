@@ -187,5 +187,6 @@ test('the tables try every kind of grant', () => {
     grants.map((text) => text.split('=')[0]),
   );
   // A subscription needs this one, and no spec: ../frameworks/access.test.ts tries it.
-  assert.deepEqual(new Set([...tried, 'framework-role']), new Set(Object.keys(grantKinds)));
+  // Nodes act on `reach`, which no spec needs: reach-grants.test.ts tries it.
+  assert.deepEqual(new Set([...tried, 'framework-role', 'reach']), new Set(Object.keys(grantKinds)));
 });

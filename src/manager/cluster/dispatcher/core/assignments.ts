@@ -52,6 +52,8 @@ import { existingVolumes } from '../../../state/volume-index.ts';
 import { prepullsOf } from '../../../state/prepulls.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
+import { reachIndex } from '../../../state/reach-index.ts';
+import { ownerRecordOf } from './reach-records.ts';
 import { servesWhileStarting } from './starting-endpoints.ts';
 import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 
@@ -147,8 +149,9 @@ function withHostNetworkPorts(view: StateView, task: Task): EndpointRecord['port
   return others.length === 0 ? mapped : [...mapped, ...others];
 }
 
-export function serviceItem(service: Service): AssignmentItem {
-  return { kind: 'service', id: service.id, value: serviceRecordOf(service) };
+export function serviceItem(view: StateView, service: Service): AssignmentItem {
+  const value = { ...serviceRecordOf(service), ...ownerRecordOf(view, service.spec.name) };
+  return { kind: 'service', id: service.id, value };
 }
 
 /** A service as DNS and ingress see it. */
@@ -218,6 +221,7 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
   const encrypted = isEncrypted(network.spec);
   if (driver === 'overlay' && network.subnet === '') return null;
   const containers = containersOn(id, node.containers);
+  const reach = view.derived(reachIndex).networks.get(id)?.reach;
   return {
     id,
     name: network.spec.name,
@@ -226,6 +230,7 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
     internal: network.spec.internal,
     ingress: network.spec.ingress,
     ...(isOfProject(network.spec) && { project: true as const }),
+    ...(reach && { reach }),
     ...(encrypted ? { encrypted: true as const } : {}),
     // Networks other than overlays route through an external gateway.
     gateway: driver === 'overlay' ? own.address : (network.spec.gateway ?? ''),

@@ -90,7 +90,12 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'managedVolume':
       case 'volumeBackup':
       case 'volumeOperation':
+        break;
       case 'kubernetesObject':
+        for (const name of new Set([change.before?.service, change.after?.service])) {
+          const service = name === undefined ? undefined : view.byName('service', name);
+          if (service !== undefined) sink.records.refreshService(view, service.id);
+        }
         break;
     }
   }
@@ -220,6 +225,15 @@ function nodeChanged(
 
 function networkChanged(sink: ChangeSink, view: StateView, id: NetworkId): void {
   for (const nodeId of attachedNodes(view, id)) markNetwork(sink, view, nodeId, id);
+}
+
+/** The network has become that of a Kubernetes stack, has ceased to be, or has other grants. */
+export function reachChanged(sink: ChangeSink, view: StateView, id: NetworkId): void {
+  networkChanged(sink, view, id);
+  for (const nodeId of attachedNodes(view, id))
+    for (const task of view.tasksOfNode(nodeId))
+      if (task.networks.length > 1 && task.networks.some(({ networkId }) => networkId === id))
+        sink.records.refreshTask(view, task.id);
 }
 
 export function markNetwork(sink: ChangeSink, view: StateView, nodeId: NodeId, id: NetworkId): void {

@@ -9,10 +9,12 @@ import type { ClusterNode, Task } from '../../../../model/objects.ts';
 import type { AssignmentMessage } from '../../../../model/session/messages.ts';
 import type { Change } from '../../../state/actions.ts';
 import { ingressChoiceOf } from '../../../state/ingress-nodes.ts';
+import { type PodNetworks, reachIndex } from '../../../state/reach-index.ts';
 import type { StateView } from '../../../state/view.ts';
 import { ownSet } from './assignments.ts';
-import { type ChangeSink, isLeaving, markNetwork, routeChanges } from './changes.ts';
+import { type ChangeSink, isLeaving, markNetwork, reachChanged, routeChanges } from './changes.ts';
 import { messages, partsOf } from './parts.ts';
+import { changedReach } from './reach-records.ts';
 import { Routers } from './routers.ts';
 import { nodeScopes, taskScopes } from './scopes.ts';
 import { convertedFor, hasOwnUpdates, type Session, takePending } from './session.ts';
@@ -43,6 +45,7 @@ export class Deliveries {
   /** Nodes that get their peers inside their networks. */
   readonly #withInlinePeers = new Set<NodeId>();
   #ingress: string;
+  #podNetworks: PodNetworks;
 
   /** Whether a broadcast is pending. */
   isBehind = false;
@@ -53,6 +56,7 @@ export class Deliveries {
   constructor(view: StateView, sessions: ReadonlyMap<NodeId, Session>, expected: readonly ClusterNode[]) {
     this.#sessions = sessions;
     this.#ingress = ingressChoiceOf(view);
+    this.#podNetworks = view.derived(reachIndex).networks;
     this.#records = new SharedRecords(view, this.#topics, (isUrgent) => this.#fallBehind(isUrgent));
     this.#sink = {
       mark: (nodeId, kind, id, item) => {
@@ -108,6 +112,9 @@ export class Deliveries {
     for (const nodeId of networks.size === 0 ? [] : this.#withInlinePeers)
       for (const { networkId } of view.get('node', nodeId)?.attachments ?? [])
         if (networks.has(networkId)) markNetwork(this.#sink, view, nodeId, networkId);
+    const podNetworks = view.derived(reachIndex).networks;
+    for (const id of changedReach(this.#podNetworks, podNetworks)) reachChanged(this.#sink, view, id);
+    this.#podNetworks = podNetworks;
     const ingress = ingressChoiceOf(view);
     if (ingress === this.#ingress) return;
     this.#ingress = ingress;

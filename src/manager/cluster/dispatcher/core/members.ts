@@ -1,7 +1,7 @@
 /**
  * The records of the tasks that network policies concern (ADR 72).
  * Invariant: a task has one exactly while it is assigned and has not ended, and its service has a policy or is a peer in
- * one. A cluster without policies sends none. A one-off counts as a task of the service that it copies.
+ * one, or it is a pod with a second address (ADR 118). A one-off counts as a task of the service that it copies.
  */
 import type { Service, Task } from '../../../../model/objects.ts';
 import type { AssignmentItem } from '../../../../model/session/messages.ts';
@@ -10,6 +10,7 @@ import { peerServices } from '../../../../model/network/network-policy.ts';
 import type { Change } from '../../../state/actions.ts';
 import { reverseIndex } from '../../../state/reverse-index.ts';
 import type { StateView } from '../../../state/view.ts';
+import { hasSecondAddress } from './reach-records.ts';
 import { originOf } from '../../../../model/stack/one-off.ts';
 
 /** By the name of a service, the services whose policies concern it. */
@@ -32,7 +33,7 @@ export function memberOf(view: StateView, task: Task | null): AssignmentItem | n
   const { id, serviceId, nodeId, serviceAnnotations: own } = task;
   const service = originOf(own) ?? own.name;
   const { ids } = view.derived(policyIndex);
-  if (!ids.has(service) && !ids.has(own.name)) return null;
+  if (!ids.has(service) && !ids.has(own.name) && !hasSecondAddress(view, task)) return null;
   const networks = task.networks.map(({ networkId, address, address6 }) => ({
     networkId,
     address,

@@ -41,7 +41,7 @@ export class SharedRecords {
     const service = view.get('service', id);
     const inUse = this.#inUse.get(id)?.keys() ?? [];
     const isNew = this.#topics.get('service', id) === null;
-    const publication = service && servicePublication(view, service, serviceItem(service), inUse);
+    const publication = service && servicePublication(view, service, serviceItem(view, service), inUse);
     this.#publish('service', id, publication ?? null, !isNew);
   }
 
