@@ -34,6 +34,7 @@ import { LevelRaiser } from './cluster/membership/feature-level-raiser.ts';
 import type { Change } from './state/actions.ts';
 import { clusterLevel, reportedLevel } from './state/feature-levels.ts';
 import type { RpcConnection } from '../rpc/types.ts';
+import { KubernetesKeeper } from './controllers/kubernetes/keeper.ts';
 import { StackSupervisor } from './controllers/stacks/supervisor.ts';
 import { StateChecks } from './cluster/state-checks.ts';
 import { type StoreStateMachine, takeCheckpoint } from './state/state-machine.ts';
@@ -147,6 +148,7 @@ export class Leadership {
     this.#controllers = [
       new Following({ ...this.stacks, connectionOf, repositories }, dependencies),
       new StackSupervisor(this.stacks, dependencies),
+      new KubernetesKeeper(this.stacks, dependencies),
       new AuditPruner({ view: store, proposer, clock }),
       new CertificateKeeper({
         ...dependencies,

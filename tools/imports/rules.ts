@@ -80,6 +80,10 @@ export const importRules: readonly ImportRule[] = [
     files: ['manager/api/methods.ts', 'compat/api/**'],
     mayImport: [...LEAVES, 'manager/*/**', 'compat/api/**'],
   },
+  {
+    files: ['manager/controllers/kubernetes/**'],
+    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**'],
+  },
   { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
   { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },
   { files: ['manager/records/events/core/**'], mayImport: [...STATE, 'stacks/plan/fields.ts'], pure: true },

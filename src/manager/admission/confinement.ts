@@ -79,7 +79,7 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
   if (isStackObject(change)) return objectFindings(judge, change);
   if (change.table === 'stack' || change.table === 'source')
     return outOfScope(caller, `stack ${change.id}`, change.id);
-  if (change.table === 'revision') {
+  if (change.table === 'revision' || change.table === 'kubernetesObject') {
     const stack = (change.after ?? change.before)?.stack ?? '';
     return outOfScope(caller, `stack ${stack}`, stack);
   }

@@ -48,8 +48,11 @@ const SCHEDULING_ULIMITS = new Set(['RTPRIO', 'NICE']);
 const LOCAL_LOG_DRIVERS = new Set(['', 'json-file', 'local', 'none']);
 const LOCAL_LOG_OPTION =
   /^(?:max-size|max-file|compress|mode|max-buffer-size|tag|(?:labels|env)(?:-regex)?)$/;
-/** Workers read these from containers. `swarmd.docker-socket` only matters with a mount that needs a grant. */
-const RESERVED_LABEL = /^(?:swarmd\.(?!docker-socket$)|com\.docker\.swarm\.)/;
+/**
+ * Workers read these from containers. `swarmd.docker-socket` only matters with a mount that needs a grant, and no worker
+ * reads the labels that a pod gets from its manifest.
+ */
+const RESERVED_LABEL = /^(?:swarmd\.(?!(?:docker-socket|namespace|annotations)$)|com\.docker\.swarm\.)/;
 /** They are no wider than the default, and cannot be another machine's. */
 const OWN_ADDRESSES = new Set(['0.0.0.0', '::', '127.0.0.1', '::1']);
 

@@ -20,7 +20,7 @@ import { grantActions } from '../admission/reach-grants.ts';
 import { ServiceNeeds } from '../admission/service-needs.ts';
 import { commitLatest } from '../calls/commit.ts';
 import type { ApiContext, StackContext } from '../calls/context.ts';
-import { commitPrepared } from '../controllers/stacks/methods.ts';
+import { commitPrepared } from '../controllers/stacks/staging.ts';
 import type { Action } from '../state/actions.ts';
 import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';

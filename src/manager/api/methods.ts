@@ -32,6 +32,7 @@ import { rootRotationHandlers } from './root-rotation.ts';
 import { serviceHandlers } from './services.ts';
 import { taskRemovalHandlers } from './task-removal.ts';
 import { frameworkHandlers } from '../controllers/frameworks/methods.ts';
+import { kubernetesHandlers } from '../controllers/kubernetes/methods.ts';
 import { quotaHandlers } from './quotas.ts';
 import { stackHandlers } from './stacks.ts';
 import { certificateHandlers } from '../controllers/certificates/methods.ts';
@@ -56,6 +57,7 @@ export const handlers: Required<Handlers> = {
   ...identityHandlers,
   ...imageHandlers,
   ...joinTokenHandlers,
+  ...kubernetesHandlers,
   ...nodeHandlers,
   ...objectHandlers,
   ...oidcHandlers,

@@ -1,19 +1,25 @@
-/** Measures secrets, configs and staged chunks, the only objects that can be individually large. */
+/** Measures secrets, configs, objects of Kubernetes and staged chunks, the only objects that can be individually large. */
 import type { StateView } from './view.ts';
 
 /** The payload length of a secret or config, which is nearly its whole size, or the size of a chunk; 0 for other objects. */
 export function payloadLength(object: object): number {
-  const { spec, bytes = 0 } = object as {
-    readonly spec?: { readonly data?: unknown };
+  const {
+    spec,
+    json,
+    bytes = 0,
+  } = object as {
+    readonly spec?: { readonly data?: unknown; readonly object?: { readonly json: string } };
+    readonly json?: string;
     readonly bytes?: number;
   };
-  return typeof spec?.data === 'string' ? spec.data.length : bytes;
+  const text = spec?.data ?? spec?.object?.json ?? json;
+  return typeof text === 'string' ? text.length : bytes;
 }
 
 /** The total payload length of all secrets and configs, including removed ones that a revision keeps. */
 export function payloadsLength(view: StateView): number {
   let characters = 0;
-  for (const table of ['secret', 'config', 'part'] as const)
+  for (const table of ['secret', 'config', 'part', 'kubernetesObject'] as const)
     for (const object of view.all(table)) characters += payloadLength(object);
   return characters;
 }

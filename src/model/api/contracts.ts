@@ -3,6 +3,7 @@ import { accessContracts } from './access.ts';
 import { backupTargetContracts } from './backup-targets.ts';
 import { clusterContracts } from './cluster.ts';
 import { frameworkContracts } from './frameworks.ts';
+import { kubernetesContracts } from './kubernetes.ts';
 import { recordContracts } from './records.ts';
 import { resourceContracts } from './resources.ts';
 import { serviceContracts } from './services.ts';
@@ -16,6 +17,7 @@ export const methodContracts: typeof clusterContracts &
   typeof stackContracts &
   typeof resourceContracts &
   typeof volumeContracts &
+  typeof kubernetesContracts &
   typeof recordContracts &
   typeof frameworkContracts = {
   ...clusterContracts,
@@ -25,6 +27,7 @@ export const methodContracts: typeof clusterContracts &
   ...stackContracts,
   ...resourceContracts,
   ...volumeContracts,
+  ...kubernetesContracts,
   ...recordContracts,
   ...frameworkContracts,
 };

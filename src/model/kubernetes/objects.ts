@@ -4,12 +4,18 @@
  * - Each belongs to one stack, which has what is derived from it and decides who may see and change it.
  * - Two stacks may hold objects of one namespace, kind and name, as when the same files are deployed twice.
  */
+import type { Random } from '../../base/random.ts';
 import type { Caller } from '../access/caller.ts';
+import { utcText } from '../cron.ts';
 import type { Meta } from '../meta.ts';
 import type { KubernetesDocument } from './document.ts';
+import { storedKinds } from './kinds.ts';
 
 /** The longest JSON text of an object, as in etcd. */
 export const KUBERNETES_OBJECT_BYTES_MAX = 1_572_864;
+
+/** The label of the secrets and configs that hold the keys of Secrets and ConfigMaps. They go once nothing uses them. */
+export const DERIVED_LABEL = 'swarmd.derived';
 
 export interface ObjectName {
   readonly kind: string;
@@ -60,12 +66,19 @@ export interface KubernetesObject extends ObjectName {
   readonly boundTo?: string;
   /** Why it has no effect yet, or not its whole effect: `waits for ConfigMap app`. */
   readonly pending?: readonly string[];
+  /** The objects that it has looked for in other stacks, as `KIND/NAMESPACE/NAME`. */
+  readonly uses?: readonly string[];
   /** Of a Deployment, StatefulSet or DaemonSet; oldest first. */
   readonly templates?: readonly TemplateRevision[];
 }
 
 export function objectId(stack: string, { namespace, kind, name }: ObjectName): string {
   return `${stack}/${namespace}/${kind}/${name}`;
+}
+
+/** The name within a stack of an object that has a namesake in another namespace there, or has none. */
+export function keyOf({ namespace, name }: ObjectName, hasNamesake: boolean): string {
+  return hasNamesake ? `${namespace}-${name}` : name;
 }
 
 /** The version against which a client's `resourceVersion` is checked: a lower one is stale. */
@@ -87,13 +100,23 @@ export function documentOf(object: KubernetesObject): KubernetesDocument {
       uid,
       generation,
       resourceVersion: String(documentVersion(object)),
-      creationTimestamp: timestampOf(meta.createdAt),
+      creationTimestamp: utcText(meta.createdAt),
     };
     return { ...given, metadata };
   });
 }
 
-/** Kubernetes' times have whole seconds. */
-export function timestampOf(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 19)}Z`;
+/** False for the objects that no service depends on, such as the Secrets in which Helm keeps its releases. */
+export function isDerivedFrom(object: KubernetesObject): boolean {
+  if (storedKinds.get(object.kind)?.isInert === true) return false;
+  return !(object.kind === 'Secret' && object.name.startsWith('sh.helm.release.v1.'));
 }
+
+/** A UUID of version 4. */
+export function newUid(random: Random): string {
+  const hex = Array.from({ length: 4 }, () => random.uint32().toString(16).padStart(8, '0')).join('');
+  return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-');
+}
+
+/** Kubernetes' times have whole seconds. */
+export const timestampOf: (ms: number) => string = utcText;

@@ -1,5 +1,6 @@
 /** The replicated objects of stacks. Services, networks, secrets and configs belong to a stack by their label. */
 import type { Caller } from '../access/caller.ts';
+import type { KubernetesObject } from '../kubernetes/objects.ts';
 import type { Meta } from '../meta.ts';
 import type { ConfigSpec, NetworkSpec, ServiceSpec } from '../spec.ts';
 import type { StackDefinition, StackPackage } from './definition.ts';
@@ -12,6 +13,8 @@ export interface Stack {
   readonly revision: number;
   /** Set by a deployment that is rolled back as a whole if one of its services fails. */
   readonly atomic?: AtomicDeployment;
+  /** The keys of its removed StatefulSets and claims, which name their volumes, by `KIND/NAME/NAMESPACE`. */
+  readonly formerKeys?: readonly (readonly [id: string, key: string])[];
 }
 
 export interface AtomicDeployment {
@@ -54,6 +57,7 @@ export interface StoredRevision
   readonly secrets: readonly string[];
   readonly configs: readonly string[];
   readonly package?: string;
+  readonly kubernetesObjects?: readonly string[];
   /** The registry credentials of the services that this deployment removed, by service name and registry. */
   readonly credentials?: Readonly<Record<string, Readonly<Record<string, string>>>>;
 }
@@ -62,7 +66,17 @@ export interface StoredRevision
 export interface RevisionPart {
   readonly id: string;
   readonly meta: Meta;
-  readonly spec: ServiceSpec | NetworkSpec | ConfigSpec | StackPackage;
+  readonly spec: ServiceSpec | NetworkSpec | ConfigSpec | StackPackage | ObjectPart;
+}
+
+/** An object of Kubernetes in a revision. */
+export interface ObjectPart {
+  /** The object's id. */
+  readonly name: string;
+  readonly object: Omit<
+    KubernetesObject,
+    'id' | 'meta' | 'uid' | 'generation' | 'documentVersion' | 'templates'
+  >;
 }
 
 /** Some actions of a change that is too large for one log entry. They take effect with its `switch` action. */

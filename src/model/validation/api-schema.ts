@@ -23,6 +23,7 @@ import {
 import { oidcShapes } from './methods/oidc.ts';
 import { sampleShapes } from './methods/samples.ts';
 import { frameworkShapes, subscribeParamsSchema } from './methods/frameworks.ts';
+import { kubernetesShapes } from './methods/kubernetes.ts';
 import { quotaShapes } from './methods/quota.ts';
 import { resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
@@ -340,6 +341,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: "Stops following a stack's repository.",
     parameters: { stack: stackName, once },
   },
+  ...kubernetesShapes(once),
   ...quotaShapes(once),
   ...frameworkShapes(once),
   ...eventShapes,

@@ -1,14 +1,13 @@
 /** Derives what the front ends need to know of a cluster from its objects. */
-import type { ApiResult } from '../../model/api.ts';
-import { STACK_LABEL } from '../../model/objects.ts';
+import { type Cluster, type Service, STACK_LABEL } from '../../model/objects.ts';
 import { routerDefaults } from '../../model/routes/settings.ts';
 import type { Annotations } from '../../model/spec.ts';
 import type { ClusterFacts } from './stack-builder.ts';
 
 interface Objects {
   /** The services of all stacks. */
-  readonly all: ApiResult<'service.list'>;
-  readonly cluster: ApiResult<'cluster.inspect'> | undefined;
+  readonly all: readonly Service[];
+  readonly cluster: Pick<Cluster, 'spec'> | undefined;
   readonly configs: readonly { readonly spec: Annotations }[];
   readonly secrets: readonly { readonly spec: Annotations }[];
 }

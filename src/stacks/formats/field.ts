@@ -130,7 +130,18 @@ export class Field {
   /** Reports a setting that has no meaning in swarmd, and whose absence costs nothing. */
   notApplicable(reason: string): void {
     this.accept();
-    this.report.warnings.push({ ...this.#warning(`not applicable: ${reason}`), isNotApplicable: true });
+    this.note(`not applicable: ${reason}`);
+  }
+
+  /** Reports something that needs no action. */
+  note(message: string): void {
+    this.report.warnings.push({ ...this.#warning(message), isNotApplicable: true });
+  }
+
+  /** Reports that the value has no effect until `missing` is stored. */
+  waitFor(missing: string, advice = ''): void {
+    if (!this.report.waits.has(missing)) this.warn(`waits for ${missing}${advice && `; ${advice}`}`);
+    this.report.waits.add(missing);
   }
 
   /** Reports a setting that is not honoured, so that something it promises is missing. */

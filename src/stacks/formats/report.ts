@@ -10,6 +10,8 @@ export class Report {
   readonly asked = new Map<MappingNode, Set<string>>();
   /** The nodes that are dealt with as a whole. */
   readonly settled = new Set<YamlNode>();
+  /** What is missing, and may be stored later: `ConfigMap app`. */
+  readonly waits = new Set<string>();
   readonly #errors: SwarmdError[] = [];
 
   get hasErrors(): boolean {
@@ -29,8 +31,13 @@ export class Report {
 
   /** Throws one error that lists those found so far, if there are any. */
   throwErrors(): void {
-    if (this.#errors.length === 0) return;
-    const more = this.#errors.length - ERRORS_MAX;
-    throw combineErrors(this.#errors.slice(0, ERRORS_MAX), ...(more > 0 ? [`and ${more} more`] : []));
+    Report.throwErrorsOf([this]);
+  }
+
+  static throwErrorsOf(reports: Iterable<Report>): void {
+    const errors = [...reports].flatMap((report) => report.#errors);
+    if (errors.length === 0) return;
+    const more = errors.length - ERRORS_MAX;
+    throw combineErrors(errors.slice(0, ERRORS_MAX), ...(more > 0 ? [`and ${more} more`] : []));
   }
 }

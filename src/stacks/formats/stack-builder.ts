@@ -11,7 +11,9 @@ import type { ConfigSpec, Labels, NetworkSpec, ServiceSpec } from '../../model/s
 import { parseConfigSpec, parseSecretSpec } from '../../model/validation/objects.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
 import { payloadFields } from '../../model/payloads.ts';
+import type { ObjectName } from '../../model/kubernetes/objects.ts';
 import type { Field } from './field.ts';
+import type { Manifest, Neighbours } from './kubernetes/objects.ts';
 
 /** What a front end knows of the cluster. It is absent where files are read without one. */
 export interface ClusterFacts {
@@ -24,6 +26,10 @@ export interface ClusterFacts {
   readonly ports?: ReadonlyMap<string, string>;
   /** The ports that the HTTP router opens once a route exists. */
   readonly routerPorts?: readonly number[];
+  /** Present where the objects are stored, so that those which are missing can follow. */
+  readonly neighbours?: Neighbours;
+  /** The Secret or ConfigMap of another stack that the object of `user` may use. */
+  borrow?(name: ObjectName, user: Field): { readonly manifest: Manifest; readonly stack: string } | undefined;
 }
 
 /** Reads the documents of one format into the builder, and ends by calling `warnOfUnread` on each. */
@@ -43,6 +49,11 @@ export class StackBuilder {
   constructor(name: string, cluster?: ClusterFacts) {
     this.name = name;
     this.cluster = cluster;
+  }
+
+  /** Whether the objects are stored, so that a missing one is waited for instead of being an error. */
+  get isStored(): boolean {
+    return this.cluster?.neighbours !== undefined;
   }
 
   /** The name in the cluster of the stack's service, volume, network, secret or config `key`. */

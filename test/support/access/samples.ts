@@ -85,6 +85,15 @@ function methodParams({
     'framework.remove': { ref },
     'framework.set-weight': { role: '', weight: 1 },
 
+    'kubernetes.write': {
+      verb: 'delete',
+      kind: 'Secret',
+      namespace: 'shop',
+      name: ref,
+      document: null,
+      dryRun: false,
+    },
+
     'quota.list': {},
     'quota.set': { pattern: '' },
     'quota.remove': { pattern: ref },

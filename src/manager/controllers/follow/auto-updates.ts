@@ -13,7 +13,7 @@ import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { stackAction } from '../stacks/deployment.ts';
-import { commitPrepared } from '../stacks/methods.ts';
+import { commitPrepared } from '../stacks/staging.ts';
 import { addRevisions, definitionOf, revisionOf } from '../../records/stacks/revisions.ts';
 import type { Action, Change } from '../../state/actions.ts';
 import { startUpdate } from '../../planning/update/start.ts';

@@ -39,6 +39,7 @@ import {
   addRevisions,
   definitionOf,
   type NewRevision,
+  objectPartsOf,
   packageOf,
   revisionOf,
   revisionsOf,
@@ -53,6 +54,9 @@ import {
   takeSnapshot,
 } from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
+import { newUid } from '../../../model/kubernetes/objects.ts';
+import { restoreObjects } from '../../records/stacks/kubernetes-objects.ts';
+import type { ObjectChanges } from '../kubernetes/drafts.ts';
 import { retriedServices } from './retries.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
@@ -76,6 +80,13 @@ export interface DeploymentRequest extends StackTarget {
   readonly failure?: string;
   /** The non-admin for whom it is made. */
   readonly by?: Caller;
+  /** Changes the stack's objects of Kubernetes, from which the definition is derived. */
+  readonly objects?: ObjectChanges;
+  /** What changes together with the definition. `written` are the services that the deployment writes, by name. */
+  readonly with?: {
+    readonly stack: Pick<Stack, 'formerKeys'>;
+    objectActions(written: ReadonlyMap<string, Service>): Action[];
+  };
 }
 
 export interface Deployment {
@@ -159,7 +170,21 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
             ...left,
           ]),
         };
-  const changes = (): Action[] => objectActions(view, request, plan, { networks, written, pruned });
+  const changes = (): Action[] => [
+    ...objectActions(view, request, plan, { networks, written, pruned }),
+    ...(request.definition === null
+      ? restoreObjects(
+          view,
+          stack,
+          objectPartsOf(view, findRevision(view, stack, request.revision)),
+          written,
+          {
+            nowMs: context.nowMs(),
+            newUid: () => newUid(random),
+          },
+        )
+      : (request.with?.objectActions(written) ?? [])),
+  ];
   return {
     plan: described,
     applied: () => ({
@@ -341,7 +366,12 @@ function withRevisions(
     actions.length === 0 && request.failure === undefined
       ? earlier
       : atomicOf(context, request, earlier, { revision, previous });
-  const object: Stack = { ...rest, revision, ...(atomic === undefined ? {} : { atomic }) };
+  const object: Stack = {
+    ...rest,
+    ...request.with?.stack,
+    revision,
+    ...(atomic === undefined ? {} : { atomic }),
+  };
   const removed = pruned.map((file) => file.object);
   return [
     stackAction(stack, object),

@@ -1,5 +1,5 @@
 /** The API methods that plan, apply and remove stacks. Callers of those that write hold the lock on everything. */
-import { type ErrorCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { Forecast } from '../../../model/forecast.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
@@ -9,20 +9,15 @@ import { admitDelegated, admitPlanning, delegationOf } from '../../admission/con
 import { rejectionError } from '../../calls/commit.ts';
 import type { StackContext } from '../../calls/context.ts';
 import { forecastChange } from '../../planning/forecast/forecast.ts';
-import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { type Deployment, type DeploymentRequest, prepareDeployment } from './deployment.ts';
+import { loadDerivation } from '../kubernetes/load.ts';
 import { planRemoval } from './removal.ts';
-import { collectChunks, commitWhole } from './staging.ts';
+import { commitPrepared, type Prepared } from './staging.ts';
 import { findStack } from './views.ts';
 import { located } from '../../../stacks/plan/resolve.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { required } from '../../calls/required.ts';
-
-/** Attempts of a change whose services other writers keep changing. */
-const ATTEMPTS_MAX = 10;
-/** The errors of a commit whose objects were changed or deleted after it was prepared. */
-const RACES: ReadonlySet<ErrorCode> = new Set(['CONFLICT', 'NOT_FOUND']);
 
 export function parseTarget<T extends StackTarget>(target: T): T {
   if ((target.definition === null) === (target.revision === null))
@@ -33,6 +28,13 @@ export function parseTarget<T extends StackTarget>(target: T): T {
   if (definition.name !== target.stack)
     throw invalidArgument(`the definition is of stack ${definition.name}, not of ${target.stack}`);
   return { ...target, definition };
+}
+
+/** The function that prepares the request. Only Kubernetes' objects need code that is loaded on demand. */
+async function preparer({ objects }: DeploymentRequest): Promise<typeof prepareDeployment> {
+  if (objects === undefined) return prepareDeployment;
+  const { prepareObjects } = await loadDerivation();
+  return (context, request) => prepareObjects(context, request, objects);
 }
 
 export function planStack(context: StackContext, target: StackTarget): StackChanges {
@@ -102,10 +104,11 @@ export async function deploy(
   digest: string | null,
   signal: AbortSignal,
 ): Promise<StackChanges> {
-  const prepare = (): Prepared => {
+  const prepareRequest = await preparer(request);
+  const prepare = (): Prepared<StackChanges> => {
     admitPlanning(context.view, request.by ?? context.caller, request);
     requireBase(context.view, request);
-    const deployment = prepareDeployment(context, request);
+    const deployment = prepareRequest(context, request);
     if (digest !== null && digest !== deployment.plan.digest) {
       throw new SwarmdError(
         'CONFLICT',
@@ -131,43 +134,9 @@ export async function removeStack(
   signal: AbortSignal,
 ): Promise<StackChanges> {
   findStack(context.view, stack);
-  const prepare = (): Prepared => {
+  const prepare = (): Prepared<StackChanges> => {
     const { actions, changes } = planRemoval(context.view, stack);
     return { actions, result: () => changes };
   };
   return await commitPrepared(context, prepare, signal);
-}
-
-interface Prepared<T = StackChanges> {
-  readonly actions: readonly Action[];
-  result(): T;
-}
-
-/**
- * Commits what `prepare` derives from the current state. The control loop writes services too, and during a large
- * rolling update it would win every race, so it is held from the second attempt on.
- */
-export async function commitPrepared<T extends object>(
-  context: StackContext,
-  prepare: () => Prepared<T>,
-  signal: AbortSignal,
-): Promise<T> {
-  const attempt = async (isLast: boolean): Promise<T | null> => {
-    await collectChunks(context, signal);
-    const { actions, result } = prepare();
-    try {
-      await commitWhole(context, actions, signal);
-      return result();
-    } catch (error) {
-      if (isLast || !(error instanceof SwarmdError) || !RACES.has(error.code)) throw error;
-      return null;
-    }
-  };
-  const retry = async (): Promise<T> => {
-    for (let count = 2; ; count++) {
-      const result = await attempt(count === ATTEMPTS_MAX);
-      if (result !== null) return result;
-    }
-  };
-  return (await attempt(false)) ?? (await context.withoutPlanning(retry));
 }

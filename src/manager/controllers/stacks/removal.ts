@@ -5,6 +5,8 @@ import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { fileIdsOf } from '../../../stacks/plan/file-versions.ts';
 import { deferRemoval, networksOfDependants } from '../../planning/dependencies/networks.ts';
 import type { Action } from '../../state/actions.ts';
+import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { serviceRemoval } from './changes.ts';
 import { deleteRevisions, retainPayload, revisionsOf } from '../../records/stacks/revisions.ts';
@@ -12,12 +14,13 @@ import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 import { removal } from '../../calls/service-specs.ts';
 
-/** The actions that delete the stack's record, its source and its revisions. */
+/** The actions that delete the stack's record, its source, its revisions and its objects of Kubernetes. */
 export function forgetStack(view: StateView, stack: string): Action[] {
   return [
     { kind: 'delete', table: 'stack', id: stack, expect: null },
     { kind: 'delete', table: 'source', id: stack, expect: null },
     ...deleteRevisions(view, revisionsOf(view, stack)),
+    ...view.derived(kubernetesIndex).ofStack(stack).map(objectRemoval),
   ];
 }
 

@@ -3,12 +3,12 @@
  * Invariants: a chunk has no effect before its switch. The caller holds the write lock, so whoever holds it next knows
  * that all chunks are abandoned.
  */
-import { SwarmdError } from '../../../base/errors.ts';
+import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
 import { newId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import { admit } from '../../admission/admission.ts';
 import { commit } from '../../calls/commit.ts';
-import type { ApiContext } from '../../calls/context.ts';
+import type { ApiContext, StackContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
 import { encodeBatch } from '../../state/codec.ts';
 import { payloadLength } from '../../state/payload-length.ts';
@@ -83,4 +83,43 @@ export async function collectChunks(context: ApiContext, signal: AbortSignal): P
     ({ id }) => ({ kind: 'delete', table: 'chunk', id, expect: null }) as const,
   );
   if (actions.length > 0) await commit(unkeyed, actions, signal);
+}
+
+/** Attempts of a change whose services other writers keep changing. */
+const ATTEMPTS_MAX = 10;
+/** The errors of a commit whose objects were changed or deleted after it was prepared. */
+const RACES: ReadonlySet<ErrorCode> = new Set(['CONFLICT', 'NOT_FOUND']);
+
+export interface Prepared<T> {
+  readonly actions: readonly Action[];
+  result(): T;
+}
+
+/**
+ * Commits what `prepare` derives from the current state. The control loop writes services too, and during a large
+ * rolling update it would win every race, so it is held from the second attempt on.
+ */
+export async function commitPrepared<T extends object>(
+  context: StackContext,
+  prepare: () => Prepared<T>,
+  signal: AbortSignal,
+): Promise<T> {
+  const attempt = async (isLast: boolean): Promise<T | null> => {
+    await collectChunks(context, signal);
+    const { actions, result } = prepare();
+    try {
+      await commitWhole(context, actions, signal);
+      return result();
+    } catch (error) {
+      if (isLast || !(error instanceof SwarmdError) || !RACES.has(error.code)) throw error;
+      return null;
+    }
+  };
+  const retry = async (): Promise<T> => {
+    for (let count = 2; ; count++) {
+      const result = await attempt(count === ATTEMPTS_MAX);
+      if (result !== null) return result;
+    }
+  };
+  return (await attempt(false)) ?? (await context.withoutPlanning(retry));
 }

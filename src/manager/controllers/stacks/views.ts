@@ -9,6 +9,7 @@ import { withheld } from '../../../model/payloads.ts';
 import { serviceFields } from '../../../stacks/plan/fields.ts';
 import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../../state/actions.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { findRevision } from './deployment.ts';
 import {
@@ -37,14 +38,23 @@ export function isAbandoned(
   existing: ReadonlyMap<string, StackObjects>,
 ): boolean {
   const current = revisionOf(view, stack, view.get('stack', stack)?.revision ?? 0);
-  return !existing.has(stack) && (current?.services.length ?? 0) > 0;
+  if (existing.has(stack) || (current?.services.length ?? 0) === 0) return false;
+  // No file could bring back what came through Kubernetes' API.
+  return view
+    .derived(kubernetesIndex)
+    .ofStack(stack)
+    .every(({ fromFiles }) => fromFiles !== undefined);
 }
 
 function stackNames(view: StateView, existing: ReadonlyMap<string, StackObjects>): string[] {
   const recorded = Array.from(view.all('stack'), ({ id }) => id).filter(
     (id) => !isAbandoned(view, id, existing),
   );
-  return [...new Set([...existing.keys(), ...recorded])].sort();
+  const withObjects = view
+    .derived(kubernetesIndex)
+    .stacks()
+    .filter((id) => id !== '' && !isAbandoned(view, id, existing));
+  return [...new Set([...existing.keys(), ...recorded, ...withObjects])].sort();
 }
 
 /** The objects of a stack, or NOT_FOUND. */
@@ -87,7 +97,7 @@ function viewOf(view: StateView, name: string, objects: StackObjects): StackView
 }
 
 /** Only the audit log tells who deployed, and from where. */
-function withoutCaller(stack: Stack): Stack {
+function withoutCaller({ formerKeys: _keys, ...stack }: Stack): Stack {
   if (stack.atomic === undefined) return stack;
   const { by: _caller, ...atomic } = stack.atomic;
   return { ...stack, atomic };

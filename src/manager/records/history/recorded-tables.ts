@@ -29,6 +29,10 @@ function publicCluster(cluster: Cluster): Cluster {
 
 function publicPart(spec: RevisionPart['spec']): RevisionPart['spec'] {
   if ('data' in spec) return withoutPayload(spec);
+  if ('object' in spec) {
+    const { stack, kind, namespace, name, key } = spec.object;
+    return { name: spec.name, object: { stack, kind, namespace, name, key, json: '' } };
+  }
   return 'text' in spec ? { ...spec, text: '', values: {} } : spec;
 }
 

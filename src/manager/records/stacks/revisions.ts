@@ -12,7 +12,7 @@ import type { Config, Secret } from '../../../model/objects.ts';
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition, StackPackage } from '../../../model/stack/definition.ts';
 import { NOTE_LENGTH_MAX, REVISIONS_MAX } from '../../../model/stack/limits.ts';
-import type { RevisionPart, StoredRevision } from '../../../model/stack/objects.ts';
+import type { ObjectPart, RevisionPart, StoredRevision } from '../../../model/stack/objects.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { isSameService, type StackSnapshot } from './snapshot.ts';
@@ -45,6 +45,10 @@ export function packageOf(view: StateView, revision: StoredRevision | undefined)
   return revision?.package === undefined ? undefined : (specOf(view, revision.package) as StackPackage);
 }
 
+export function objectPartsOf(view: StateView, revision: StoredRevision): ObjectPart[] {
+  return revision.kubernetesObjects?.map((id) => specOf(view, id) as ObjectPart) ?? [];
+}
+
 /** The definition that restores the revision, with the payloads of its secrets. */
 export function definitionOf(view: StateView, revision: StoredRevision): StackDefinition {
   const { stack: name, external, versioned, origins } = revision;
@@ -62,8 +66,9 @@ export function definitionOf(view: StateView, revision: StoredRevision): StackDe
   };
 }
 
-function idsIn({ services, networks, secrets, configs, package: from }: StoredRevision): string[] {
-  return [services, networks, secrets, configs, from ?? []].flat();
+function idsIn(revision: StoredRevision): string[] {
+  const { services, networks, secrets, configs, package: from = [], kubernetesObjects = [] } = revision;
+  return [services, networks, secrets, configs, from, kubernetesObjects].flat();
 }
 
 function retention({ id, spec }: Secret | Config): Action {
@@ -129,7 +134,7 @@ export function addRevisions(
     const part = assertDefined(view.get('part', id), `a revision has lost its part ${id}`);
     known.getOrInsert(`${kind}/${part.spec.name}`, []).push(part);
   };
-  for (const kind of ['services', 'networks', 'package'] as const)
+  for (const kind of ['services', 'networks', 'package', 'kubernetesObjects'] as const)
     for (const id of new Set(existing.flatMap((revision) => revision[kind] ?? []))) remember(kind, id);
   const partOf = <T extends RevisionPart['spec']>(
     kind: string,
@@ -145,7 +150,10 @@ export function addRevisions(
     return object.id;
   };
   const revisions = added.map(
-    ({ snapshot: { package: from, ...snapshot }, ...fields }): StoredRevision => ({
+    ({
+      snapshot: { package: from, kubernetesObjects: objects, ...snapshot },
+      ...fields
+    }): StoredRevision => ({
       id: `${stack}/${fields.number}`,
       meta: NEW_META,
       stack,
@@ -155,6 +163,9 @@ export function addRevisions(
       services: snapshot.services.map((spec) => partOf('services', spec, isSameService)),
       networks: snapshot.networks.map((spec) => partOf('networks', spec, deepEqual)),
       ...(from === undefined ? {} : { package: partOf('package', from, deepEqual) }),
+      ...(objects && {
+        kubernetesObjects: objects.map((one) => partOf('kubernetesObjects', one, deepEqual)),
+      }),
     }),
   );
   const all = [...existing, ...revisions];

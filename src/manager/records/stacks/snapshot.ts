@@ -6,9 +6,10 @@ import { predefinedNetwork } from '../../../model/network/predefined-networks.ts
 import { type Config, type Service, STACK_LABEL, type Tables } from '../../../model/objects.ts';
 import type { NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from '../../../model/stack/definition.ts';
-import type { StoredRevision } from '../../../model/stack/objects.ts';
+import type { ObjectPart, StoredRevision } from '../../../model/stack/objects.ts';
 import { unresolveSpec } from '../../../stacks/plan/resolve.ts';
 import type { StateView } from '../../state/view.ts';
+import { objectParts } from './kubernetes-objects.ts';
 
 export const objectKinds = ['service', 'network', 'secret', 'config'] as const;
 
@@ -80,6 +81,7 @@ export interface StackSnapshot
   readonly services: readonly ServiceSpec[];
   readonly networks: readonly NetworkSpec[];
   readonly package?: StackPackage;
+  readonly kubernetesObjects?: readonly ObjectPart[];
 }
 
 /** What the state cannot tell about a stack: unused objects that it declares, and where it came from. */
@@ -117,7 +119,9 @@ export function takeSnapshot(view: StateView, declared: Declarations): StackSnap
     return { own, external: [...external] };
   };
   const [networks, secrets, configs] = [split('network'), split('secret'), split('config')];
+  const kubernetesObjects = objectParts(view, stack);
   return {
+    ...(kubernetesObjects.length > 0 && { kubernetesObjects }),
     services: services.sort((a, b) => (a.name < b.name ? -1 : 1)),
     networks: networks.own.map(({ spec }) => spec),
     secrets: secrets.own.map(({ id }) => id),

@@ -1,5 +1,6 @@
 /** Turns documents into the objects to deploy: unpacks lists, reads metadata, and settles namespaces and duplicates. */
 import { isSameValue, type YamlNode } from '../../compose/yaml/tree.ts';
+import { keyOf } from '../../../model/kubernetes/objects.ts';
 import type { Field } from '../field.ts';
 import { dismissObject, isBuiltIn, workloadKinds } from './kinds.ts';
 import type { Manifest } from './objects.ts';
@@ -50,7 +51,8 @@ function hasItems(node: YamlNode): boolean {
   return node.kind === 'mapping' && node.entries.has('items');
 }
 
-function readObject(
+/** Undefined, with a report, for an object that is not of `readKinds`. */
+export function readObject(
   document: Field,
   kind: string,
   statedVersion: string | undefined,
@@ -90,7 +92,7 @@ function readObject(
   acceptServerMetadata(metadata);
   field.get('status')?.accept();
   const labels = metadata.get('labels')?.textMap() ?? {};
-  return { kind, apiVersion, name, namespace: namespace?.text() ?? '', labels, field };
+  return { kind, apiVersion, name, namespace: namespace?.text() ?? '', isFromFiles: true, labels, field };
 }
 
 /**
@@ -171,8 +173,7 @@ function withoutOwned(objects: readonly Stated[]): Stated[] {
 function withKeys(objects: readonly Stated[]): Manifest[] {
   const namesakes = Map.groupBy(objects, ({ kind, name }) => `${kind}/${name}`);
   return objects.map((object) => {
-    const { kind, name, namespace } = object;
-    const isShared = (namesakes.get(`${kind}/${name}`)?.length ?? 0) > 1;
-    return { ...object, key: isShared ? `${namespace}-${name}` : name };
+    const isShared = (namesakes.get(`${object.kind}/${object.name}`)?.length ?? 0) > 1;
+    return { ...object, key: keyOf(object, isShared) };
   });
 }

@@ -12,6 +12,11 @@ export interface Manifest {
   readonly namespace: string;
   /** Its name within the stack: its own, or `NAMESPACE-NAME` if two namespaces have an object of this kind and name. */
   readonly key: string;
+  /** False for an object that came through the API. */
+  readonly isFromFiles: boolean;
+  /** What it keeps from earlier derivations: the full name of its service, and a claim's volume. */
+  readonly service?: string | undefined;
+  readonly boundTo?: string | undefined;
   readonly labels: Labels;
   /** The whole object, at the path `Deployment/web`. Its `metadata` is read, except for the annotations. */
   readonly field: Field;
@@ -32,4 +37,21 @@ export interface Workload {
   readonly ports: readonly ContainerPort[];
   /** Replaced by the readers of the objects that refer to the workload. */
   spec: ServiceSpec;
+}
+
+/** A workload of another stack. */
+export interface NeighbourWorkload {
+  readonly stack: string;
+  readonly namespace: string;
+  /** The full name of its service. */
+  readonly service: string;
+  readonly podLabels: Labels;
+  readonly ports: readonly ContainerPort[];
+}
+
+/** What other stacks have stored. It is computed on demand. */
+export interface Neighbours {
+  workloads(): readonly NeighbourWorkload[];
+  /** The labels of their Namespace objects, by name. */
+  namespaces(): ReadonlyMap<string, Labels>;
 }

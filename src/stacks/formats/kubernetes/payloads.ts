@@ -8,6 +8,7 @@ import { Buffer } from 'node:buffer';
 import { didYouMean } from '../../../base/nearest-name.ts';
 import { FILE_OBJECT_NAME_LENGTH_MAX } from '../../../model/validation/names.ts';
 import type { Field } from '../field.ts';
+import type { Report } from '../report.ts';
 import type { StackBuilder } from '../stack-builder.ts';
 import { idOf } from './manifests.ts';
 import { fitName } from './names.ts';
@@ -58,6 +59,8 @@ export function payloadKey(owner: string, key: string, stack: StackBuilder): str
 export class Payloads {
   readonly #stack: StackBuilder;
   readonly #objects = new Map<string, PayloadObject>();
+  /** By the report of their user, whose rights decide. */
+  readonly #borrowed = new Map<Report, Map<string, PayloadObject | undefined>>();
   /** The keys of the cluster's objects, by `KIND/NAME`. */
   readonly #clusterKeys = new Map<string, Set<string>>();
 
@@ -79,7 +82,7 @@ export class Payloads {
   }
 
   isInFiles(reference: PayloadReference): boolean {
-    return this.#objects.has(idOf(reference));
+    return this.#use(reference) !== undefined;
   }
 
   /** The content of a key of an object in the files. It declares nothing. */
@@ -96,6 +99,10 @@ export class Payloads {
     if (entry === undefined) {
       if (reference.isOptional === true) return undefined;
       const keys = [...object.entries.keys()];
+      if (this.#stack.isStored) {
+        origin.waitFor(`the key "${key}" of ${kind} ${name}`, didYouMean(key, keys).trim());
+        return undefined;
+      }
       const { file, line } = object.manifest.field.mark;
       const hint =
         didYouMean(key, keys) || (keys.length > 0 ? ` It has ${keys.slice(0, 8).join(', ')}.` : '');
@@ -116,6 +123,10 @@ export class Payloads {
     if (keys !== undefined) return [...keys].sort();
     if (reference.isOptional === true) return [];
     const word = WORDS[kind];
+    if (this.#stack.isStored) {
+      origin.waitFor(`${kind} ${name}`);
+      return [];
+    }
     if (this.#stack.cluster !== undefined) {
       throw origin.error(
         `${kind} ${name} is neither in the files nor in the cluster; add it to the files, or create each of its keys: swarmd ${word} create ${name}.KEY FILE`,
@@ -130,13 +141,25 @@ export class Payloads {
   /** Reports the objects that nothing has used. */
   reportUnused(): void {
     for (const { manifest, isUsed } of this.#objects.values())
-      if (!isUsed) manifest.field.notApplicable('nothing in the files uses it');
+      if (!isUsed && !this.#stack.isStored) manifest.field.notApplicable('nothing in the files uses it');
   }
 
   #use(reference: PayloadReference): PayloadObject | undefined {
-    const object = this.#objects.get(idOf(reference));
+    const object = this.#objects.get(idOf(reference)) ?? this.#borrow(reference);
     if (object !== undefined) object.isUsed = true;
     return object;
+  }
+
+  /** The object of another stack in the same namespace, unless the cluster has keys of that name. */
+  #borrow(reference: PayloadReference): PayloadObject | undefined {
+    const { kind, name, origin } = reference;
+    const borrowed = this.#borrowed.getOrInsertComputed(origin.report, () => new Map());
+    return borrowed.getOrInsertComputed(idOf(reference), () => {
+      const found = this.#stack.cluster?.borrow?.(reference, origin);
+      if (found === undefined || this.#clusterKeys.has(`${kind}/${name}`)) return undefined;
+      origin.note(`it is the ${kind} ${name} of stack ${found.stack}`);
+      return { manifest: found.manifest, entries: readEntries(found.manifest), isUsed: true };
+    });
   }
 
   #declareExternal({ kind, name, origin, isOptional }: PayloadReference, key: string): string | undefined {
@@ -148,6 +171,10 @@ export class Payloads {
         ? cluster?.[LISTS[kind]].includes(external)
         : this.#clusterKeys.get(`${kind}/${external.slice(0, dot)}`)?.has(external.slice(dot + 1));
     if (exists !== true && isOptional === true) return undefined;
+    if (exists !== true && this.#stack.isStored) {
+      origin.waitFor(`${kind} ${name}`, `deploy it, or run: swarmd ${WORDS[kind]} create ${external} FILE`);
+      return undefined;
+    }
     if (exists !== true && cluster !== undefined) {
       throw origin.error(
         `${kind} ${name} is not in the files, and the cluster lacks its key "${key}"; add the ${kind} to the files, or run: swarmd ${WORDS[kind]} create ${external} FILE`,

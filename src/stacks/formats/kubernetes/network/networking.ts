@@ -24,18 +24,18 @@ export const networkKinds: ReadonlySet<string> = new Set([
   'NetworkPolicy',
 ]);
 
-/** Adds the selector services, and replaces the workloads' specs. `manifests` are all objects of the files. */
+/** Adds the selector services, and replaces the workloads' specs. Returns the name of each Service's. */
 export function readNetworking(
   manifests: readonly Manifest[],
   workloads: readonly Workload[],
   stack: StackBuilder,
-): void {
+): Map<Manifest, string> {
   const byKind = Map.groupBy(manifests, ({ kind }) => kind);
   const ofKind = (kind: string): readonly Manifest[] => byKind.get(kind) ?? [];
   const each = (kind: string, read: (manifest: Manifest) => void): void => {
     for (const manifest of ofKind(kind)) manifest.field.report.attempt(() => read(manifest));
   };
-  const pods = new Pods(workloads, manifests);
+  const pods = new Pods(workloads, manifests, stack);
 
   const endpoints = Map.groupBy([...ofKind('Endpoints'), ...ofKind('EndpointSlice')], (one) =>
     qualified(one.namespace, serviceNameOf(one)),
@@ -52,7 +52,7 @@ export function readNetworking(
     field.ignore('the files have no Service for these endpoints');
   const services = [...byName.values()];
 
-  const routes = new RouteSet(byName);
+  const routes = new RouteSet(byName, stack.isStored);
   const secrets = new RouteSecrets(manifests, stack);
   const gateways = new Map<string, Listener[]>();
   each('Ingress', (manifest) => readIngress(manifest, routes, secrets));
@@ -63,13 +63,17 @@ export function readNetworking(
   exposePorts(services);
   readNetworkPolicies(ofKind('NetworkPolicy'), pods, services);
 
-  const taken = new Set(workloads.map(({ spec }) => spec.name));
+  const names = new Map<Manifest, string>();
+  const taken = new Set([...workloads.map(({ spec }) => spec.name), ...manifests.map((one) => one.service)]);
   for (const service of services) {
     const { key, field } = service.manifest;
     const lengthMax = NAME_LENGTH_MAX - stack.fullName('').length;
     let name = stack.fullName(fitName(`${key}-svc`, lengthMax));
     if (taken.has(name)) name = stack.fullName(fitName(`${key}-svc`, lengthMax, `Service/${key}`));
+    name = service.manifest.service ?? name;
     taken.add(name);
+    names.set(service.manifest, name);
     field.report.attempt(() => stack.service(selectorService(service, name, stack), field));
   }
+  return names;
 }

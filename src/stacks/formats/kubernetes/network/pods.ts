@@ -3,6 +3,7 @@ import { nearestName } from '../../../../base/nearest-name.ts';
 import type { Labels } from '../../../../model/spec.ts';
 import type { Selector } from '../../../../model/network/selector.ts';
 import type { Field } from '../../field.ts';
+import type { StackBuilder } from '../../stack-builder.ts';
 import {
   matchesLabels,
   readLabelSelector,
@@ -24,13 +25,15 @@ export function isOnHostNetwork({ spec }: Workload): boolean {
 
 export class Pods {
   readonly all: readonly Workload[];
+  readonly #stack: StackBuilder;
   readonly #index: WorkloadIndex;
   readonly #namespaces = new Map<string, Labels>();
   /** By `NAMESPACE/NAME`. */
   readonly #statefulSets = new Map<string, Workload>();
   #hints = 0;
 
-  constructor(workloads: readonly Workload[], manifests: readonly Manifest[]) {
+  constructor(workloads: readonly Workload[], manifests: readonly Manifest[], stack: StackBuilder) {
+    this.#stack = stack;
     this.all = workloads;
     this.#index = new WorkloadIndex(workloads);
     for (const { kind, name, namespace, labels } of manifests) {
@@ -55,7 +58,7 @@ export class Pods {
     return namespaces.flatMap((namespace) => this.#index.select(namespace, selector));
   }
 
-  /** What a Service's `selector` selects. Refuses one that selects nothing. */
+  /** What a Service's `selector` selects. One that selects nothing waits, or is refused where nothing is stored. */
   ofService(
     namespace: string,
     field: Field,
@@ -69,7 +72,10 @@ export class Pods {
     const workloads = this.#index.select(namespace, selectorOfLabels(labels));
     if (workloads.length === 0) {
       const text = selectorText(selectorOfLabels(written));
-      throw field.error(`${text} selects no pod; ${this.#nearest(namespace, labels)}`);
+      const hint = this.#nearest(namespace, labels);
+      const advice = [hint, 'correct it, or deploy the Service together with its workload'].filter(Boolean);
+      if (!this.#stack.isStored) throw field.error(`${text} selects no pod; ${advice.join('; ')}`);
+      field.waitFor(`pods with ${text} in stack ${this.#stack.name}`, hint);
     }
     return {
       workloads,
@@ -79,8 +85,7 @@ export class Pods {
   }
 
   #nearest(namespace: string, wanted: Labels): string {
-    const advice = 'correct it, or deploy the Service together with its workload';
-    if (++this.#hints > HINTS_MAX) return advice;
+    if (++this.#hints > HINTS_MAX) return '';
     const entries = Object.entries(wanted);
     const scoreOf = ({ podLabels }: Workload): number =>
       entries.reduce((sum, [key, value]) => {
@@ -91,11 +96,11 @@ export class Pods {
     const [nearest] = this.all
       .map((workload) => ({ workload, score: scoreOf(workload) }))
       .sort((a, b) => b.score - a.score);
-    if (nearest === undefined) return advice;
+    if (nearest === undefined) return '';
     const { manifest, podLabels } = nearest.workload;
     const labels = selectorText(selectorOfLabels(podLabels)) || 'no labels';
     const where =
       manifest.namespace === namespace ? '' : ` in namespace ${manifest.namespace}, not ${namespace},`;
-    return `the nearest are those of ${manifest.field.path}${where} with ${labels}; ${advice}`;
+    return `the nearest are those of ${manifest.field.path}${where} with ${labels}`;
   }
 }

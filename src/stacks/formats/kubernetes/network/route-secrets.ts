@@ -26,12 +26,10 @@ export class RouteSecrets {
       ? chain?.length === 0
       : this.#stack.cluster !== undefined &&
         this.#payloads.keys({ ...reference, isOptional: true }).length === 0;
-    if (!isMissing)
-      return {
-        kind: 'secret',
-        chain: this.#file(reference, 'tls.crt'),
-        key: this.#file(reference, 'tls.key'),
-      };
+    if (!isMissing) {
+      const [first, key] = [this.#file(reference, 'tls.crt'), this.#file(reference, 'tls.key')];
+      return first && key && { kind: 'secret', chain: first, key };
+    }
     // An ingress controller serves its default certificate, too, and a Certificate object often stands behind the name.
     origin.warn(
       `the cluster obtains the certificate, because Secret ${reference.name} has none in the files; for your own, create the secrets ${reference.name}.tls.crt and ${reference.name}.tls.key`,
@@ -44,10 +42,12 @@ export class RouteSecrets {
     const content = this.#payloads.content(reference, 'auth');
     const users = content && parseHtpasswd(content.toString());
     if (users?.ok === false) return refuse(`the router cannot read Secret ${name}: ${users.reason}`);
-    return ok(this.#file(reference, 'auth'));
+    const file = this.#file(reference, 'auth');
+    return file === undefined ? refuse(`Secret ${name} is missing, or its key auth`) : ok(file);
   }
 
-  #file(reference: PayloadReference, key: string): RouteFile<SecretId> {
-    return { id: '' as SecretId, name: this.#payloads.declare(reference, key) as string };
+  #file(reference: PayloadReference, key: string): RouteFile<SecretId> | undefined {
+    const name = this.#payloads.declare(reference, key);
+    return name === undefined ? undefined : { id: '' as SecretId, name };
   }
 }

@@ -44,15 +44,20 @@ export class RouteSet {
   /** The hosts with TLS. Undefined leaves the choice of the issuer to the cluster. */
   readonly #certificates = new Map<string, CertificateSource | undefined>();
 
-  constructor(services: ReadonlyMap<string, Service>) {
+  readonly #isStored: boolean;
+
+  constructor(services: ReadonlyMap<string, Service>, isStored: boolean) {
+    this.#isStored = isStored;
     this.#services = services;
   }
 
   /** A Service's port by number or name. Undefined, with a warning, if no route can lead there. */
   backend(namespace: string, name: Field, port: Field | undefined): Backend | undefined {
     const service = this.#services.get(qualified(namespace, name.text()));
-    if (service === undefined || service.workloads.length === 0) {
-      name.warn(`no route is made: the files have no Service ${name.text()} that selects pods`);
+    // A route stays while its Service selects no pod, so that no other stack takes the host meanwhile.
+    if (service === undefined || Object.keys(service.selector.labels).length === 0) {
+      if (this.#isStored && service === undefined) name.waitFor(`Service ${name.text()}`);
+      else name.warn(`no route is made: the files have no Service ${name.text()} that selects pods`);
       return undefined;
     }
     const ports = service.selector.ports.filter(({ protocol }) => protocol === 'tcp');

@@ -97,7 +97,7 @@ export function readService(
   }
   for (const { field } of endpoints) field.accept();
   const { workloads, ...selection } = pods.ofService(manifest.namespace, labels);
-  for (const { port, field } of ports) {
+  for (const { port, field } of workloads.length === 0 ? [] : ports) {
     if (workloads.every((workload) => portsOf(workload, port.protocol, port.target).length === 0))
       field.warn(
         `it leads nowhere: no selected pod has a ${port.protocol.toUpperCase()} port named ${port.target}`,

@@ -75,6 +75,10 @@ export function readPodAffinities(
       ),
     );
     if (target === undefined) {
+      if (kind === 'affinity' && required && stack.isStored) {
+        term.accept();
+        return term.waitFor(`pods with ${selectorText(selector)} in stack ${stack.name}`);
+      }
       if (kind === 'affinity' && required)
         throw term.error(
           `its selector ${selectorText(selector)} selects no pod in the files, so the pod could never run; add that workload, or remove the term`,

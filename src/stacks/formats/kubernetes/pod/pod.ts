@@ -121,7 +121,7 @@ function readMembers(pod: PodContext, shared: Shared): Member[] {
   });
 }
 
-function reportInapplicable({ spec, payloads, manifest }: PodContext): void {
+function reportInapplicable({ spec, payloads, manifest, stack }: PodContext): void {
   const unless = (key: string, usual: string): Field | undefined => {
     const field = spec.get(key);
     return field?.text() === usual || field?.text() === '' ? undefined : field;
@@ -147,6 +147,7 @@ function reportInapplicable({ spec, payloads, manifest }: PodContext): void {
     const name = origin.get('name')?.text() ?? '';
     payloads.content({ kind: 'Secret', namespace: manifest.namespace, name, origin }, '.dockerconfigjson');
   }
+  if (stack.isStored) return;
   nonEmpty('imagePullSecrets')?.ignore(
     'for a private image, run `docker login` and deploy with --with-registry-auth',
   );

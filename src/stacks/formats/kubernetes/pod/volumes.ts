@@ -78,7 +78,7 @@ export class PodVolumes {
     const claimed = field.get('persistentVolumeClaim');
     if (claimed !== undefined) {
       const claimName = claimed.required('claimName');
-      const claim = this.#pod.claims.use(manifest.namespace, claimName.text(), claimName);
+      const claim = this.#pod.claims.use(manifest, claimName.text(), claimName);
       this.claims.add(claim);
       const readOnly = (claimed.get('readOnly')?.boolean() ?? false) || claim.storage.readOnly;
       return {

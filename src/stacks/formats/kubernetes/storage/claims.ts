@@ -29,6 +29,12 @@ interface PersistentVolume extends Claim {
 const CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
 
 export class Claims {
+  /** @see Translated.bindings */
+  readonly bindings = new Map<Manifest, string>();
+  /** By `NAMESPACE/NAME`. */
+  readonly #manifests = new Map<string, Manifest>();
+  /** The PersistentVolume that each claim waits for. */
+  readonly #awaited = new Map<string, string>();
   readonly #stack: StackBuilder;
   readonly #claims = new Map<string, Claim>();
   /** The keys of the claims' volumes. */
@@ -54,15 +60,23 @@ export class Claims {
     // A claim that names its volume goes first, so that no other takes it.
     for (const isNamed of [true, false]) {
       each('PersistentVolumeClaim', (one) => {
-        if (((one.field.get('spec', 'volumeName')?.text() ?? '') !== '') === isNamed) this.#read(one);
+        if ((volumeNameOf(one) !== '') === isNamed) this.#read(one);
       });
     }
   }
 
-  /** The claim that a pod names at `origin`. One that is not in the files starts as an empty volume. */
-  use(namespace: string, name: string, origin: Field): Claim {
+  /** The claim that a pod names at `origin`. For a pod from files, one that is missing starts as an empty volume. */
+  use({ namespace, isFromFiles }: Manifest, name: string, origin: Field): Claim {
     const id = `${namespace}/${name}`;
+    const manifest = this.#manifests.get(id);
+    const awaited = manifest === undefined ? undefined : this.#awaited.get(id);
     this.#unused.delete(id);
+    if (awaited !== undefined) origin.waitFor(awaited);
+    else if (manifest !== undefined) this.bindings.getOrInsert(manifest, '');
+    else if (!isFromFiles) {
+      origin.waitFor(`PersistentVolumeClaim ${name}`);
+      return { storage: localVolume(name, this.#stack) };
+    }
     return this.#claims.getOrInsertComputed(id, () => {
       const key = this.#keys.has(name) ? `${namespace}-${name}` : name;
       this.#keys.add(key);
@@ -75,6 +89,7 @@ export class Claims {
   }
 
   reportUnused(): void {
+    if (this.#stack.isStored) return;
     for (const field of this.#unused.values()) field.notApplicable('no pod in the files uses it');
     for (const { manifest } of this.#free.values())
       manifest.field.ignore(
@@ -91,9 +106,17 @@ export class Claims {
     this.#claims.set(id, { storage });
     this.#unused.set(id, field);
     const spec = field.required('spec');
-    const volume = this.#bind(id, field, spec);
-    const isForOneNode = readClaimSpec(spec, volume !== undefined);
-    if (volume !== undefined) this.#free.delete(volume.manifest.name);
+    const volume = manifest.boundTo === '' ? undefined : this.#bind(id, manifest, spec);
+    const awaited = volume === undefined ? awaitedVolume(manifest) : undefined;
+    const isForOneNode = readClaimSpec(spec, volume !== undefined || awaited !== undefined);
+    this.#manifests.set(id, manifest);
+    if (volume !== undefined) {
+      this.#free.delete(volume.manifest.name);
+      this.bindings.set(manifest, volume.manifest.name);
+    } else if (awaited !== undefined) {
+      this.#awaited.set(id, awaited);
+      spec.waitFor(awaited);
+    }
     const local = { origin: field, isForOneNode };
     if (volume?.storage.type === 'bind' && volume.nodes === undefined) {
       volume.manifest.field.warn(
@@ -104,18 +127,40 @@ export class Claims {
   }
 
   /** The volume that the claim names or that is kept for it; otherwise the smallest that fits. */
-  #bind(id: string, claim: Field, spec: Field): PersistentVolume | undefined {
-    const name = spec.get('volumeName')?.text() ?? '';
+  #bind(id: string, manifest: Manifest, spec: Field): PersistentVolume | undefined {
+    const name = volumeNameOf(manifest);
     if (name !== '') return this.#free.get(name);
-    const className = classOf(claim, spec);
+    const className = classOf(manifest.field, spec);
     const stated = spec.get('selector');
     const selector = stated === undefined ? [] : readLabelSelector(stated);
     const request = spec.get('resources', 'requests', 'storage');
     const bytes = request === undefined ? 0 : readQuantity(request);
     const fits = (one: PersistentVolume): boolean =>
-      this.#free.has(one.manifest.name) && one.bytes >= bytes && matchesLabels(selector, one.manifest.labels);
+      this.#free.has(one.manifest.name) &&
+      // A claim from files may have data in a local volume already.
+      (one.manifest.isFromFiles || !manifest.isFromFiles) &&
+      one.bytes >= bytes &&
+      matchesLabels(selector, one.manifest.labels);
     return this.#byClaim.get(id)?.[0] ?? this.#byClass.get(className)?.find(fits);
   }
+}
+
+function volumeNameOf({ boundTo, field }: Manifest): string {
+  return boundTo ?? field.get('spec', 'volumeName')?.text() ?? '';
+}
+
+/**
+ * What an unbound claim waits for, because its pods must not start on an empty volume that they would lose later. A claim
+ * from files has its PersistentVolume beside it, or none.
+ */
+function awaitedVolume(manifest: Manifest): string | undefined {
+  const { boundTo, isFromFiles, field } = manifest;
+  if (boundTo === '' || (boundTo === undefined && isFromFiles)) return undefined;
+  const name = volumeNameOf(manifest);
+  if (name !== '') return `PersistentVolume ${name}`;
+  const isStatic =
+    field.get('spec', 'selector') !== undefined || field.get('spec', 'storageClassName')?.text() === '';
+  return isStatic ? `a PersistentVolume that fits the claim ${manifest.name}` : undefined;
 }
 
 function classOf(object: Field, spec: Field): string {

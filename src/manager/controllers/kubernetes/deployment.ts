@@ -1,0 +1,272 @@
+/**
+ * Turns a change of a stack's Kubernetes objects into one deployment (ADR 116).
+ * Invariants:
+ * - A service is written only if its object is, or if its derivation has changed.
+ * - The loss of something that a workload uses replaces none of its tasks.
+ * - What has waited takes effect within the rights of whoever wrote it, not of whoever ends the wait.
+ */
+import { createHash } from 'node:crypto';
+import { compact } from '../../../base/compact.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { hasCode, SwarmdError } from '../../../base/errors.ts';
+import { withExactImages } from '../../../model/images/resolve.ts';
+import {
+  DERIVED_LABEL,
+  isDerivedFrom,
+  type KubernetesObject,
+  objectId,
+} from '../../../model/kubernetes/objects.ts';
+import type { Service } from '../../../model/objects.ts';
+import { mapContainers } from '../../../model/pod.ts';
+import type { ConfigSpec, ServiceSpec } from '../../../model/spec.ts';
+import type { StackDefinition } from '../../../model/stack/definition.ts';
+import { toDefinition } from '../../../stacks/compose/definition.ts';
+import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
+import { type Derivation, deriveStack, STORED } from '../../../stacks/formats/kubernetes/derive.ts';
+import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
+import { admitDelegated } from '../../admission/confinement.ts';
+import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
+import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
+import type { Action } from '../../state/actions.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import type { StateView } from '../../state/view.ts';
+import {
+  type Deployment,
+  type DeploymentContext,
+  type DeploymentRequest,
+  prepareDeployment,
+} from '../stacks/deployment.ts';
+import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
+import { pullCredentials } from './pull-secrets.ts';
+import { podSpecOf, sharedObjects, surroundingsOf } from './surroundings.ts';
+
+export interface ObjectDeployment extends Deployment {
+  /** Of the written objects. */
+  readonly derived: { readonly services: readonly ServiceSpec[]; readonly warnings: readonly StackWarning[] };
+}
+
+/** One change, with the stack's objects after it. */
+interface Change extends ObjectChanges {
+  readonly view: StateView;
+  readonly stack: string;
+  readonly objects: readonly KubernetesObject[];
+  /** The ids of the written objects. */
+  readonly written: ReadonlySet<string>;
+  /** Why an object may not take effect, by its id. */
+  readonly held: Map<string, string>;
+}
+
+/** Throws if the objects cannot be deployed. With `request.prune`, services that no object derives are removed too. */
+export function prepareObjects(
+  context: DeploymentContext,
+  request: DeploymentRequest,
+  changes: ObjectChanges,
+): ObjectDeployment {
+  const { view } = context;
+  const { stack } = request;
+  const written = new Set(changes.writes.map((one) => objectId(stack, one)));
+  const orphans = orphansOf(view, stack).filter(({ id }) => !written.has(id));
+  const removals = [...new Set([...changes.removals, ...orphans])];
+  const objects = objectsAfter(context, stack, { ...changes, removals }, request.by);
+  const change: Change = { ...changes, removals, view, stack, objects, written, held: new Map() };
+  for (;;) {
+    const { deployment, next } = prepareChange(context, request, change);
+    const refused = refusedObjects(change, next, deployment.objectActions());
+    if (refused.length === 0) return deployment;
+    for (const [id, reason] of refused) change.held.set(id, reason);
+  }
+}
+
+/** The objects whose services were removed by other commands. They go too. */
+export function orphansOf(view: StateView, stack: string): KubernetesObject[] {
+  return view
+    .derived(kubernetesIndex)
+    .ofStack(stack)
+    .filter(({ service }) => service !== undefined && view.byName('service', service) === undefined);
+}
+
+/** Throws COMPOSE for errors in the objects. */
+export function derive({
+  view,
+  stack,
+  objects,
+  writes,
+  held,
+}: Omit<Change, 'written' | 'removals'>): Derivation {
+  const nodes = new Map(
+    writes.flatMap((one) => (one.node ? [[objectId(stack, one), one.node] as const] : [])),
+  );
+  const own = objects.filter((one) => isDerivedFrom(one) && (one.service !== undefined || !held.has(one.id)));
+  return deriveStack({
+    stack,
+    objects: [...sharedObjects(view, stack), ...own],
+    nodes,
+    ...surroundingsOf(view, stack),
+  });
+}
+
+function prepareChange(
+  context: DeploymentContext,
+  request: DeploymentRequest,
+  change: Change,
+): { readonly deployment: ObjectDeployment; readonly next: readonly KubernetesObject[] } {
+  const { view, stack, objects, written, held, removals } = change;
+  const { plan, outcomes } = derive(change);
+  const whole = toDefinition(plan);
+  const specs = new Map(whole.services.map((spec) => [spec.name, spec]));
+  const contents = new Map([
+    ...whole.secrets.map(({ name, data }) => [`secret/${name}`, data] as const),
+    ...whole.configs.map(({ name, data }) => [`config/${name}`, data] as const),
+  ]);
+  const services: ServiceSpec[] = [];
+  const registryAuth: Record<string, string> = {};
+  const warnings: StackWarning[] = [];
+  const next = objects.map((object): KubernetesObject => {
+    const outcome = outcomes.get(object.id);
+    const reason = held.get(object.id);
+    if (reason !== undefined) {
+      const key = `${object.kind}/${object.name}`;
+      warnings.push({ file: STORED, line: 1, key, message: `it stays as it is, because ${reason}` });
+      return { ...object, pending: [reason] };
+    }
+    if (outcome === undefined) return object;
+    const derived = specs.get(outcome.service ?? '');
+    const spec = derived && withPins(derived, object);
+    const auth = spec && pullCredentials(objects, object, spec);
+    const derivation = spec && digestOf(spec, contents, auth);
+    const isWritten = written.has(object.id);
+    const running = view.byName('service', outcome.service ?? '');
+    if (spec !== undefined && (isWritten || derivation !== object.derivation)) {
+      requireOwn(view, object, running);
+      services.push(specToWrite(change, object, spec, running));
+      if (auth !== undefined) registryAuth[spec.name] = auth;
+    }
+    // Another object has taken one of its ports, or has left one.
+    const hasMoved =
+      spec &&
+      running &&
+      derivation !== object.derivation &&
+      !deepEqual(spec.endpoint.ports, running.spec.endpoint.ports);
+    if (isWritten || hasMoved === true) warnings.push(...outcome.warnings);
+    return compact({
+      ...object,
+      service: outcome.service,
+      derivation,
+      boundTo: outcome.boundTo ?? object.boundTo,
+      pending: outcome.waits.length === 0 ? undefined : outcome.waits.map((one) => `waits for ${one}`),
+      uses: outcome.uses.length === 0 ? undefined : outcome.uses,
+    }) as KubernetesObject;
+  });
+  const index = view.derived(kubernetesIndex);
+  const owned = new Set(next.map(({ service }) => service));
+  const staying = objectsOf(view, stack)
+    .services.map(({ spec }) => spec.name)
+    .filter((name) => owned.has(name) || (!request.prune && index.ownerOf(name) === undefined));
+  const objectActions = (planned: ReadonlyMap<string, Service>): Action[] => [
+    ...removals.map(objectRemoval),
+    ...next.flatMap((one) => objectWrite(view, one, planned, context.nowMs())),
+  ];
+  const deployment = prepareDeployment(context, {
+    ...request,
+    definition: { ...definitionFor(whole, services), disabledServices: staying },
+    prune: true,
+    registryAuth: { ...registryAuth, ...request.registryAuth },
+    with: { objectActions, stack: formerKeysAfter(view.get('stack', stack), removals) },
+  });
+  const ofWritten = new Set(next.filter(({ id }) => written.has(id)).map(({ service }) => service));
+  const derived = { services: services.filter(({ name }) => ofWritten.has(name)), warnings };
+  return { deployment: { ...deployment, derived }, next };
+}
+
+/** Only files may adopt a service: those of a stack that an earlier release deployed. */
+function requireOwn(view: StateView, object: KubernetesObject, running: Service | undefined): void {
+  if (running === undefined || object.fromFiles !== undefined) return;
+  if (view.derived(kubernetesIndex).ownerOf(running.spec.name) !== undefined) return;
+  throw new SwarmdError(
+    'ALREADY_EXISTS',
+    `${object.kind} ${object.name} would replace the service ${running.spec.name}, which has no stored object; deploy the files of its stack once with \`swarmd stack deploy\`, or choose another name`,
+  );
+}
+
+function withPins(spec: ServiceSpec, { images }: KubernetesObject): ServiceSpec {
+  if (images === undefined) return spec;
+  const pinned = new Map(Object.entries(images));
+  return {
+    ...spec,
+    task: mapContainers(spec.task, (one) => ({ ...one, image: pinned.get(one.image) ?? one.image })),
+  };
+}
+
+function digestOf(spec: ServiceSpec, contents: ReadonlyMap<string, string>, auth = ''): string {
+  const hash = createHash('sha256').update(JSON.stringify([spec, auth]));
+  mapServiceFiles(spec, (kind, reference) => {
+    hash.update(`${contents.get(`${kind}/${reference.name}`)} `);
+    return reference;
+  });
+  return hash.digest('base64url');
+}
+
+function specToWrite(
+  { view, written, removals }: Change,
+  object: KubernetesObject,
+  derived: ServiceSpec,
+  running: Service | undefined,
+): ServiceSpec {
+  const spec =
+    view.count('image') === 0 ? derived : withExactImages(derived, [...view.all('image')], running?.spec);
+  const before = view.get('kubernetesObject', object.id);
+  if (running === undefined || before === undefined) return spec;
+  const hasLost =
+    (spec.task.waitsFor !== undefined && running.spec.task.waitsFor === undefined) ||
+    removals.some(({ kind }) => kind.startsWith('PersistentVolume'));
+  const keepsTask = hasLost && deepEqual(podSpecOf(before), podSpecOf(object));
+  // `service scale` lasts until the workload itself is applied.
+  const keepsCount =
+    !written.has(object.id) && spec.mode.kind === 'replicated' && spec.autoscale === undefined;
+  return {
+    ...spec,
+    ...(keepsTask && { task: namedSpec(view, running.spec).task }),
+    ...(keepsCount && { mode: running.spec.mode }),
+  };
+}
+
+/** The definition of these services alone. Its secrets and configs are labelled, so that unused ones are found. */
+function definitionFor(whole: StackDefinition, services: readonly ServiceSpec[]): StackDefinition {
+  const used = new Set<string>();
+  for (const spec of services)
+    mapServiceFiles(spec, (kind, reference) => {
+      used.add(`${kind}/${reference.name}`);
+      return reference;
+    });
+  const files = (kind: 'secret' | 'config'): ConfigSpec[] =>
+    whole[`${kind}s`]
+      .filter(({ name }) => used.has(`${kind}/${name}`))
+      .map((spec) => ({ ...spec, labels: { ...spec.labels, [DERIVED_LABEL]: 'true' } }));
+  return { ...whole, services, secrets: files('secret'), configs: files('config') };
+}
+
+/** The objects that this change would let take effect beyond the rights of their writers, with the refusals. */
+function refusedObjects(
+  { view, objects, written, held }: Change,
+  next: readonly KubernetesObject[],
+  actions: readonly Action[],
+): [id: string, reason: string][] {
+  const writes = actions.filter((one) => one.kind === 'create' || one.kind === 'update');
+  const used = writes.filter(({ table }) => table === 'network' || table === 'secret' || table === 'config');
+  const services = writes.filter((one) => one.table === 'service');
+  const byName = Map.groupBy(services, ({ object }) => object.spec.name);
+  const selectors = services.filter(({ object }) => object.spec.selector !== undefined);
+  return objects.flatMap(({ id, kind, by, pending, service }, i): [string, string][] => {
+    if (by === undefined || kind === 'Service' || written.has(id) || held.has(id)) return [];
+    // A route has no service of its own.
+    const hasWaited = pending !== undefined && !deepEqual(pending, next[i]?.pending);
+    const own = service === undefined ? (hasWaited ? selectors : []) : (byName.get(service) ?? []);
+    try {
+      if (own.length > 0) admitDelegated(view, by, [...used, ...own]);
+      return [];
+    } catch (error) {
+      if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
+      return [[id, (error as SwarmdError).message]];
+    }
+  });
+}

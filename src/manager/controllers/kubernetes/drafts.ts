@@ -1,0 +1,176 @@
+/** Turns the documents of a change into stored objects: checks their form and size, and gives them their keys. */
+import { compact } from '../../../base/compact.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { isObject } from '../../../base/is-object.ts';
+import type { Random } from '../../../base/random.ts';
+import { type Caller, isInScope } from '../../../model/access/caller.ts';
+import { MASK, maskedPath } from '../../../model/access/masks.ts';
+import { PAYLOADS_BYTES_MAX } from '../../../model/defaults.ts';
+import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/document.ts';
+import { storedKinds } from '../../../model/kubernetes/kinds.ts';
+import {
+  documentOf,
+  keyOf,
+  KUBERNETES_OBJECT_BYTES_MAX,
+  type KubernetesObject,
+  newUid,
+  objectId,
+  type ObjectName,
+} from '../../../model/kubernetes/objects.ts';
+import { STACK_OBJECTS_MAX } from '../../../model/stack/limits.ts';
+import type { Stack } from '../../../model/stack/objects.ts';
+import { noRoomText } from '../../../model/status/texts.ts';
+import type { YamlNode } from '../../../stacks/compose/yaml/tree.ts';
+import { succession } from '../../records/stacks/kubernetes-objects.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import { payloadsLength } from '../../state/payload-length.ts';
+import type { StateView } from '../../state/view.ts';
+
+/** A document to store. Without `fromFiles` and `images`, an existing object keeps its own. */
+export interface ObjectDraft extends ObjectName, Pick<KubernetesObject, 'fromFiles' | 'images'> {
+  readonly document: KubernetesDocument;
+  /** The same document with the files' lines, for messages. */
+  readonly node?: YamlNode;
+}
+
+/** A change of one stack's objects. An empty one derives the stack again. */
+export interface ObjectChanges {
+  readonly writes: readonly ObjectDraft[];
+  readonly removals: readonly KubernetesObject[];
+}
+
+const DEPTH_MAX = 100;
+/** The kinds whose keys name volumes. */
+const WITH_VOLUMES = new Set(['StatefulSet', 'PersistentVolumeClaim']);
+const FORMER_KEYS_MAX = 1_000;
+
+/** The objects of the stack after the change, oldest first. Those that it does not write are the stored values. */
+export function objectsAfter(
+  { view, random }: { readonly view: StateView; readonly random: Random },
+  stack: string,
+  { writes, removals }: ObjectChanges,
+  by: Caller | undefined,
+): KubernetesObject[] {
+  const leaving = new Set(removals.map(({ id }) => id));
+  const stored = view.derived(kubernetesIndex).ofStack(stack);
+  const objects = new Map(
+    stored
+      .filter(({ id }) => !leaving.has(id))
+      .sort((a, b) => a.meta.createdAt - b.meta.createdAt || (a.id < b.id ? -1 : 1))
+      .map((one) => [one.id, one]),
+  );
+  const chooseKey = keyChooser(view.get('stack', stack), [...stored, ...writes]);
+  let growth = 0;
+  for (const draft of writes) {
+    const id = objectId(stack, draft);
+    const before = objects.get(id);
+    const { kind, namespace, name, fromFiles, images } = draft;
+    const next = succession(before, jsonOf(draft), () => newUid(random));
+    // An object that is only scaled or labelled stays within the rights of whoever wrote what it does.
+    const writer = before === undefined || changesEffect(before, draft.document) ? by : before.by;
+    const isForeign = by !== undefined && !isInScope(by, kind === 'Namespace' ? name : namespace);
+    const isPrivate =
+      before === undefined ? isForeign : before.isPrivate === true && (isForeign || !fromFiles);
+    growth += next.json.length - (before?.json.length ?? 0);
+    objects.set(
+      id,
+      compact({
+        ...before,
+        ...{ id, stack, kind, namespace, name, key: before?.key ?? chooseKey(draft) },
+        ...next,
+        ...compact({ fromFiles, images }),
+        by: writer,
+        isPrivate: isPrivate || undefined,
+      }) as KubernetesObject,
+    );
+  }
+  if (objects.size > Math.max(STACK_OBJECTS_MAX, stored.length))
+    throw new SwarmdError('RESOURCE_EXHAUSTED', `a stack has at most ${STACK_OBJECTS_MAX} objects`);
+  const bytes = growth <= 0 ? 0 : ((payloadsLength(view) + growth) / 4) * 3;
+  if (bytes > PAYLOADS_BYTES_MAX)
+    throw new SwarmdError('RESOURCE_EXHAUSTED', noRoomText(bytes, PAYLOADS_BYTES_MAX));
+  return [...objects.values()];
+}
+
+function changesEffect(before: KubernetesObject, document: KubernetesDocument): boolean {
+  const effectOf = (one: KubernetesDocument): unknown =>
+    valueAt(one, 'spec', 'template', 'spec') ??
+    (one.kind === 'Ingress'
+      ? [one['spec'], one.metadata.annotations]
+      : { ...one, metadata: null, status: null });
+  return !deepEqual(effectOf(documentOf(before)), effectOf(document));
+}
+
+const formerId = ({ kind, namespace, name }: ObjectName): string => `${kind}/${name}/${namespace}`;
+
+/** An object that returns finds its volumes again, and one of another namespace does not get them. */
+function keyChooser(stack: Stack | undefined, all: readonly ObjectName[]): (name: ObjectName) => string {
+  const former = new Map(stack?.formerKeys);
+  const namesakes = Map.groupBy(new Set([...all.map(formerId), ...former.keys()]), (id) =>
+    id.slice(0, id.lastIndexOf('/')),
+  );
+  return (one) =>
+    former.get(formerId(one)) ?? keyOf(one, (namesakes.get(`${one.kind}/${one.name}`)?.length ?? 0) > 1);
+}
+
+/** The stack's {@link Stack.formerKeys} once these objects are removed. */
+export function formerKeysAfter(
+  stack: Stack | undefined,
+  removals: readonly KubernetesObject[],
+): Pick<Stack, 'formerKeys'> {
+  const added = removals
+    .filter(({ kind }) => WITH_VOLUMES.has(kind))
+    .map((one) => [formerId(one), one.key] as const);
+  if (added.length === 0) return {};
+  return { formerKeys: [...new Map([...(stack?.formerKeys ?? []), ...added])].slice(-FORMER_KEYS_MAX) };
+}
+
+/** Throws unless `name` can name a stored object. */
+export function checkObjectName({ kind, namespace, name }: ObjectName): void {
+  const traits = storedKinds.get(kind);
+  if (traits === undefined)
+    throw invalidArgument(`swarmd stores no objects of the kind ${kind.slice(0, 100)}`);
+  if (!/^[^/\p{Cc}]{1,253}$/u.test(name))
+    throw invalidArgument(`the name of a ${kind} has 1 to 253 characters, and no "/"`);
+  if (traits.isNamespaced ? !/^[A-Za-z0-9][\w.-]{0,62}$/.test(namespace) : namespace !== '')
+    throw invalidArgument(`${kind} ${name}: invalid namespace ${JSON.stringify(namespace.slice(0, 100))}`);
+}
+
+function jsonOf(draft: ObjectDraft): string {
+  checkObjectName(draft);
+  const { kind, name, document } = draft;
+  if (
+    !isObject(document) ||
+    document.kind !== kind ||
+    typeof document.apiVersion !== 'string' ||
+    !isObject(document.metadata)
+  )
+    throw invalidArgument(`the document of ${kind} ${name} needs that kind, an apiVersion and metadata`);
+  if (isDeeper(document, DEPTH_MAX))
+    throw invalidArgument(`${kind} ${name} nests more than ${DEPTH_MAX} levels deep`);
+  const { status: _status, ...given } = document;
+  const {
+    uid: _u,
+    resourceVersion: _r,
+    generation: _g,
+    creationTimestamp: _c,
+    ...metadata
+  } = document.metadata;
+  const masked = maskedPath(given);
+  if (masked !== null)
+    throw invalidArgument(
+      `${kind} ${name}: ${masked.join('.')} has ${MASK}, which a viewer gets in place of a value; read it as a deployer, or give the real value`,
+    );
+  const json = JSON.stringify({ ...given, metadata });
+  if (json.length <= KUBERNETES_OBJECT_BYTES_MAX) return json;
+  throw new SwarmdError(
+    'RESOURCE_EXHAUSTED',
+    `${kind} ${name} has ${json.length} characters, over the limit of ${KUBERNETES_OBJECT_BYTES_MAX}`,
+  );
+}
+
+function isDeeper(value: unknown, levels: number): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return levels === 0 || Object.values(value).some((one) => isDeeper(one, levels - 1));
+}

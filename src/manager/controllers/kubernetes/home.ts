@@ -1,0 +1,69 @@
+/** Chooses the stack of an object that is created through the API. */
+import { isObject } from '../../../base/is-object.ts';
+import { type Caller, isInScope } from '../../../model/access/caller.ts';
+import type { ObjectWrite } from '../../../model/kubernetes/api.ts';
+import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { listAt, workloadOf } from './surroundings.ts';
+
+/** Where each kind has the labels of the pods that it is about. */
+const SELECTORS: Readonly<Record<string, readonly string[]>> = {
+  Service: ['spec', 'selector'],
+  PodDisruptionBudget: ['spec', 'selector', 'matchLabels'],
+  NetworkPolicy: ['spec', 'podSelector', 'matchLabels'],
+};
+
+/** That of its namespace, unless it is about the objects of exactly one other stack, as after `kubectl expose`. */
+export function stackFor(
+  view: StateView,
+  caller: Caller,
+  { kind, namespace, name, document }: ObjectWrite,
+): string {
+  if (namespace === '') return kind === 'Namespace' ? name : '';
+  // Helm creates these objects before the workloads that they are about.
+  if (
+    document === null ||
+    valueAt(document, 'metadata', 'annotations', 'meta.helm.sh/release-name') !== undefined
+  )
+    return namespace;
+  const isMeant = meaningOf(view, document);
+  if (isMeant === undefined) return namespace;
+  const [only = namespace, other] = new Set(
+    view
+      .derived(kubernetesIndex)
+      .ofNamespace(namespace)
+      .filter((one) => isInScope(caller, one.stack) && (one.isPrivate !== true || caller.stacks !== null))
+      .filter(isMeant)
+      .map(({ stack }) => stack),
+  );
+  return other === undefined ? only : namespace;
+}
+
+function meaningOf(
+  view: StateView,
+  document: KubernetesDocument,
+): ((other: KubernetesObject) => boolean) | undefined {
+  if (document.kind === 'HorizontalPodAutoscaler') {
+    const target = valueAt(document, 'spec', 'scaleTargetRef');
+    return ({ kind, name }) => kind === valueAt(target, 'kind') && name === valueAt(target, 'name');
+  }
+  if (document.kind === 'Ingress') {
+    const paths = listAt(document, 'spec', 'rules').flatMap((rule) => listAt(rule, 'http', 'paths'));
+    const backends = [
+      valueAt(document, 'spec', 'defaultBackend'),
+      ...paths.map((one) => valueAt(one, 'backend')),
+    ];
+    const names = new Set(backends.map((one) => valueAt(one, 'service', 'name')));
+    return ({ kind, name }) => kind === 'Service' && names.has(name);
+  }
+  const selector =
+    Object.hasOwn(SELECTORS, document.kind) && valueAt(document, ...(SELECTORS[document.kind] ?? []));
+  const labels = Object.entries(isObject(selector) ? selector : {});
+  if (labels.length === 0) return undefined;
+  return (other) => {
+    const own = workloadOf(view, other)?.podLabels;
+    return labels.every(([key, value]) => valueAt(own, key) === value);
+  };
+}

@@ -1,0 +1,195 @@
+/**
+ * Keeps each stack's services in step with what its objects use outside it, removes the objects whose services other
+ * commands have removed, and collects unused secrets and configs. A new leader examines all stacks once.
+ */
+import type { Clock } from '../../../base/clock.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import { DERIVED_LABEL, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import { STACK_LABEL } from '../../../model/objects.ts';
+import { fileKinds, type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
+import { withAdmission } from '../../admission/admission.ts';
+import type { StackContext } from '../../calls/context.ts';
+import { withOwnAudit } from '../../records/audit/changes.ts';
+import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
+import { retainPayload } from '../../records/stacks/revisions.ts';
+import type { Action, Change } from '../../state/actions.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { Rounds } from '../rounds.ts';
+import { stackAction } from '../stacks/deployment.ts';
+import { commitPrepared } from '../stacks/staging.ts';
+import { formerKeysAfter } from './drafts.ts';
+import { loadDerivation } from './load.ts';
+import { peerTraits } from './surroundings.ts';
+
+/** Changes within this time are examined together. */
+const DEBOUNCE_MS = 100;
+const RETRY_MS = 5_000;
+/** Long enough for `docker stack rm`, which removes the same secrets and configs itself. */
+const COLLECT_AFTER_MS = 30_000;
+/** The errors that another attempt would meet again. */
+const PERMANENT = new Set([
+  'COMPOSE',
+  'FAILED_PRECONDITION',
+  'INVALID_ARGUMENT',
+  'ALREADY_EXISTS',
+  'PERMISSION_DENIED',
+]);
+
+type Dependence = (object: KubernetesObject) => boolean;
+
+const hasPolicy: Dependence = ({ kind }) => kind === 'NetworkPolicy';
+const isPending: Dependence = ({ pending }) => pending !== undefined;
+const usesOthers: Dependence = ({ uses }) => uses !== undefined;
+const looksOutside: Dependence = (one) => hasPolicy(one) || isPending(one) || usesOthers(one);
+
+export class KubernetesKeeper {
+  readonly #context: StackContext;
+  readonly #log: Logger;
+  readonly #abort = new AbortController();
+  readonly #rounds: Rounds;
+  readonly #collections: Rounds;
+  /** A stack is derived again if one of these holds for one of its objects. */
+  #dependences = new Set([looksOutside]);
+  /** The same for these values of `uses`. */
+  #changed = new Set<string>();
+
+  constructor(context: StackContext, { clock, log }: { readonly clock: Clock; readonly log: Logger }) {
+    this.#context = withAdmission(withOwnAudit(context, 'swarmd', 'kubernetes.write'));
+    this.#log = log;
+    this.#rounds = new Rounds(clock, () => this.#round());
+    this.#collections = new Rounds(clock, () => this.#collect());
+    if (context.view.count('kubernetesObject') === 0) return;
+    this.#rounds.runWithin(0);
+    this.#collections.runWithin(COLLECT_AFTER_MS);
+  }
+
+  changed(changes: readonly Change[]): void {
+    const { view } = this.#context;
+    const hasObjects = view.count('kubernetesObject') > 0;
+    for (const change of changes) {
+      const { table, before, after } = change;
+      if (table === 'kubernetesObject') this.#objectChanged(before, after);
+      else if (table === 'service' && (after === null || after.updateStatus !== before?.updateStatus)) {
+        if (view.count('stack') > 0) this.#collections.runWithin(COLLECT_AFTER_MS);
+      }
+      if (!hasObjects) continue;
+      if (table === 'service' && after?.pendingDelete === true && before?.pendingDelete === false)
+        this.#rounds.runWithin(0);
+      const isLoose =
+        (table === 'secret' || table === 'config') && after?.spec.labels[STACK_LABEL] === undefined;
+      if (table === 'grant') this.#examine(isPending);
+      if (isLoose && before === null) this.#examine(usesOthers);
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#abort.abort(new SwarmdError('CANCELLED', 'no longer the leader'));
+    await Promise.all([this.#rounds.stop(), this.#collections.stop()]);
+  }
+
+  #examine(dependence: Dependence): void {
+    this.#dependences.add(dependence);
+    this.#rounds.runWithin(DEBOUNCE_MS);
+  }
+
+  #objectChanged(before: KubernetesObject | null, after: KubernetesObject | null): void {
+    const object = (after ?? before) as KubernetesObject;
+    if (!isDerivedFrom(object) || (before?.json === after?.json && before?.isPrivate === after?.isPrivate))
+      return;
+    const { kind, namespace, name, stack, service } = object;
+    if (stack === '' || kind === 'PersistentVolumeClaim') this.#examine(isPending);
+    const isPeer = kind === 'Namespace' || (service !== undefined && kind !== 'Service');
+    if (isPeer && !deepEqual(before && peerTraits(before), after && peerTraits(after)))
+      this.#examine(hasPolicy);
+    if (kind !== 'Secret' && kind !== 'ConfigMap') return;
+    this.#changed.add(`${kind}/${namespace}/${name}`);
+    this.#rounds.runWithin(DEBOUNCE_MS);
+  }
+
+  /** Never rejects. */
+  async #round(): Promise<void> {
+    const { view } = this.#context;
+    const [dependences, changed] = [[...this.#dependences], this.#changed];
+    [this.#dependences, this.#changed] = [new Set(), new Set()];
+    const isAffected: Dependence = (one) =>
+      dependences.some((holds) => holds(one)) || one.uses?.some((name) => changed.has(name)) === true;
+    const index = view.derived(kubernetesIndex);
+    for (const stack of index.stacks()) {
+      if (stack === '') continue;
+      await this.#attempt(stack, async () => {
+        const { orphansOf, prepareObjects } = await loadDerivation();
+        // This makes no revision, so that a stack that `docker stack rm` empties counts as abandoned.
+        if (orphansOf(view, stack).length > 0)
+          await this.#commit(() => removalOf(view, stack, orphansOf(view, stack)));
+        if (!index.ofStack(stack).some(isAffected)) return;
+        const request = {
+          stack,
+          definition: null,
+          revision: null,
+          prune: false,
+          note: 'follows other stacks',
+        };
+        await this.#commit(() =>
+          index.has(stack)
+            ? prepareObjects(this.#context, request, { writes: [], removals: [] }).actions()
+            : [],
+        );
+      });
+    }
+  }
+
+  async #collect(): Promise<void> {
+    const { view } = this.#context;
+    const unused = (): StackFile[] => {
+      const files = fileKinds.flatMap((kind) =>
+        [...view.all(kind)]
+          .filter(({ spec }) => DERIVED_LABEL in spec.labels)
+          .map((object) => ({ kind, object })),
+      );
+      return files.length === 0 ? [] : unusedFiles(files, [...view.all('service')], [...view.all('task')]);
+    };
+    if (unused().length === 0) return;
+    await this.#attempt('', () =>
+      this.#commit(() =>
+        unused().flatMap(({ kind, object }): Action[] => [
+          { kind: 'delete', table: kind, id: object.id, expect: object.meta.version },
+          ...retainPayload(view, object),
+        ]),
+      ),
+    );
+  }
+
+  async #commit(build: () => readonly Action[]): Promise<void> {
+    const prepare = (): { actions: readonly Action[]; result(): object } => ({
+      actions: build(),
+      result: () => ({}),
+    });
+    await this.#context.withLocks('all', () => commitPrepared(this.#context, prepare, this.#abort.signal));
+  }
+
+  async #attempt(stack: string, run: () => Promise<void>): Promise<void> {
+    if (this.#abort.signal.aborted) return;
+    try {
+      await run();
+    } catch (error) {
+      if (this.#abort.signal.aborted) return;
+      this.#log.warn('failed to derive services from the objects of Kubernetes', {
+        stack,
+        error: errorMessage(error),
+      });
+      if (error instanceof SwarmdError && PERMANENT.has(error.code)) return;
+      this.#dependences.add(looksOutside);
+      this.#rounds.runWithin(RETRY_MS);
+    }
+  }
+}
+
+function removalOf(view: StateView, name: string, orphans: readonly KubernetesObject[]): Action[] {
+  const stack = view.get('stack', name);
+  const keys = formerKeysAfter(stack, orphans);
+  const remembers = stack !== undefined && keys.formerKeys !== undefined;
+  return [...orphans.map(objectRemoval), ...(remembers ? [stackAction(stack, { ...stack, ...keys })] : [])];
+}

@@ -1,0 +1,114 @@
+/** What the derivation of one stack takes from outside it. Invariant: a private object serves no other stack. */
+import { isInScope } from '../../../model/access/caller.ts';
+import { valueAt } from '../../../model/kubernetes/document.ts';
+import { documentOf, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import type { Labels, PortProtocol } from '../../../model/spec.ts';
+import { clusterFacts } from '../../../stacks/formats/cluster-facts.ts';
+import type { DerivationInput } from '../../../stacks/formats/kubernetes/derive.ts';
+import type { ContainerPort, NeighbourWorkload } from '../../../stacks/formats/kubernetes/objects.ts';
+import { lazy } from '../../admission/proposed-state.ts';
+import { kubernetesIndex, precedence } from '../../state/kubernetes-index.ts';
+import type { StateView } from '../../state/view.ts';
+
+export function surroundingsOf(
+  view: StateView,
+  stack: string,
+): Pick<DerivationInput, 'facts' | 'neighbours' | 'borrow'> {
+  const index = view.derived(kubernetesIndex);
+  const isOffered = (one: KubernetesObject): boolean => one.stack !== stack && one.isPrivate !== true;
+  const [cluster] = view.all('cluster');
+  return {
+    facts: clusterFacts(stack, {
+      all: [...view.all('service')],
+      cluster,
+      configs: [...view.all('config')],
+      secrets: [...view.all('secret')],
+    }),
+    neighbours: {
+      workloads: lazy(() =>
+        [...view.all('kubernetesObject')]
+          .filter(isOffered)
+          .flatMap((one) => workloadOf(view, one) ?? [])
+          .sort((a, b) => (a.service < b.service ? -1 : 1)),
+      ),
+      namespaces: lazy(() => {
+        const all = index.ofNamespace('').filter((one) => one.kind === 'Namespace' && isOffered(one));
+        const labelsOf = (one: KubernetesObject): Labels => documentOf(one).metadata.labels ?? {};
+        return new Map(
+          all
+            .sort(precedence)
+            .toReversed()
+            .map((one) => [one.name, labelsOf(one)]),
+        );
+      }),
+    },
+    borrow: (name, { by }) =>
+      index
+        .namesakes(name)
+        .find(
+          (one) => isOffered(one) && isDerivedFrom(one) && (by === undefined || isInScope(by, one.stack)),
+        ),
+  };
+}
+
+/** The PriorityClasses outside stacks, and the PersistentVolumes there that no other stack has bound. */
+export function sharedObjects(view: StateView, stack: string): KubernetesObject[] {
+  if (stack === '') return [];
+  const shared = view.derived(kubernetesIndex).ofStack('');
+  const bound = lazy(
+    () => new Set([...view.all('kubernetesObject')].map((one) => (one.stack === stack ? '' : one.boundTo))),
+  );
+  return shared.filter(
+    ({ kind, name }) => kind === 'PriorityClass' || (kind === 'PersistentVolume' && !bound().has(name)),
+  );
+}
+
+/** Undefined for an object that runs no pods. */
+export function workloadOf(view: StateView, object: KubernetesObject): NeighbourWorkload | undefined {
+  const spec = view.byName('service', object.service ?? '')?.spec;
+  if (spec === undefined || spec.selector !== undefined) return undefined;
+  const { stack, namespace } = object;
+  return {
+    stack,
+    namespace,
+    service: spec.name,
+    podLabels: spec.task.container.labels,
+    ports: portsOf(object),
+  };
+}
+
+export function listAt(value: unknown, ...keys: readonly string[]): readonly unknown[] {
+  const list = valueAt(value, ...keys);
+  return Array.isArray(list) ? list : [];
+}
+
+/** The template of a workload's pods; any other object itself. */
+function templateOf(object: KubernetesObject): unknown {
+  const spec = valueAt(documentOf(object), 'spec');
+  return valueAt(valueAt(spec, 'jobTemplate', 'spec') ?? spec, 'template') ?? documentOf(object);
+}
+
+export function podSpecOf(object: KubernetesObject): unknown {
+  return valueAt(templateOf(object), 'spec');
+}
+
+/** All that the policies of other stacks can see of a workload or a Namespace. */
+export function peerTraits(object: KubernetesObject): unknown {
+  return [valueAt(templateOf(object), 'metadata', 'labels'), portsOf(object), object.isPrivate];
+}
+
+function portsOf(object: KubernetesObject): ContainerPort[] {
+  const spec = podSpecOf(object);
+  return [...listAt(spec, 'initContainers'), ...listAt(spec, 'containers')]
+    .flatMap((container) => listAt(container, 'ports'))
+    .map((port) => {
+      const [name, protocol] = [valueAt(port, 'name'), valueAt(port, 'protocol')];
+      return {
+        ...(typeof name === 'string' && { name }),
+        protocol: (typeof protocol === 'string' && protocol !== ''
+          ? protocol.toLowerCase()
+          : 'tcp') as PortProtocol,
+        port: Number(valueAt(port, 'containerPort')),
+      };
+    });
+}

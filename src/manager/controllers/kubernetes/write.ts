@@ -1,0 +1,229 @@
+/** The method `kubernetes.write`. Its caller holds the lock on everything. */
+import { hasCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { type Caller, isInScope } from '../../../model/access/caller.ts';
+import type { ObjectWrite, WriteResult } from '../../../model/kubernetes/api.ts';
+import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/document.ts';
+import {
+  documentOf,
+  documentVersion,
+  isDerivedFrom,
+  type KubernetesObject,
+  objectId,
+} from '../../../model/kubernetes/objects.ts';
+import { STORED } from '../../../stacks/formats/kubernetes/derive.ts';
+import { admit } from '../../admission/admission.ts';
+import { delegationOf } from '../../admission/confinement.ts';
+import type { StackContext } from '../../calls/context.ts';
+import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
+import type { Action } from '../../state/actions.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { commitPrepared } from '../stacks/staging.ts';
+import { planRemoval } from '../stacks/removal.ts';
+import { derive, prepareObjects } from './deployment.ts';
+import { checkObjectName, type ObjectChanges, objectsAfter } from './drafts.ts';
+import { stackFor } from './home.ts';
+
+interface Planned {
+  readonly actions: readonly Action[];
+  readonly warnings: readonly string[];
+}
+
+export async function writeObject(
+  context: StackContext,
+  write: ObjectWrite,
+  signal: AbortSignal,
+): Promise<WriteResult> {
+  checkObjectName(write);
+  if ((write.verb === 'delete') !== (write.document === null))
+    throw invalidArgument('a creation and an update need a document, and a deletion has none');
+  const prepare = (): { actions: readonly Action[]; result(): WriteResult } => {
+    const { id, before, actions, warnings } = planWrite(context, write);
+    // The first action is the subject of the call's idempotency key.
+    const own = actions.find(
+      (one) => 'table' in one && ('id' in one ? one.id : 'object' in one && one.object.id) === id,
+    );
+    const planned =
+      own?.kind === 'create' || own?.kind === 'update' ? (own.object as KubernetesObject) : before;
+    const result = (): WriteResult => {
+      const object = (write.dryRun ? undefined : context.view.get('kubernetesObject', id)) ?? planned;
+      const meta = object && { ...object.meta, createdAt: object.meta.createdAt || context.nowMs() };
+      return { document: object && meta ? documentOf({ ...object, meta }) : bareDocument(write), warnings };
+    };
+    return { actions: own === undefined ? actions : [own, ...actions.filter((one) => one !== own)], result };
+  };
+  try {
+    if (!write.dryRun) return await commitPrepared(context, prepare, signal);
+    const { actions, result } = prepare();
+    admit(context, actions);
+    return result();
+  } catch (error) {
+    throw asInvalid(error);
+  }
+}
+
+function bareDocument({ kind, name }: ObjectWrite): KubernetesDocument {
+  return { apiVersion: 'v1', kind, metadata: { name } };
+}
+
+function planWrite(
+  context: StackContext,
+  write: ObjectWrite,
+): Planned & { readonly id: string; readonly before: KubernetesObject | undefined } {
+  const { view, caller } = context;
+  const { verb, kind, namespace, name, document } = write;
+  const found = view.derived(kubernetesIndex).find(write, caller);
+  // A deployer's object in a foreign namespace does not keep that namespace's users from the name.
+  const isSquatter = found?.isPrivate === true && caller.stacks === null;
+  const before = verb === 'create' && isSquatter ? undefined : found;
+  const stack = before?.stack ?? stackFor(view, caller, write);
+  requireReach(caller, stack, write);
+  requireCurrent(write, before);
+  const id = objectId(stack, write);
+  if (document === null) {
+    const planned =
+      kind === 'Namespace'
+        ? planNamespaceRemoval(context, name)
+        : planDeletion(context, stack, [before as KubernetesObject]);
+    return { id, before, ...planned };
+  }
+  const notice = `${kind} ${name} belongs to stack ${stack}, whose deployer has no rights in this namespace`;
+  if (before !== undefined && isSquatter && (kind === 'Secret' || kind === 'ConfigMap'))
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `${notice}, and would get its values; create your own, or deploy that stack`,
+    );
+  const { actions, warnings } = planChanges(context, stack, {
+    writes: [{ kind, namespace, name, document }],
+    removals: [],
+  });
+  return {
+    id,
+    before,
+    actions,
+    warnings: [...(before !== undefined && isSquatter ? [notice] : []), ...warnings],
+  };
+}
+
+function requireReach(caller: Caller, stack: string, { kind, namespace }: ObjectWrite): void {
+  if (isInScope(caller, stack)) return;
+  const what = stack === '' ? `a ${kind}, which has no namespace` : `namespace ${namespace || stack}`;
+  throw new SwarmdError(
+    'PERMISSION_DENIED',
+    `${caller.name} (${caller.role}) may not change ${what}; its stacks are ${caller.stacks?.join(', ')}`,
+  );
+}
+
+function requireCurrent(write: ObjectWrite, before: KubernetesObject | undefined): void {
+  const { verb, kind, name, resourceVersion = Infinity, uid } = write;
+  if (before === undefined) {
+    // A namespace exists as soon as it is used.
+    if (verb === 'create' || kind === 'Namespace') return;
+    throw new SwarmdError('NOT_FOUND', `${kind} ${name} not found`);
+  }
+  if (verb === 'create') throw new SwarmdError('ALREADY_EXISTS', `${kind} ${name} already exists`);
+  if (resourceVersion < documentVersion(before) || (uid ?? before.uid) !== before.uid)
+    throw new SwarmdError('CONFLICT', `${kind} ${name} has changed; read it again and repeat the change`);
+}
+
+function planChanges(context: StackContext, stack: string, changes: ObjectChanges): Planned {
+  const { view, caller } = context;
+  const { writes, removals } = changes;
+  const { by } = delegationOf(caller);
+  const objects = objectsAfter(context, stack, changes, by);
+  const ids = new Set(writes.map((one) => objectId(stack, one)));
+  const written = objects.filter(({ id }) => ids.has(id));
+  const former = [...ids].flatMap((id) => view.get('kubernetesObject', id) ?? []);
+  const derives = [...written, ...former, ...removals].some(isDerivedFrom);
+  if (derives && stack !== '') {
+    const note = [...writes, ...removals].map(({ kind, name }) => `${kind} ${name}`).join(', ');
+    const request = { stack, definition: null, revision: null, prune: false, note, ...delegationOf(caller) };
+    const deployment = prepareObjects(context, request, changes);
+    const warnings = deployment.derived.warnings.filter(({ isNotApplicable }) => isNotApplicable !== true);
+    return {
+      actions: deployment.actions(),
+      warnings: [
+        ...warnings.map(({ key, message }) => `${key}: ${message}`),
+        ...deployment.plan.warnings,
+      ].map(withoutPlace),
+    };
+  }
+  // Objects outside stacks are only checked here. The stacks that use them follow.
+  if (derives) derive({ view, stack, objects: written, writes, held: new Map() });
+  const stored = written.flatMap((one) => objectWrite(view, one, new Map(), context.nowMs()));
+  const limits = written.filter(({ kind }) => kind === 'LimitRange' || kind === 'ResourceQuota');
+  return {
+    actions: [...removals.map(objectRemoval), ...stored],
+    warnings: limits.map(
+      ({ kind }) => `a ${kind} is stored, but not enforced; limit a stack with \`swarmd quota\``,
+    ),
+  };
+}
+
+function planDeletion(context: StackContext, stack: string, removals: readonly KubernetesObject[]): Planned {
+  const { actions, warnings } = planChanges(context, stack, { writes: [], removals });
+  return { actions, warnings: [...warnings, ...keptVolumes(removals)] };
+}
+
+/** In Kubernetes the data would go with its claim. */
+function keptVolumes(removals: readonly KubernetesObject[]): string[] {
+  return removals
+    .filter(({ boundTo }) => boundTo === '')
+    .map(
+      ({ stack, key, name }) =>
+        `the data of claim ${name} stays, and a new claim of that name gets it; to delete it: swarmd volume rm ${stack}_${key}`,
+    );
+}
+
+/** Removes the namespace's objects from the caller's stacks, and the stacks that have nothing else. */
+function planNamespaceRemoval(context: StackContext, namespace: string): Planned {
+  const { view, caller } = context;
+  if (namespace === 'default')
+    throw new SwarmdError('PERMISSION_DENIED', 'this namespace may not be deleted');
+  const index = view.derived(kubernetesIndex);
+  const own = index.namesakes({ kind: 'Namespace', namespace: '', name: namespace });
+  const all = [...own, ...index.ofNamespace(namespace)].filter(({ stack }) => isInScope(caller, stack));
+  if (all.length === 0) throw new SwarmdError('NOT_FOUND', `Namespace ${namespace} not found`);
+  const plans = [...Map.groupBy(all, ({ stack }) => stack)].map(([stack, removals]): Planned => {
+    if (hasMore(view, stack, removals)) return planDeletion(context, stack, removals);
+    const { actions, changes } = planRemoval(view, stack);
+    const kept = removals.some(({ kind, boundTo }) => boundTo === '' || kind === 'StatefulSet');
+    const advice = `the volumes of stack ${stack} stay, and workloads of the same names get them; see: swarmd volume ls`;
+    return { actions, warnings: [...changes.warnings, ...(kept ? [advice] : [])] };
+  });
+  // The idempotency key needs an object of this table first.
+  const actions = plans.flatMap((one) => one.actions);
+  const isObjects = (one: Action): boolean => 'table' in one && one.table === 'kubernetesObject';
+  return {
+    actions: [...actions.filter(isObjects), ...actions.filter((one) => !isObjects(one))],
+    warnings: plans.flatMap((one) => one.warnings),
+  };
+}
+
+/** Whether the stack has anything but these objects and their services. */
+function hasMore(view: StateView, stack: string, removals: readonly KubernetesObject[]): boolean {
+  const derived = new Set(removals.map(({ service }) => service));
+  return (
+    view.get('source', stack) !== undefined ||
+    view.derived(kubernetesIndex).ofStack(stack).length > removals.length ||
+    objectsOf(view, stack).services.some(({ spec }) => !derived.has(spec.name))
+  );
+}
+
+const withoutPlace = (text: string): string => text.replaceAll(`${STORED}:1: `, '');
+
+/** The refusals of the translator and the planner, as those of an invalid object. */
+function asInvalid(error: unknown): unknown {
+  if (!hasCode(error, 'COMPOSE') && !hasCode(error, 'FAILED_PRECONDITION')) return error;
+  const { message, details } = error as SwarmdError;
+  if (hasCode(error, 'FAILED_PRECONDITION') && valueAt(details, 'problems') === undefined) return error;
+  const text = withoutPlace(message)
+    .replace(/^\d+ errors in the files:\s+/, '')
+    .replaceAll(/\n\s*/g, '; ');
+  const [, field] = /^\w+\/\S+?\.((?:spec|metadata|data|stringData|binaryData)\b[^\s:]*)/.exec(text) ?? [];
+  return new SwarmdError('INVALID_ARGUMENT', text, {
+    cause: error,
+    details: field === undefined ? {} : { field },
+  });
+}

@@ -1,0 +1,135 @@
+/**
+ * The objects of Kubernetes in a stack's revisions, and the history of their pod templates.
+ * Invariant: a rollback removes no object that holds data, such as a Secret or a claim.
+ */
+import { compact } from '../../../base/compact.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { valueAt } from '../../../model/kubernetes/document.ts';
+import {
+  documentOf,
+  documentVersion,
+  isDerivedFrom,
+  KUBERNETES_OBJECT_BYTES_MAX,
+  type KubernetesObject,
+  type TemplateRevision,
+} from '../../../model/kubernetes/objects.ts';
+import { NEW_META } from '../../../model/meta.ts';
+import type { Service } from '../../../model/objects.ts';
+import type { ObjectPart } from '../../../model/stack/objects.ts';
+import type { Action } from '../../state/actions.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
+import type { StateView } from '../../state/view.ts';
+
+const WITH_TEMPLATES = new Set(['Deployment', 'StatefulSet', 'DaemonSet']);
+const WITH_DATA = new Set(['Secret', 'ConfigMap', 'PersistentVolumeClaim', 'PersistentVolume', 'Namespace']);
+/** Kubernetes' default of `revisionHistoryLimit`. */
+const FORMER_TEMPLATES_MAX = 10;
+
+export function objectParts(view: StateView, stack: string): ObjectPart[] {
+  return view
+    .derived(kubernetesIndex)
+    .ofStack(stack)
+    .filter(isDerivedFrom)
+    .map(({ id, meta: _m, uid: _u, generation: _g, documentVersion: _d, templates: _t, ...object }) => ({
+      name: id,
+      object,
+    }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+export function objectRemoval({ id, meta }: KubernetesObject): Action {
+  return { kind: 'delete', table: 'kubernetesObject', id, expect: meta.version };
+}
+
+/** What identifies `json` as the next document of `before`. */
+export function succession(
+  before: KubernetesObject | undefined,
+  json: string,
+  newUid: () => string,
+): Pick<KubernetesObject, 'meta' | 'uid' | 'generation' | 'json'> {
+  if (before === undefined) return { meta: NEW_META, uid: newUid(), generation: 1, json };
+  const { meta, uid, generation } = before;
+  const [was, is] = [before.json, json].map((text) => JSON.parse(text) as object);
+  if (deepEqual(was, is)) return { meta, uid, generation, json: before.json };
+  const isSame = deepEqual({ ...was, metadata: null }, { ...is, metadata: null });
+  return { meta, uid, generation: generation + Number(!isSame), json };
+}
+
+/**
+ * The action that stores an object; none if it is stored so.
+ * @param written the services that are written with it, by name.
+ */
+export function objectWrite(
+  view: StateView,
+  next: KubernetesObject,
+  written: ReadonlyMap<string, Service>,
+  nowMs: number,
+): Action[] {
+  const before = view.get('kubernetesObject', next.id);
+  const { documentVersion: _, ...rest } = next;
+  const templates = templatesOf(view, next, before?.templates ?? [], written, nowMs);
+  const object = { ...rest, ...compact({ templates }) };
+  if (before === undefined) return [{ kind: 'create', table: 'kubernetesObject', object }];
+  if (deepEqual({ ...before, documentVersion: 0 }, { ...object, documentVersion: 0 })) return [];
+  const kept = before.json === next.json ? { documentVersion: documentVersion(before) } : {};
+  return [
+    {
+      kind: 'update',
+      table: 'kubernetesObject',
+      object: { ...object, ...kept },
+      expect: before.meta.version,
+    },
+  ];
+}
+
+function templatesOf(
+  view: StateView,
+  object: KubernetesObject,
+  known: readonly TemplateRevision[],
+  written: ReadonlyMap<string, Service>,
+  nowMs: number,
+): readonly TemplateRevision[] | undefined {
+  if (!WITH_TEMPLATES.has(object.kind)) return undefined;
+  const running = view.byName('service', object.service ?? '');
+  const service = written.get(object.service ?? '') ?? running;
+  const document = documentOf(object);
+  const template = valueAt(document, 'spec', 'template');
+  const isOther = ({ json }: TemplateRevision): boolean => !deepEqual(JSON.parse(json), template);
+  const last = known.at(-1);
+  // A template may also differ only in the defaults that it spells out.
+  if (last !== undefined && (deepEqual(running?.spec.task, service?.spec.task) || !isOther(last)))
+    return known;
+  const changeCause = valueAt(document, 'metadata', 'annotations', 'kubernetes.io/change-cause');
+  const added = {
+    revision: (last?.revision ?? 0) + 1,
+    json: JSON.stringify(template),
+    createdAt: nowMs,
+    specVersion: service?.specVersion ?? 1,
+    ...(typeof changeCause === 'string' && { changeCause }),
+  };
+  let room = KUBERNETES_OBJECT_BYTES_MAX - added.json.length;
+  const former = known.filter(isOther).slice(-FORMER_TEMPLATES_MAX).toReversed();
+  return [...former.filter(({ json }) => (room -= json.length) > 0).toReversed(), added];
+}
+
+/** The actions that return the stack's objects to those of a revision. */
+export function restoreObjects(
+  view: StateView,
+  stack: string,
+  parts: readonly ObjectPart[],
+  written: ReadonlyMap<string, Service>,
+  { nowMs, newUid }: { readonly nowMs: number; newUid(): string },
+): Action[] {
+  const ids = new Set(parts.map(({ name }) => name));
+  const later = view
+    .derived(kubernetesIndex)
+    .ofStack(stack)
+    .filter((one) => isDerivedFrom(one) && !ids.has(one.id) && !WITH_DATA.has(one.kind));
+  return [
+    ...later.map(objectRemoval),
+    ...parts.flatMap(({ name: id, object }) => {
+      const next = { ...object, id, ...succession(view.get('kubernetesObject', id), object.json, newUid) };
+      return objectWrite(view, next, written, nowMs);
+    }),
+  ];
+}

@@ -1,0 +1,26 @@
+/** The parameters of the methods behind Kubernetes' API. */
+import * as z from 'zod';
+import { isObject } from '../../../base/is-object.ts';
+
+/** @param once the schema of an idempotency key. */
+export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
+  'kubernetes.write': {
+    summary:
+      'Creates, replaces or deletes an object of Kubernetes, and changes the services that are derived from it.',
+    parameters: {
+      verb: z.enum(['create', 'update', 'delete']).describe('What to do.'),
+      kind: z.string().describe('Such as `Deployment`.'),
+      namespace: z.string().describe('Empty for a kind without namespaces.'),
+      name: z.string().describe("The object's name."),
+      document: z
+        .custom<object>(isObject)
+        .meta({ description: 'The whole object; null for a deletion.', type: 'object' })
+        .nullable()
+        .default(null),
+      resourceVersion: z.number().describe('The call fails if the object has changed since.').optional(),
+      uid: z.string().describe('The call fails if the object has another.').optional(),
+      dryRun: z.boolean().default(false).describe('Only checks the change.'),
+      once,
+    },
+  },
+});
