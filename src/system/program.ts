@@ -18,8 +18,13 @@ export const executable: string | null = isSea() ? process.execPath : null;
  * `tools/dist/program-files.ts`. Throws ENOENT for any other.
  */
 export function readProgramFile(path: string): string {
-  if (executable === null) return readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
-  if (getAssetKeys().includes(path)) return getAsset(path, 'utf8');
+  return readProgramBytes(path).toString();
+}
+
+/** Like {@link readProgramFile}, for a file that is not text. */
+export function readProgramBytes(path: string): Buffer {
+  if (executable === null) return readFileSync(new URL(`../../${path}`, import.meta.url));
+  if (getAssetKeys().includes(path)) return Buffer.from(getAsset(path));
   throw Object.assign(new Error(`swarmd contains no file ${path}`), { code: 'ENOENT' });
 }
 

@@ -9,6 +9,7 @@ const PATTERNS = [
   'examples/hello/compose.yml',
   'examples/swarmd.service',
   'packaging/**',
+  'schemas/*',
 ];
 
 /** Their paths, relative to the project's root. */

@@ -210,6 +210,8 @@ export const importRules: readonly ImportRule[] = [
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
   // The front end of Kubernetes' API. The daemon loads it only when it is on.
   { files: ['kubernetes/**'], mayImport: [...LEAVES, 'kubernetes/schema/**'] },
+  { files: ['kubernetes/schema/**'], mayImport: [...LEAVES, 'stacks/compose/yaml/tree.ts'] },
+  { files: ['kubernetes/schema/published.ts'], mayImport: ['system/program.ts'] },
   {
     files: ['kubernetes/{views,tables}/**'],
     mayImport: [...LEAVES, 'kubernetes/{schema,views,tables}/**', 'manager/*/**', 'stacks/**'],
@@ -327,6 +329,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
     'stacks/compose/traefik/patterns.ts',
     'dashboard/browser/pages/deploy/loader/node/module.ts',
   ],
+  protobufjs: ['kubernetes/schema/protobuf.ts'],
   'js-yaml': ['stacks/compose/**'],
   msgpackr: ['model/**', 'rpc/**', 'raft/**', 'manager/**'],
 };

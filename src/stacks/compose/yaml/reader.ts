@@ -4,6 +4,7 @@
  * They accept every notation of the Compose specification: numbers and booleans as strings (interpolation always yields
  * strings), and lists of `NAME=value` for mappings.
  */
+import { booleanOfWord } from '../../../base/boolean-word.ts';
 import { nearestName, didYouMean } from '../../../base/nearest-name.ts';
 import type { Result } from '../../../base/result.ts';
 import { composeError } from '../compose-error.ts';
@@ -159,9 +160,8 @@ export function writtenText(node: YamlNode, path: string): string {
 export function bool(node: YamlNode, path: string): boolean {
   const { value } = scalar(node, path, 'true or false');
   if (typeof value === 'boolean') return value;
-  const word = String(value).toLowerCase();
-  if (['true', 'yes', 'y', 'on', '1'].includes(word)) return true;
-  if (['false', 'no', 'n', 'off', '0'].includes(word)) return false;
+  const meant = booleanOfWord(String(value));
+  if (meant !== undefined) return meant;
   throw wrongKind(node, path, 'true or false');
 }
 

@@ -1,0 +1,55 @@
+/**
+ * Plain JSON values from clients.
+ * Invariant: a key that a client chose is never assigned with `=`, so `__proto__` is a key like any other.
+ */
+
+export type JsonObject = Readonly<Record<string, unknown>>;
+
+/** The deepest nesting of a body, which the readers follow by recursion. */
+export const DEPTH_MAX = 100;
+
+export function isObject(value: unknown): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** The value if it is an object, or else an empty one. */
+export function objectOf(value: unknown): JsonObject {
+  return isObject(value) ? value : {};
+}
+
+/** The value if it is a list, or else an empty one. */
+export function listOf(value: unknown): readonly unknown[] {
+  return Array.isArray(value) ? value : [];
+}
+
+export function without(value: JsonObject, ...keys: readonly string[]): JsonObject {
+  return Object.fromEntries(Object.entries(value).filter(([key]) => !keys.includes(key)));
+}
+
+/** A copy with `value` at the end of `keys`; undefined removes it. */
+export function withValue(object: unknown, [key, ...rest]: readonly string[], value: unknown): JsonObject {
+  const members = new Map(Object.entries(objectOf(object)));
+  if (key === undefined || (value === undefined && !members.has(key))) return objectOf(object);
+  const member = rest.length === 0 ? value : withValue(members.get(key), rest, value);
+  if (member === undefined) members.delete(key);
+  else members.set(key, member);
+  return Object.fromEntries(members);
+}
+
+/** The order of an object's keys does not count. */
+export function isEqual(a: unknown, b: unknown): boolean {
+  if (a === b) return true;
+  if (Array.isArray(a))
+    return Array.isArray(b) && a.length === b.length && a.every((item, i) => isEqual(item, b[i]));
+  if (!isObject(a) || !isObject(b)) return false;
+  const keys = Object.keys(a);
+  return (
+    keys.length === Object.keys(b).length &&
+    keys.every((key) => Object.hasOwn(b, key) && isEqual(a[key], b[key]))
+  );
+}
+
+export function isDeeperThan(value: unknown, levels: number): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return levels === 0 || Object.values(value).some((member) => isDeeperThan(member, levels - 1));
+}

@@ -1,0 +1,22 @@
+/** A stored document as the API serves it. Files may have older versions and looser types than any client decodes. */
+import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
+import { storedKinds } from '../../model/kubernetes/kinds.ts';
+import { conform } from './conform.ts';
+import { withDefaults } from './defaults.ts';
+import { upgraded } from './old-versions.ts';
+import { shapeOfKind } from './shapes.ts';
+
+const normalized = new WeakMap<KubernetesDocument, KubernetesDocument>();
+
+/**
+ * The document in its served version, with defaults, with scalars of the schema's types, and without unknown fields.
+ * Callers share the result, and must not change it.
+ */
+export function normalize(document: KubernetesDocument): KubernetesDocument {
+  return normalized.getOrInsertComputed(document, () => {
+    const shape = shapeOfKind(document.kind);
+    const apiVersion = storedKinds.get(document.kind)?.apiVersion ?? document.apiVersion;
+    const { value } = conform({ ...upgraded(document), apiVersion }, shape, 'file');
+    return withDefaults(value, shape) as KubernetesDocument;
+  });
+}
