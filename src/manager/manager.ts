@@ -290,6 +290,12 @@ export class Manager {
     return await this.#calls.atLeader(signal, { local, remote: servedBy === 'manager' ? local : remote });
   }
 
+  /** Begins a read of this replica that is no method. Like a method, it waits through an election. */
+  async catchUpFor(caller: Caller, signal: AbortSignal): Promise<void> {
+    const read = (): Promise<unknown> => this.#currentContext(caller, signal);
+    await this.#calls.atLeader(signal, { local: read, remote: read });
+  }
+
   /** Commits entries of this manager's daemon to the audit log. */
   deliverAudit(entries: readonly DeliveredEntry[], signal: AbortSignal): Promise<null> {
     const sender = { nodeId: this.#options.self.nodeId, role: 'manager' } as const;

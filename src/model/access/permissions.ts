@@ -15,6 +15,9 @@ const otherContracts = {
   'node.set-role': { subject: 'node', role: 'admin', effect: 'change' },
   openapi: { subject: 'openapi', role: 'viewer', effect: 'read' },
   metrics: { subject: 'metrics', role: 'viewer', effect: 'read', reach: 'all stacks' },
+  /** Reads through Kubernetes' API. The second is that of Secrets, which come with their values. */
+  'kubernetes.read': { subject: 'kubernetesObject', role: 'viewer', effect: 'read' },
+  'kubernetes.reveal': { subject: 'kubernetesObject', role: 'deployer', effect: 'reveal', audit: 'counted' },
   'docker.events': { subject: 'docker', role: 'viewer', effect: 'read' },
 
   'engine.registry': { subject: 'engine', role: 'deployer', effect: 'read' },

@@ -120,6 +120,11 @@ export function isNodeChangedError(error: string): boolean {
 /** The error of a task between the exit of its container and the engine's report of the outcome. */
 export const EXIT_UNCONFIRMED = 'its container has exited; waiting for the engine to report the exit code';
 
+/** Whether a task's error says that its node cannot get an image. */
+export function isPullError(error: string): boolean {
+  return /(?:^|: )(?:the registry of |pull )?image \S+ |invalid image name /.test(error);
+}
+
 /** The advice for a service whose tasks fail. */
 export const READ_OUTPUT_HINT = 'its output may say more';
 

@@ -1,4 +1,5 @@
 /** Fits the names of Kubernetes objects, which may have 253 characters, into those that swarmd allows. */
+import { NAME_LENGTH_MAX } from '../../../model/validation/names.ts';
 
 /** FNV-1a. It only keeps shortened names apart, and the stack builder refuses a collision. */
 export function digestOf(text: string): string {
@@ -16,4 +17,12 @@ export function fitName(name: string, lengthMax: number, identity = name): strin
     .slice(0, Math.max(0, lengthMax - 8))
     .replace(/^[_.-]+|[_.-]+$/g, '');
   return stem === '' ? digestOf(identity) : `${stem}-${digestOf(identity)}`;
+}
+
+/** The name of a workload's pod, up to its ordinal or its task's ID. The whole must be a host name. */
+export function podNameStem(name: string, isIndexed: boolean): string {
+  const stem = isIndexed
+    ? fitName(name, NAME_LENGTH_MAX - 4)
+    : name.slice(0, NAME_LENGTH_MAX - 26).replace(/[-.]+$/, '');
+  return `${stem}-`;
 }

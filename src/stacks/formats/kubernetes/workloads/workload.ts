@@ -7,7 +7,7 @@ import type { Field } from '../../field.ts';
 import { annotationsOf, passOverAnnotations } from '../annotations.ts';
 import { matchesLabels, readLabelSelector, selectorOfLabels, selectorText } from '../label-selector.ts';
 import { acceptServerMetadata } from '../manifests.ts';
-import { fitName } from '../names.ts';
+import { fitName, podNameStem } from '../names.ts';
 import type { Manifest, Workload } from '../objects.ts';
 import { readPlacement } from '../placement/placement.ts';
 import type { PodContext, Sources } from '../pod/context.ts';
@@ -27,8 +27,6 @@ export interface PodWorkload extends Workload {
 const CONDITIONS = { Always: 'any', OnFailure: 'on-failure', Never: 'none' } as const;
 /** The kubelet's back-off. */
 const RESTART = { delayMs: 10_000, maxAttempts: 0, windowMs: 0, backoff: { factor: 2, maxDelayMs: 300_000 } };
-/** What a host name leaves for the workload's name, beside a task's ID or an ordinal. */
-const STEM_LENGTH_MAX = { id: NAME_LENGTH_MAX - 26, ordinal: NAME_LENGTH_MAX - 4 };
 
 /** @param key the name of its service within the stack. */
 export function readWorkload(manifest: Manifest, key: string, sources: Sources): PodWorkload {
@@ -77,9 +75,7 @@ function contextOf(manifest: Manifest, key: string, controller: Field, sources: 
   const isIndexed =
     kind === 'StatefulSet' ||
     (isJob && controller.get('completionMode')?.choiceIfSet(['NonIndexed', 'Indexed']) === 'Indexed');
-  const generated: Text = isIndexed
-    ? [`${fitName(name, STEM_LENGTH_MAX.ordinal)}-`, ORDINAL]
-    : [`${name.slice(0, STEM_LENGTH_MAX.id).replace(/[-.]+$/, '')}-`, TASK_ID];
+  const generated: Text = [podNameStem(name, isIndexed), isIndexed ? ORDINAL : TASK_ID];
   return {
     ...sources,
     manifest,

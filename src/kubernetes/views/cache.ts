@@ -1,0 +1,291 @@
+/**
+ * The views of one replica, kept up to date with each log entry (ADR 124).
+ * Invariants:
+ * - It reads the store only between entries, so it never sees a tentative change.
+ * - A changed task costs the same in a workload of any size. A changed workload costs as much as it has pods.
+ */
+import { deepEqual } from '../../base/deep-equal.ts';
+import { SetMap } from '../../base/set-map.ts';
+import { type Authority, isInScope } from '../../model/access/caller.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import type { ClusterNode, Service } from '../../model/objects.ts';
+import { nodeVerdict } from '../../manager/planning/orchestrator/global.ts';
+import type { Change } from '../../manager/state/actions.ts';
+import { kubernetesIndex } from '../../manager/state/kubernetes-index.ts';
+import type { StateView } from '../../manager/state/view.ts';
+import type { Catalog } from './catalog.ts';
+import { entryAddresses, nodeView, usedNamespaceView } from './cluster.ts';
+import { EndpointIndex } from './endpoint-index.ts';
+import { objectEvents, podEvents } from './events.ts';
+import { objectViews, type Surroundings } from './objects.ts';
+import { type Pod, PodSet } from './pod-set.ts';
+import { podView } from './pods.ts';
+import { Sources } from './sources.ts';
+import { templateClaimViews } from './storage.ts';
+
+/** What one log entry makes due. */
+interface Due {
+  readonly services: Set<string>;
+  /** The service of each task. */
+  readonly tasks: Map<string, string>;
+}
+
+const ENDPOINT_KINDS = ['Endpoints', 'EndpointSlice'];
+
+export class ViewCache {
+  readonly #view: StateView;
+  readonly #sources: Sources;
+  /** By the id of the service. */
+  readonly #podSets = new Map<string, PodSet>();
+  /** The ids of the objects, by `NAMESPACE/STACK`, and the stacks by namespace. */
+  readonly #members = new SetMap<string>();
+  readonly #stacks = new SetMap<string>();
+  /** The ids of the claims, by the name of their PersistentVolume. */
+  readonly #claims = new SetMap<string>();
+  #nodeCounts = new WeakMap<Service, number>();
+  #addresses: readonly string[] = [];
+  /** These two are kept from the first request for them. */
+  #endpoints: EndpointIndex | null = null;
+  #hasEvents = false;
+
+  constructor(view: StateView, nowMs: number) {
+    this.#view = view;
+    this.#sources = new Sources(view.index);
+    const tables = ['node', 'kubernetesObject'] as const;
+    const created = tables.flatMap((table) =>
+      [...view.all(table)].map((after) => ({ table, id: after.id, before: null, after }) as Change),
+    );
+    this.#sources.set('namespace', () => [usedNamespaceView('default', 'default', this.#createdAt())]);
+    this.apply(created, nowMs);
+  }
+
+  catalog(kind: string, nowMs: number): Catalog {
+    if (kind === 'Event' && !this.#hasEvents) this.#startEvents(nowMs);
+    if (ENDPOINT_KINDS.includes(kind) && this.#endpoints === null) this.#startEndpoints(nowMs);
+    return this.#sources.catalog(kind);
+  }
+
+  /** Whether one of the caller's stacks has an object in the namespace. */
+  isUsedBy(caller: Authority, namespace: string): boolean {
+    return this.#stacks
+      .get(namespace)
+      .values()
+      .some((stack) => isInScope(caller, stack));
+  }
+
+  /** Call after each log entry, with its changes. */
+  apply(changes: readonly Change[], nowMs: number): void {
+    const due: Due = { services: new Set(), tasks: new Map() };
+    let hasNodes = false;
+    for (const change of changes) {
+      if (change.table === 'task') due.tasks.set(change.id, (change.after ?? change.before)?.serviceId ?? '');
+      else if (change.table === 'kubernetesObject')
+        this.#noteObject(change.id, change.before, change.after, due);
+      else if (change.table === 'node')
+        hasNodes = this.#noteNode(change.id, change.before, change.after, due) || hasNodes;
+      else if (change.table === 'service') {
+        due.services.add(change.id);
+        for (const one of [change.before, change.after])
+          if (one) this.#sources.changed(`service/${one.spec.name}`);
+      } else if (change.table === 'volume' && (change.before === null || change.after === null))
+        this.#sources.changed(`volumes/${change.id.split('_')[0]}`);
+    }
+    if (hasNodes) this.#noteNodes();
+    for (const id of due.services) this.#noteService(id, due);
+    for (const [id, serviceId] of due.tasks) this.#noteTask(id, serviceId);
+    for (const id of due.services) this.#endpoints?.noteService(id);
+    this.#sources.commit(this.#view.index, nowMs);
+  }
+
+  #createdAt(): number {
+    const [cluster] = this.#view.all('cluster');
+    return cluster?.meta.createdAt ?? 0;
+  }
+
+  #serviceOf({ service }: KubernetesObject): Service | undefined {
+    return service === undefined ? undefined : this.#view.byName('service', service);
+  }
+
+  #noteObject(id: string, before: KubernetesObject | null, after: KubernetesObject | null, due: Due): void {
+    const sources = this.#sources;
+    for (const one of [before, after]) {
+      if (one === null) continue;
+      const service = this.#serviceOf(one);
+      if (service !== undefined) due.services.add(service.id);
+      if (one.boundTo) {
+        this.#claims.set(one.boundTo, id, one === after);
+        sources.changed(`claim/${one.boundTo}`);
+      }
+    }
+    const { stack, namespace, kind } = (after ?? before) as KubernetesObject;
+    sources.changed(`stack/${stack}`);
+    if (namespace !== '' && (before === null || after === null))
+      this.#noteUse(id, stack, namespace, after !== null);
+    sources.set(`object/${id}`, after && ((read) => objectViews(after, this.#surroundings(read))));
+    if (this.#hasEvents) this.#setEvents(id, after);
+    if (kind !== 'StatefulSet') return;
+    sources.set(
+      `claims/${id}`,
+      after &&
+        ((read) => {
+          read(`volumes/${stack.split('_')[0]}`);
+          return templateClaimViews(this.#view, {
+            object: after,
+            service: this.#surroundings(read).service(after),
+          });
+        }),
+    );
+  }
+
+  #noteUse(id: string, stack: string, namespace: string, exists: boolean): void {
+    const key = `${namespace}/${stack}`;
+    this.#members.set(key, id, exists);
+    const isUsed = this.#members.has(key);
+    this.#stacks.set(namespace, stack, isUsed);
+    this.#sources.set(
+      `namespace/${key}`,
+      isUsed ? () => [usedNamespaceView(namespace, stack, this.#createdAt())] : null,
+    );
+  }
+
+  /** Returns whether the change may concern the pods, or where they run. */
+  #noteNode(id: string, before: ClusterNode | null, after: ClusterNode | null, due: Due): boolean {
+    this.#sources.set(`node/${id}`, after && (() => [nodeView(after)]));
+    const traits = (node: ClusterNode | null): unknown =>
+      node && [node.spec, node.status.state, node.status.address, node.description];
+    if (deepEqual(traits(before), traits(after))) return false;
+    if (this.#podSets.size > 0)
+      for (const task of this.#view.tasksOfNode(id as ClusterNode['id']))
+        due.tasks.set(task.id, task.serviceId);
+    return true;
+  }
+
+  #noteNodes(): void {
+    this.#nodeCounts = new WeakMap();
+    this.#sources.changed('nodes');
+    const addresses = entryAddresses(this.#view.all('node'));
+    if (!deepEqual(addresses, this.#addresses)) this.#sources.changed('addresses');
+    this.#addresses = addresses;
+  }
+
+  /** The set of a deleted workload keeps its last owner, so that its pods are seen until they have stopped. */
+  #noteService(id: string, due: Due): void {
+    const service = this.#view.get('service', id);
+    const before = this.#podSets.get(id);
+    const named =
+      service?.pendingDelete === false
+        ? this.#view.derived(kubernetesIndex).ownerOf(service.spec.name)
+        : undefined;
+    const owner = named ?? (service?.pendingDelete === true ? before?.owner : undefined);
+    const isOrphan = named === undefined;
+    if (
+      before !== undefined &&
+      service !== undefined &&
+      before.owner === owner &&
+      before.isOrphan === isOrphan &&
+      isSameWork(before.service, service)
+    )
+      return;
+    for (const taskId of before?.pods.keys() ?? []) due.tasks.set(taskId, id);
+    if (service === undefined || owner === undefined || service.spec.selector !== undefined) {
+      this.#podSets.delete(id);
+      for (const taskId of before?.pods.keys() ?? []) this.#setPod(taskId, undefined);
+      return;
+    }
+    this.#podSets.set(id, new PodSet(this.#view, service, owner, isOrphan));
+    this.#sources.changed(`pods/${id}`);
+    for (const task of this.#view.tasksOfService(service.id)) due.tasks.set(task.id, id);
+  }
+
+  #noteTask(id: string, serviceId: string): void {
+    const set = this.#podSets.get(serviceId);
+    if (set === undefined) return;
+    this.#setPod(id, set.note(id, this.#view.get('task', id)));
+    this.#sources.changed(`pods/${serviceId}`);
+  }
+
+  #setPod(id: string, pod: Pod | undefined): void {
+    this.#sources.set(
+      `pod/${id}`,
+      pod === undefined ? null : () => [podView(pod), ...(this.#hasEvents ? podEvents(pod) : [])],
+    );
+    this.#endpoints?.notePod(id, pod);
+  }
+
+  #setEvents(id: string, object: KubernetesObject | null): void {
+    this.#sources.set(
+      `events/${id}`,
+      object && ((read) => objectEvents(object, this.#surroundings(read).service(object))),
+    );
+  }
+
+  #startEvents(nowMs: number): void {
+    this.#hasEvents = true;
+    for (const object of this.#view.all('kubernetesObject')) this.#setEvents(object.id, object);
+    for (const { pods } of this.#podSets.values()) for (const [id, pod] of pods) this.#setPod(id, pod);
+    this.#start(['Event'], nowMs);
+  }
+
+  #startEndpoints(nowMs: number): void {
+    const podOf = (serviceId: string, id: string): Pod | undefined =>
+      this.#podSets.get(serviceId)?.pods.get(id);
+    this.#endpoints = new EndpointIndex(this.#view, this.#sources, podOf);
+    for (const { id } of this.#view.all('service')) this.#endpoints.noteService(id);
+    this.#start(ENDPOINT_KINDS, nowMs);
+  }
+
+  /** The earlier changes of these kinds are not known. */
+  #start(kinds: readonly string[], nowMs: number): void {
+    for (const kind of kinds) this.#sources.catalog(kind).floor = this.#view.index;
+    this.#sources.commit(this.#view.index, nowMs);
+  }
+
+  #surroundings(read: (topic: string) => void): Surroundings {
+    const view = this.#view;
+    const service = (object: KubernetesObject): Service | undefined => {
+      if (object.service !== undefined) read(`service/${object.service}`);
+      return this.#serviceOf(object);
+    };
+    return {
+      service,
+      workload: (object) => {
+        const own = service(object);
+        if (own !== undefined) read(`pods/${own.id}`);
+        return { object, service: own, pods: own && this.#podSets.get(own.id) };
+      },
+      neighbours: ({ stack }) => {
+        read(`stack/${stack}`);
+        return view.derived(kubernetesIndex).ofStack(stack);
+      },
+      claim: ({ name, stack }) => {
+        read(`claim/${name}`);
+        const claims = [...this.#claims.get(name)]
+          .sort()
+          .flatMap((id) => view.get('kubernetesObject', id) ?? []);
+        return claims.find((claim) => claim.stack === stack) ?? claims[0];
+      },
+      addresses: () => {
+        read('addresses');
+        return this.#addresses;
+      },
+      nodeCount: (object) => {
+        read('nodes');
+        const own = service(object);
+        if (own === undefined) return 0;
+        return this.#nodeCounts.getOrInsertComputed(own, () => {
+          const verdictOf = nodeVerdict(view, own);
+          return [...view.all('node')].filter((node) => verdictOf(node) === 'run').length;
+        });
+      },
+    };
+  }
+}
+
+/** Whether the two versions of a service make the same pods of its tasks. Scaling by the autoscaler does. */
+function isSameWork(a: Service, b: Service): boolean {
+  return (
+    a.specVersion === b.specVersion &&
+    a.jobIteration === b.jobIteration &&
+    a.dependencyStatus?.restartVersion === b.dependencyStatus?.restartVersion
+  );
+}

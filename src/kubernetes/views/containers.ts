@@ -1,0 +1,119 @@
+/** The statuses of a pod's containers. A task without `members` says the same of all of them. */
+import { compact } from '../../base/compact.ts';
+import { timestampOf } from '../../model/kubernetes/objects.ts';
+import type { Task } from '../../model/objects.ts';
+import { type MemberRun, type MemberStatus, podContainers } from '../../model/pod.ts';
+import { findCondition } from '../../model/status/conditions.ts';
+import { exitIn, failedMemberIn, isPullError } from '../../model/status/texts.ts';
+import { compareTaskStates, hasEnded, isHeldBack } from '../../model/task-state.ts';
+import { listAt, type Members, textAt } from './fields.ts';
+import type { Pod } from './pod-set.ts';
+
+export interface Containers {
+  readonly init: readonly Members[];
+  readonly others: readonly Members[];
+  readonly isInitialized: boolean;
+  /** Whether a container other than the init containers has ever started. */
+  readonly hasStarted: boolean;
+}
+
+/** swarmd's name for a container of the pod: '' for the main one. */
+export function memberName({ spec }: Task, name: string): string {
+  return podContainers(spec).some((one) => one.name === name) ? name : '';
+}
+
+/** Why the containers of a task cannot be created, or why those of the task before it could not. */
+export function creationProblem(
+  task: Task,
+): { readonly reason: string; readonly message: string } | undefined {
+  const { status, origin, spec } = task;
+  if (spec.waitsFor !== undefined) return { reason: 'CreateContainerConfigError', message: spec.waitsFor };
+  if (compareTaskStates(status.state, 'starting') >= 0) return undefined;
+  const blocked = findCondition(task, 'Blocked');
+  const own = blocked?.reason === 'Retrying' ? blocked.message : '';
+  const message = own || (origin?.kind === 'ended' && origin.state === 'rejected' ? origin.error : '');
+  if (message === '') return undefined;
+  return { reason: isPullError(message) ? 'ImagePullBackOff' : 'CreateContainerError', message };
+}
+
+function memberOfTask(task: Task, name: string, runsToEnd: boolean): MemberStatus {
+  const { status, origin } = task;
+  const failed = origin?.kind === 'ended' && origin.state !== 'rejected' ? origin : undefined;
+  const isCulprit = failed !== undefined && (failedMemberIn(failed.error) ?? '') === name;
+  const restarts = isCulprit ? (task.restarts?.count ?? failed.failures?.count ?? 1) : 0;
+  const at = task.meta.createdAt;
+  const exitCode = exitIn(failed?.error ?? '')?.code ?? 0;
+  const previous = isCulprit && { previousRun: { startedAt: at, finishedAt: at, exitCode } };
+  const common = { name, restarts, isReady: false, ...previous };
+  const run = { startedAt: status.at };
+  const hasRun = status.state === 'running' || status.container !== undefined;
+  if (hasEnded(task) || (runsToEnd && hasRun && compareTaskStates(status.state, 'starting') >= 0)) {
+    const isBlamed =
+      hasEnded(task) && status.state !== 'complete' && (failedMemberIn(status.error) ?? '') === name;
+    const code = isBlamed ? exitIn(status.error)?.code || status.container?.exitCode || 1 : 0;
+    return { ...common, state: 'ended', run: { ...run, finishedAt: status.at, exitCode: code } };
+  }
+  if (hasRun && compareTaskStates(status.state, 'starting') >= 0)
+    return {
+      ...common,
+      state: 'running',
+      run,
+      isReady: status.state === 'running' && status.healthy !== false,
+    };
+  return { ...common, state: isCulprit && isHeldBack(task) ? 'backoff' : 'waiting' };
+}
+
+function terminated({ startedAt, finishedAt = startedAt, exitCode = 0, isOutOfMemory }: MemberRun): Members {
+  const reason = isOutOfMemory === true ? 'OOMKilled' : exitCode === 0 ? 'Completed' : 'Error';
+  const times = { startedAt: timestampOf(startedAt), finishedAt: timestampOf(finishedAt) };
+  return { terminated: { exitCode, reason, ...times } };
+}
+
+function stateOf(task: Task, { state, run }: MemberStatus, hasInit: boolean): Members {
+  const own = run ?? { startedAt: task.status.at };
+  // A node that is gone, or a rejection, ends a task without a last report of its containers.
+  if (state === 'ended' || (hasEnded(task) && state !== 'waiting'))
+    return terminated({ exitCode: task.status.state === 'complete' ? 0 : 1, ...own });
+  if (state === 'running') return { running: { startedAt: timestampOf(own.startedAt) } };
+  if (state === 'backoff')
+    return { waiting: { reason: 'CrashLoopBackOff', message: 'back-off restarting failed container' } };
+  return { waiting: creationProblem(task) ?? { reason: hasInit ? 'PodInitializing' : 'ContainerCreating' } };
+}
+
+export function containersOfPod({ task, template: { template }, state, isReady }: Pod): Containers {
+  const inits = listAt(template, 'spec', 'initContainers');
+  const read = (container: unknown, isInit: boolean) => {
+    const name = textAt(container, 'name');
+    const own = memberName(task, name);
+    const runsToEnd = isInit && textAt(container, 'restartPolicy') !== 'Always';
+    const member = task.status.members?.find((one) => one.name === own) ?? memberOfTask(task, own, runsToEnd);
+    const isDone = member.state === 'ended' && (member.run?.exitCode ?? 0) === 0;
+    const isRunning = member.state === 'running' && !hasEnded(task);
+    const last = member.state === 'backoff' ? (member.run ?? member.previousRun) : member.previousRun;
+    const id = own === '' ? task.status.container?.containerId : undefined;
+    const { image } =
+      podContainers(task.spec).find((one) => one.name === own)?.container ?? task.spec.container;
+    const status = compact({
+      name,
+      state: stateOf(task, member, inits.length > 0),
+      lastState: last === undefined ? {} : terminated(last),
+      ready: runsToEnd ? isDone : isRunning && (isReady || (member.isReady && state === 'active')),
+      restartCount: member.restarts,
+      image: image.replace(/(?<=:[\w.-]+)@.*/, ''),
+      imageID: image.includes('@') ? image : '',
+      containerID: id ? `docker://${id}` : undefined,
+      started: isRunning,
+    });
+    const hasStarted = member.state !== 'waiting' || member.restarts > 0;
+    return { status, hasStarted, isPassed: runsToEnd ? isDone : isRunning };
+  };
+  const init = inits.map((container) => read(container, true));
+  const others = listAt(template, 'spec', 'containers').map((container) => read(container, false));
+  const hasStarted = others.some((one) => one.hasStarted);
+  return {
+    init: init.map(({ status }) => status),
+    others: others.map(({ status }) => status),
+    isInitialized: hasStarted || init.every(({ isPassed }) => isPassed),
+    hasStarted,
+  };
+}

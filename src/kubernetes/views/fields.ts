@@ -1,0 +1,34 @@
+/** Reads members of documents. One that is absent, or of another type, counts as empty. */
+import { isObject } from '../../base/is-object.ts';
+import { valueAt } from '../../model/kubernetes/document.ts';
+
+export type Members = Readonly<Record<string, unknown>>;
+
+export function textAt(value: unknown, ...keys: readonly string[]): string {
+  const found = valueAt(value, ...keys);
+  return found === undefined || typeof found === 'object' ? '' : String(found as string | number | boolean);
+}
+
+export function numberAt(value: unknown, ...keys: readonly string[]): number | undefined {
+  const found = valueAt(value, ...keys);
+  return typeof found === 'number' ? found : undefined;
+}
+
+export function listAt(value: unknown, ...keys: readonly string[]): readonly unknown[] {
+  const found = valueAt(value, ...keys);
+  return Array.isArray(found) ? found : [];
+}
+
+export function membersAt(value: unknown, ...keys: readonly string[]): Members {
+  const found = valueAt(value, ...keys);
+  return isObject(found) ? (found as Members) : {};
+}
+
+export function labelsAt(value: unknown, ...keys: readonly string[]): Readonly<Record<string, string>> {
+  return membersAt(value, ...keys) as Readonly<Record<string, string>>;
+}
+
+/** Kubernetes leaves out empty lists and maps. */
+export function unlessEmpty<T extends object>(value: T): T | undefined {
+  return Object.keys(value).length === 0 ? undefined : value;
+}

@@ -1,0 +1,74 @@
+/** The views that follow from one stored object: its own, and such as the ReplicaSets of a Deployment. */
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import type { Service } from '../../model/objects.ts';
+import { namespaceView } from './cluster.ts';
+import { cronJobViews, jobView } from './jobs.ts';
+import { podWithoutTask } from './pods.ts';
+import { autoscalerView, budgetView, isCoveredBy, isScaledBy, SCALED_KINDS } from './policies.ts';
+import { ingressView, serviceView } from './services.ts';
+import { claimView, volumeView } from './storage.ts';
+import { storedView, type View } from './view.ts';
+import {
+  daemonSetViews,
+  deploymentViews,
+  replicaSetView,
+  statefulSetViews,
+  type Workload,
+} from './workloads.ts';
+
+/** What an object's views depend on besides the object. They are made again when something that they asked for changes. */
+export interface Surroundings {
+  service(object: KubernetesObject): Service | undefined;
+  workload(object: KubernetesObject): Workload;
+  /** The objects of its stack. */
+  neighbours(object: KubernetesObject): readonly KubernetesObject[];
+  /** The claim that is bound to a PersistentVolume. */
+  claim(volume: KubernetesObject): KubernetesObject | undefined;
+  addresses(): readonly string[];
+  /** The number of nodes that are to run a DaemonSet. */
+  nodeCount(object: KubernetesObject): number;
+}
+
+export function objectViews(object: KubernetesObject, around: Surroundings): View[] {
+  const scaled = (isMeant: typeof isScaledBy): Workload[] =>
+    around
+      .neighbours(object)
+      .filter(
+        (one) =>
+          one.namespace === object.namespace && SCALED_KINDS.includes(one.kind) && isMeant(object, one),
+      )
+      .map((one) => around.workload(one));
+  switch (object.kind) {
+    case 'Deployment':
+      return deploymentViews(around.workload(object));
+    case 'StatefulSet':
+      return statefulSetViews(around.workload(object));
+    case 'DaemonSet':
+      return daemonSetViews(around.workload(object), around.nodeCount(object));
+    case 'ReplicaSet':
+    case 'ReplicationController':
+      return [replicaSetView(around.workload(object))];
+    case 'Job':
+      return [jobView(around.workload(object))];
+    case 'CronJob':
+      return cronJobViews(around.workload(object));
+    case 'Pod':
+      return [podWithoutTask(object)];
+    case 'Service':
+      return [serviceView(object, around.service(object), around.addresses())];
+    case 'Ingress':
+      return [ingressView(object, around.addresses())];
+    case 'PersistentVolumeClaim':
+      return [claimView(object)];
+    case 'PersistentVolume':
+      return [volumeView(object, around.claim(object))];
+    case 'HorizontalPodAutoscaler':
+      return [autoscalerView(object, scaled(isScaledBy)[0])];
+    case 'PodDisruptionBudget':
+      return [budgetView(object, scaled(isCoveredBy))];
+    case 'Namespace':
+      return [namespaceView(object)];
+    default:
+      return [storedView(object)];
+  }
+}

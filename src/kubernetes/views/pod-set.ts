@@ -1,0 +1,148 @@
+/**
+ * The tasks of one workload as pods, with counts that follow each change of a task.
+ * Invariant: a tally is the sum over the pods in the set.
+ */
+import { tally } from '../../base/tally.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { hasEnded, hasFailed, isDesired, isServing, isStopped } from '../../model/task-state.ts';
+import { taskOrdinal } from '../../model/workload/identity.ts';
+import { isIndexed } from '../../model/workload/jobs.ts';
+import { isJob } from '../../model/workload/service-mode.ts';
+import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
+import { dirtyCheck } from '../../manager/planning/update/dirty.ts';
+import type { StateView } from '../../manager/state/view.ts';
+import { podNameStem } from '../../stacks/formats/kubernetes/names.ts';
+import { type Template, templatesOf } from './templates.ts';
+
+export interface Pod {
+  readonly name: string;
+  readonly task: Task;
+  readonly node: ClusterNode | undefined;
+  readonly owner: KubernetesObject;
+  /** Its owner has been deleted. */
+  readonly isOrphan: boolean;
+  readonly template: Template;
+  /** Its template's revision, or its job's run. */
+  readonly group: number;
+  /** Set if its name ends with it. */
+  readonly ordinal: number | undefined;
+  readonly state: 'active' | 'terminating' | 'succeeded' | 'failed';
+  readonly isReady: boolean;
+  /** It has the newest template, and no update will replace it. */
+  readonly isUpdated: boolean;
+}
+
+/** `ready` and `updated` count active pods. */
+export type Tally = Record<Pod['state'] | 'ready' | 'updated', number>;
+
+export const NO_PODS: Readonly<Tally> = {
+  active: 0,
+  terminating: 0,
+  succeeded: 0,
+  failed: 0,
+  ready: 0,
+  updated: 0,
+};
+
+export class PodSet {
+  readonly service: Service;
+  readonly owner: KubernetesObject;
+  readonly isOrphan: boolean;
+  /** By task. */
+  readonly pods = new Map<string, Pod>();
+  readonly total: Tally = { ...NO_PODS };
+  readonly #view: StateView;
+  readonly #tallies = new Map<number, Tally>();
+  readonly #sizes = new Map<number, number>();
+  readonly #isDirty: (task: Task) => boolean;
+  readonly #differs: (task: Task) => boolean;
+
+  /** It starts empty, and holds for one version of the owner and of the service's spec. */
+  constructor(view: StateView, service: Service, owner: KubernetesObject, isOrphan: boolean) {
+    this.#view = view;
+    this.service = service;
+    this.owner = owner;
+    this.isOrphan = isOrphan;
+    this.#isDirty = dirtyCheck(view, service);
+    const { identity } = service.spec;
+    const whole = identity && { ...service.spec, identity: { ...identity, partition: 0 } };
+    this.#differs = whole === undefined ? this.#isDirty : dirtyCheck(view, { ...service, spec: whole });
+  }
+
+  tallyOf(group: number): Readonly<Tally> {
+    return this.#tallies.get(group) ?? NO_PODS;
+  }
+
+  /** The groups that have pods. */
+  groups(): number[] {
+    return [...this.#sizes.keys()];
+  }
+
+  /** Takes note of the task as the state has it. Returns its pod, if it is one. */
+  note(id: string, task: Task | undefined): Pod | undefined {
+    const before = this.pods.get(id);
+    if (before !== undefined) this.#count(before, -1);
+    const pod = task && this.#podOf(task);
+    if (pod === undefined) this.pods.delete(id);
+    else {
+      this.pods.set(id, pod);
+      this.#count(pod, 1);
+    }
+    return pod;
+  }
+
+  #count({ group, state, isReady, isUpdated }: Pod, step: 1 | -1): void {
+    for (const one of [this.total, this.#tallies.getOrInsertComputed(group, () => ({ ...NO_PODS }))]) {
+      one[state] += step;
+      if (isReady) one.ready += step;
+      if (isUpdated && state === 'active') one.updated += step;
+    }
+    tally(this.#sizes, group, step);
+    if (!this.#sizes.has(group)) this.#tallies.delete(group);
+  }
+
+  #podOf(task: Task): Pod | undefined {
+    const { service, owner, isOrphan } = this;
+    const node = task.nodeId === '' ? undefined : this.#view.get('node', task.nodeId);
+    const isCutOff = task.nodeId !== '' && isLost(node);
+    const state = this.#stateOf(task, isCutOff);
+    if (state === undefined) return undefined;
+    const templates = templatesOf(owner);
+    const newest = templates.at(-1) as Template;
+    const isCurrent = !this.#differs(task);
+    const template = isCurrent
+      ? newest
+      : (templates.findLast(({ specVersion }) => specVersion <= task.specVersion) ?? templates[0] ?? newest);
+    const ordinal = owner.kind === 'StatefulSet' || isIndexed(service.spec) ? taskOrdinal(task) : undefined;
+    return {
+      name:
+        owner.kind === 'Pod'
+          ? owner.name
+          : podNameStem(owner.name, ordinal !== undefined) + (ordinal ?? task.id),
+      task,
+      node,
+      owner,
+      isOrphan,
+      template,
+      group: isJob(service.spec) ? (task.jobIteration ?? 0) : template.revision,
+      ordinal,
+      state,
+      isReady: state === 'active' && isServing(task) && !isCutOff,
+      isUpdated: template === newest && !this.#isDirty(task),
+    };
+  }
+
+  /** Undefined for a task that is history. */
+  #stateOf(task: Task, isCutOff: boolean): Pod['state'] | undefined {
+    const { service, owner } = this;
+    const isLeaving = this.isOrphan || !isDesired(task) || task.removedAt !== undefined;
+    if (!isStopped(task)) return isLeaving ? (isCutOff ? undefined : 'terminating') : 'active';
+    if (this.isOrphan || task.desiredState === 'remove' || task.removedAt !== undefined) return undefined;
+    const isKept = isJob(service.spec)
+      ? owner.kind === 'CronJob' || task.jobIteration === service.jobIteration
+      : task.finished === true && !this.#isDirty(task);
+    if (!isKept || !hasEnded(task)) return undefined;
+    return task.status.state === 'complete' ? 'succeeded' : hasFailed(task) ? 'failed' : undefined;
+  }
+}

@@ -1,0 +1,215 @@
+/** Tasks as Pods. */
+import { compact } from '../../base/compact.ts';
+import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
+import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import type { Task } from '../../model/objects.ts';
+import { waitingFor } from '../../model/status/conditions.ts';
+import { pendingCause } from '../../model/status/task-origin.ts';
+import { foundNoNode, hasEnded } from '../../model/task-state.ts';
+import type { StateView } from '../../manager/state/view.ts';
+import type { Entry } from './catalog.ts';
+import { containersOfPod, memberName } from './containers.ts';
+import { labelsAt, listAt, type Members, membersAt, textAt, unlessEmpty } from './fields.ts';
+import { jobLabels, jobOfRun } from './jobs.ts';
+import type { Pod } from './pod-set.ts';
+import { replicaSetOf, revisionName } from './revisions.ts';
+import {
+  condition,
+  controlledBy,
+  pendingConditions,
+  type Reference,
+  referenceTo,
+  servedDocument,
+  storedView,
+  type View,
+} from './view.ts';
+
+/** Of the pods of one name, a StatefulSet's next one appears once the last has stopped. */
+const ORDER = { terminating: 1, active: 2, succeeded: 3, failed: 4 } as const;
+/** A Pod that is stored is its task, and the one that stays if it has two. */
+const OWN_ORDER = { active: -4, succeeded: -3, failed: -2, terminating: -1 } as const;
+
+export interface FoundPod {
+  readonly document: KubernetesDocument;
+  /** Undefined for a stored Pod that has no task yet. */
+  readonly task: Task | undefined;
+  /** swarmd's name of each container, by Kubernetes' name. That of the main container is ''. */
+  readonly containers: ReadonlyMap<string, string>;
+}
+
+export function foundPod(view: StateView, { taskId = '' }: Entry, document: KubernetesDocument): FoundPod {
+  const task = view.get('task', taskId);
+  const all = ['containers', 'initContainers'].flatMap((list) => listAt(document, 'spec', list));
+  const names = all.map((container) => textAt(container, 'name'));
+  const containers = new Map(names.map((name) => [name, task === undefined ? '' : memberName(task, name)]));
+  return { document, task, containers };
+}
+
+export function podReference({ owner, task, name }: Pod): Reference {
+  return { apiVersion: 'v1', kind: 'Pod', name, uid: owner.kind === 'Pod' ? owner.uid : task.id };
+}
+
+/** Its address on its stack's network, or its node's. A task's address on the ingress network is not for clients. */
+export function podAddress({ task, node, template }: Pod): string | undefined {
+  if (valueAt(template.template, 'spec', 'hostNetwork') === true) return node?.status.address;
+  const own = task.networks.find(({ networkId }) => networkId === task.spec.networks[0]?.target);
+  return node === undefined ? undefined : own?.address.split('/')[0];
+}
+
+function controllerOf({ owner, template, group }: Pod): Reference {
+  if (owner.kind === 'Deployment') return replicaSetOf(owner, template);
+  return owner.kind === 'CronJob' ? jobOfRun(owner, group) : referenceTo(servedDocument(owner));
+}
+
+function addedLabels({ owner, template, name, ordinal }: Pod, controller: Reference): Record<string, string> {
+  switch (owner.kind) {
+    case 'Deployment':
+      return { 'pod-template-hash': template.hash };
+    case 'DaemonSet':
+      return {
+        'controller-revision-hash': template.hash,
+        'pod-template-generation': String(template.revision),
+      };
+    case 'StatefulSet':
+      return {
+        'controller-revision-hash': revisionName(owner, template),
+        'statefulset.kubernetes.io/pod-name': name,
+        'apps.kubernetes.io/pod-index': String(ordinal),
+      };
+    case 'Job':
+    case 'CronJob':
+      return {
+        ...jobLabels(controller),
+        ...(ordinal !== undefined && { 'batch.kubernetes.io/job-completion-index': String(ordinal) }),
+      };
+    default:
+      return {};
+  }
+}
+
+function metadataOf(pod: Pod): KubernetesDocument['metadata'] {
+  const { owner, task, name } = pod;
+  const { template } = pod.template;
+  const isDeleted = owner.kind === 'Pod' ? pod.isOrphan : pod.state === 'terminating';
+  const graceMs = task.spec.container.stopGraceMs;
+  const deletion = isDeleted && {
+    deletionTimestamp: timestampOf((task.removedAt ?? task.meta.updatedAt) + graceMs),
+    deletionGracePeriodSeconds: Math.round(graceMs / 1000),
+  };
+  if (owner.kind === 'Pod') return { ...servedDocument(owner).metadata, ...deletion };
+  const controller = controllerOf(pod);
+  return compact({
+    name,
+    generateName: `${owner.name}-`,
+    namespace: owner.namespace,
+    uid: task.id,
+    creationTimestamp: timestampOf(task.meta.createdAt),
+    ...deletion,
+    labels: { ...labelsAt(template, 'metadata', 'labels'), ...addedLabels(pod, controller) },
+    annotations: unlessEmpty(labelsAt(template, 'metadata', 'annotations')),
+    ownerReferences: controlledBy(controller),
+  });
+}
+
+function specOf({ owner, template, node, name, ordinal }: Pod): Members {
+  const spec = {
+    ...membersAt(template.template, 'spec'),
+    ...(node && { nodeName: node.description.hostname }),
+  };
+  if (owner.kind !== 'StatefulSet') return spec;
+  const set = servedDocument(owner);
+  const claims = listAt(set, 'spec', 'volumeClaimTemplates').map((claim) =>
+    textAt(claim, 'metadata', 'name'),
+  );
+  const volumes = [
+    ...claims.map((own) => ({
+      name: own,
+      persistentVolumeClaim: { claimName: `${own}-${owner.name}-${ordinal}` },
+    })),
+    ...listAt(spec, 'volumes').filter((volume) => !claims.includes(textAt(volume, 'name'))),
+  ];
+  const subdomain = textAt(set, 'spec', 'serviceName') || undefined;
+  return { ...spec, hostname: name, ...compact({ subdomain, volumes: unlessEmpty(volumes) }) };
+}
+
+/** Why a pod has no node. */
+export function schedulingProblem({ task, node }: Pod): { reason: string; message: string } | undefined {
+  if (foundNoNode(task)) return { reason: 'Unschedulable', message: pendingCause(task) };
+  if (node !== undefined) return undefined;
+  return { reason: 'Waiting', message: task.spec.waitsFor ?? (task.status.error || waitingFor(task)) };
+}
+
+function qosClass(spec: unknown): string {
+  const all = listAt(spec, 'containers').map((container) => membersAt(container, 'resources'));
+  const amounts = all.flatMap((resources) =>
+    ['cpu', 'memory'].map((name) => [textAt(resources, 'limits', name), textAt(resources, 'requests', name)]),
+  );
+  if (amounts.flat().every((amount) => amount === '')) return 'BestEffort';
+  const isExact = amounts.every(([limit, request]) => limit !== '' && (request || limit) === limit);
+  return isExact ? 'Guaranteed' : 'Burstable';
+}
+
+function statusOf(pod: Pod): Members {
+  const { task, node, state, isReady, owner } = pod;
+  const { at, error } = task.status;
+  const { createdAt } = task.meta;
+  const { init, others, isInitialized, hasStarted } = containersOfPod(pod);
+  const [podIP, hostIP] = [podAddress(pod), node?.status.address];
+  const unready = isReady
+    ? ''
+    : state === 'succeeded'
+      ? 'PodCompleted'
+      : state === 'failed'
+        ? 'PodFailed'
+        : 'ContainersNotReady';
+  const unscheduled = schedulingProblem(pod);
+  const isListed = node !== undefined || task.spec.waitsFor !== undefined || task.origin?.kind === 'ended';
+  const phases = { succeeded: 'Succeeded', failed: 'Failed' };
+  return compact({
+    phase: state === 'succeeded' || state === 'failed' ? phases[state] : hasStarted ? 'Running' : 'Pending',
+    message: hasEnded(task) ? error || undefined : undefined,
+    conditions: [
+      condition('Initialized', isInitialized, createdAt, isInitialized ? '' : 'ContainersNotInitialized'),
+      condition('Ready', isReady, at, unready, isReady || unscheduled ? '' : error),
+      condition('ContainersReady', isReady, at, unready),
+      condition(
+        'PodScheduled',
+        unscheduled === undefined,
+        createdAt,
+        unscheduled?.reason,
+        unscheduled?.message,
+      ),
+      ...(owner.kind === 'Pod' ? pendingConditions(owner) : []),
+    ],
+    hostIP,
+    hostIPs: hostIP && [{ ip: hostIP }],
+    podIP,
+    podIPs: podIP && [{ ip: podIP }],
+    startTime: node && timestampOf(createdAt),
+    initContainerStatuses: isListed ? unlessEmpty(init) : undefined,
+    containerStatuses: isListed ? others : undefined,
+    qosClass: qosClass(pod.template.template['spec']),
+  });
+}
+
+export function podView(pod: Pod): View {
+  const { owner, task, state, isOrphan } = pod;
+  const metadata = metadataOf(pod);
+  // The fraction puts the newer of two tasks first.
+  const order =
+    (owner.kind === 'Pod' && !isOrphan ? OWN_ORDER : ORDER)[state] + 1 / (2 + task.meta.createdAt / 1e12);
+  return {
+    document: { apiVersion: 'v1', kind: 'Pod', metadata, spec: specOf(pod), status: statusOf(pod) },
+    stack: owner.stack,
+    owner,
+    order,
+    serviceId: task.serviceId,
+    taskId: task.id,
+  };
+}
+
+/** A stored Pod while it has no task. */
+export function podWithoutTask(object: KubernetesObject): View {
+  const conditions = unlessEmpty(pendingConditions(object));
+  return storedView(object, { status: compact({ phase: 'Pending', conditions }) });
+}

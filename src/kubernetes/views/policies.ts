@@ -1,0 +1,80 @@
+/** The status of autoscalers and disruption budgets. */
+import { compact } from '../../base/compact.ts';
+import { valueAt } from '../../model/kubernetes/document.ts';
+import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { parseTaskCount, requiredTasks } from '../../model/workload/rollout-limits.ts';
+import {
+  type LabelSelector,
+  matchesLabels,
+  type Requirement,
+  selectorOfLabels,
+} from '../../stacks/formats/kubernetes/label-selector.ts';
+import { labelsAt, listAt, textAt } from './fields.ts';
+import { templatesOf } from './templates.ts';
+import { condition, pendingConditions, servedDocument, storedView, type View } from './view.ts';
+import { replicasOf, type Workload } from './workloads.ts';
+
+export const SCALED_KINDS = ['Deployment', 'StatefulSet', 'ReplicaSet', 'ReplicationController'];
+
+export function selectorAt(value: unknown, ...keys: readonly string[]): LabelSelector {
+  const selector = valueAt(value, ...keys);
+  const expressions = listAt(selector, 'matchExpressions').map((one) => ({
+    key: textAt(one, 'key'),
+    operator: textAt(one, 'operator') as Requirement['operator'],
+    values: listAt(one, 'values') as readonly string[],
+  }));
+  return [...selectorOfLabels(labelsAt(selector, 'matchLabels')), ...expressions];
+}
+
+export function isScaledBy(autoscaler: KubernetesObject, { kind, name }: KubernetesObject): boolean {
+  const target = valueAt(servedDocument(autoscaler), 'spec', 'scaleTargetRef');
+  return textAt(target, 'kind') === kind && textAt(target, 'name') === name;
+}
+
+/** It has no current metrics: only the leader measures, and measurements have no version. */
+export function autoscalerView(object: KubernetesObject, target: Workload | undefined): View {
+  const service = target?.service;
+  const last = service?.autoscaleStatus;
+  const at = last?.at ?? object.meta.createdAt;
+  const active =
+    service?.spec.autoscale === undefined
+      ? condition('ScalingActive', false, at, 'ScalingDisabled', 'it scales no workload')
+      : condition('ScalingActive', true, at, 'ValidMetricFound', last?.reason);
+  const status = compact({
+    observedGeneration: object.generation,
+    lastScaleTime: last && timestampOf(last.at),
+    currentReplicas: target?.pods?.total.active,
+    desiredReplicas: target === undefined ? 0 : replicasOf(target),
+    conditions: [active, ...pendingConditions(object)],
+  });
+  return storedView(object, { status }, service?.id);
+}
+
+export function isCoveredBy(budget: KubernetesObject, workload: KubernetesObject): boolean {
+  const document = servedDocument(budget);
+  const labels = labelsAt(templatesOf(workload).at(-1)?.template, 'metadata', 'labels');
+  return (
+    valueAt(document, 'spec', 'selector') !== undefined &&
+    matchesLabels(selectorAt(document, 'spec', 'selector'), labels)
+  );
+}
+
+export function budgetView(object: KubernetesObject, covered: readonly Workload[]): View {
+  const [minAvailable, maxUnavailable] = ['minAvailable', 'maxUnavailable'].map(
+    (key) => parseTaskCount(textAt(servedDocument(object), 'spec', key)) ?? undefined,
+  );
+  const expectedPods = covered.reduce((sum, one) => sum + replicasOf(one), 0);
+  const currentHealthy = covered.reduce((sum, { pods }) => sum + (pods?.total.ready ?? 0), 0);
+  const hasLimit = (minAvailable ?? maxUnavailable) !== undefined;
+  const desiredHealthy = hasLimit
+    ? requiredTasks(compact({ minAvailable, maxUnavailable }), expectedPods)
+    : 0;
+  const disruptionsAllowed = Math.max(0, currentHealthy - desiredHealthy);
+  const reason = disruptionsAllowed > 0 ? 'SufficientPods' : 'InsufficientPods';
+  const conditions = [
+    condition('DisruptionAllowed', disruptionsAllowed > 0, object.meta.createdAt, reason),
+    ...pendingConditions(object),
+  ];
+  const counts = { disruptionsAllowed, currentHealthy, desiredHealthy, expectedPods };
+  return storedView(object, { status: { observedGeneration: object.generation, ...counts, conditions } });
+}

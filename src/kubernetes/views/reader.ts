@@ -1,0 +1,222 @@
+/**
+ * Serves the reads of Kubernetes' API from this manager's replica (ADR 124).
+ * Invariants:
+ * - A list or a watch begins after a linearizable read.
+ * - Until the first read there is no cache and no listener.
+ * - A watch sends every change after its version, or fails.
+ */
+import { onAbort } from '../../base/abort.ts';
+import type { Clock } from '../../base/clock.ts';
+import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import { type Caller, isInScope } from '../../model/access/caller.ts';
+import { authorize, type Operation } from '../../model/access/permissions.ts';
+import type { ObjectEvent, ObjectList, ObjectQuery, ObjectReader } from '../../model/kubernetes/api.ts';
+import { CallerScope } from '../../manager/access/caller-scope.ts';
+import type { IdentityVerifier } from '../../manager/access/identity-verifier.ts';
+import type { StoreStateMachine } from '../../manager/state/state-machine.ts';
+import { ViewCache } from './cache.ts';
+import type { Catalog } from './catalog.ts';
+import { type FoundPod, foundPod } from './pods.ts';
+import { Selection } from './selection.ts';
+
+export const BOOKMARK_MS = 30_000;
+const LISTS_MAX = 1_000;
+
+/** What the reader needs of a manager. */
+export interface Replica {
+  readonly stateMachine: Pick<StoreStateMachine, 'store' | 'subscribe'>;
+  readonly identities: Pick<IdentityVerifier, 'watch'>;
+  /** Resolves once the replica has every acknowledged change. Throws if the caller's credential has lapsed. */
+  catchUpFor(caller: Caller, signal: AbortSignal): Promise<unknown>;
+}
+
+export interface ReaderDependencies {
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Throws if the node is no manager. */
+  readonly manager: () => Replica;
+  /** The daemon's auditor. The reader records its own reveals and denials. */
+  readonly audit: {
+    call(caller: Caller, operation: string, params: unknown, run: () => Promise<unknown>): Promise<unknown>;
+    denied(denial: { caller: Caller; operation: string; params: unknown; error: SwarmdError }): void;
+  };
+}
+
+export interface Reader extends ObjectReader {
+  /** Undefined if the caller sees no such pod. */
+  findPod(
+    namespace: string,
+    name: string,
+    signal: AbortSignal,
+    caller: Caller,
+  ): Promise<FoundPod | undefined>;
+}
+
+/** A cache, which ends when a snapshot replaces the state. */
+interface Session {
+  readonly cache: ViewCache;
+  readonly ended: AbortSignal;
+}
+
+interface Read extends Session {
+  readonly replica: Replica;
+  readonly catalog: Catalog;
+}
+
+/** The operation that a read of this kind is. */
+export function readOperation(kind: string): Operation {
+  return kind === 'Secret' ? 'kubernetes.reveal' : 'kubernetes.read';
+}
+
+function expired(text: string): SwarmdError {
+  return new SwarmdError('CONFLICT', `${text}; list again`, { details: { reason: 'expired' } });
+}
+
+function listKey({ query, caller }: Selection, version: number): string {
+  return [caller.name, query.kind, query.namespace, query.labelSelector, query.fieldSelector, version].join(
+    '\n',
+  );
+}
+
+export function createReader(dependencies: ReaderDependencies): Reader {
+  return new CachedReader(dependencies);
+}
+
+class CachedReader implements Reader {
+  readonly #dependencies: ReaderDependencies;
+  readonly #sessions = new WeakMap<Replica, Session>();
+  /** The latest lists. Their clients have all changes of the list's version. */
+  readonly #lists = new Set<string>();
+
+  constructor(dependencies: ReaderDependencies) {
+    this.#dependencies = dependencies;
+  }
+
+  async list(query: ObjectQuery, signal: AbortSignal, caller: Caller): Promise<ObjectList> {
+    const selection = new Selection(query, caller);
+    const { replica, catalog } = await this.#begin(selection, signal);
+    const { store } = replica.stateMachine;
+    const entries = [...catalog.select(query.namespace, query.name)].flatMap(
+      (all) => selection.pick(all) ?? [],
+    );
+    if (query.name === undefined) this.#lists.add(listKey(selection, store.index));
+    for (const key of this.#lists.values().take(Math.max(0, this.#lists.size - LISTS_MAX)))
+      this.#lists.delete(key);
+    return { items: entries.map(selection.shower(store)), resourceVersion: store.index };
+  }
+
+  async findPod(
+    namespace: string,
+    name: string,
+    signal: AbortSignal,
+    caller: Caller,
+  ): Promise<FoundPod | undefined> {
+    const selection = new Selection({ kind: 'Pod', namespace, name }, caller);
+    const { replica, catalog } = await this.#begin(selection, signal);
+    const { store } = replica.stateMachine;
+    const entry = selection.pick(catalog.namesakes(namespace, name));
+    return entry && foundPod(store, entry, selection.shower(store)(entry));
+  }
+
+  /** Ends only by throwing. */
+  async *watch(
+    query: ObjectQuery,
+    after: number,
+    signal: AbortSignal,
+    caller: Caller,
+  ): AsyncGenerator<ObjectEvent> {
+    const selection = new Selection(query, caller);
+    const { replica, catalog, ended } = await this.#begin(selection, signal);
+    const { store } = replica.stateMachine;
+    if (after > store.index)
+      throw expired(`resource version ${after} is ahead of the cluster's (${store.index})`);
+    const lapsed = new AbortController();
+    const stop = AbortSignal.any([signal, ended, lapsed.signal]);
+    using cleanup = new DisposableStack();
+    cleanup.defer(replica.identities.watch(caller, (reason) => lapsed.abort(reason)));
+
+    // The events of one log entry have one version, so a client that names it may have lost some of them.
+    const last = this.#lists.has(listKey(selection, after)) ? [] : catalog.changesFrom(after);
+    const again = last[0]?.version === after ? selection.events(last, store) : [];
+    if (again.length > 1) yield* again;
+    for (let sent = after; ; ) {
+      stop.throwIfAborted();
+      if (sent < catalog.floor) throw expired(`too old resource version: ${sent} (${catalog.floor})`);
+      const changes = catalog.changesFrom(sent + 1);
+      if (changes[0] !== undefined) {
+        sent = changes[0].version;
+        yield* selection.events(changes, store);
+      } else if (
+        !(await this.#nextChange(catalog, stop)) &&
+        catalog.changesFrom(sent + 1).length === 0 &&
+        !stop.aborted
+      ) {
+        sent = store.index;
+        yield { type: 'BOOKMARK', resourceVersion: sent };
+      }
+    }
+  }
+
+  /** False if a bookmark is due first. */
+  async #nextChange(catalog: Catalog, stop: AbortSignal): Promise<boolean> {
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const wake = (): void => resolve(true);
+    const timer = this.#dependencies.clock.setTimer(BOOKMARK_MS, () => resolve(false));
+    using _listener = onAbort(stop, wake);
+    catalog.listeners.add(wake);
+    try {
+      return await promise;
+    } finally {
+      catalog.listeners.delete(wake);
+      timer.cancel();
+    }
+  }
+
+  async #begin({ query, caller }: Selection, signal: AbortSignal): Promise<Read> {
+    const { audit, manager, clock } = this.#dependencies;
+    const operation = readOperation(query.kind);
+    const params = { name: [query.kind, query.namespace, query.name].filter(Boolean).join('/') };
+    try {
+      authorize(caller, operation);
+      const replica = manager();
+      await audit.call(caller, operation, params, async () => {
+        await replica.catchUpFor(caller, signal);
+        const namespace = query.kind === 'Namespace' ? query.name : query.namespace;
+        if (
+          namespace &&
+          !isInScope(caller, namespace) &&
+          !this.#sessionOf(replica).cache.isUsedBy(caller, namespace)
+        )
+          throw new CallerScope(caller, replica.stateMachine.store).denial('namespace', namespace);
+      });
+      const session = this.#sessionOf(replica);
+      return { ...session, replica, catalog: session.cache.catalog(query.kind, clock.monotonicMs()) };
+    } catch (error) {
+      if (hasCode(error, 'PERMISSION_DENIED'))
+        audit.denied({ caller, operation, params, error: error as SwarmdError });
+      throw error;
+    }
+  }
+
+  #sessionOf(replica: Replica): Session {
+    return this.#sessions.getOrInsertComputed(replica, () => {
+      const { clock, log } = this.#dependencies;
+      const cache = new ViewCache(replica.stateMachine.store, clock.monotonicMs());
+      const ended = new AbortController();
+      const unsubscribe = replica.stateMachine.subscribe((changes) => {
+        try {
+          if (changes !== null) return cache.apply(changes, clock.monotonicMs());
+        } catch (error) {
+          log.error("the views of Kubernetes' API failed, and are built again", {
+            error: errorMessage(error),
+          });
+        }
+        unsubscribe();
+        this.#sessions.delete(replica);
+        ended.abort(expired('this manager has reloaded its state'));
+      });
+      return { cache, ended: ended.signal };
+    });
+  }
+}

@@ -1,0 +1,82 @@
+/** A view is an object as the API serves it. These are the parts that the views of all kinds share. */
+import { hash } from 'node:crypto';
+import { compact } from '../../base/compact.ts';
+import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
+import { documentOf, type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { precedence } from '../../manager/state/kubernetes-index.ts';
+import { normalize } from '../schema/normalize.ts';
+import { type Members, membersAt } from './fields.ts';
+
+export interface View {
+  readonly document: KubernetesDocument;
+  /** The stack whose callers see it; '' if all do. */
+  readonly stack: string;
+  /** The stored object that it shows, or follows from. */
+  readonly owner?: KubernetesObject;
+  /** Of namesakes in one stack, the lowest has the name. A stored object has 0. */
+  readonly order: number;
+  /** The service whose hidden values its messages may quote. */
+  readonly serviceId?: string | undefined;
+  /** The task of a Pod. */
+  readonly taskId?: string;
+}
+
+/** Sorts namesakes. A name means the first one that the caller may see. */
+export function byRank(a: View, b: View): number {
+  if (a.owner === undefined || b.owner === undefined)
+    return Number(a.owner === undefined) - Number(b.owner === undefined) || a.order - b.order;
+  return a.stack === b.stack ? a.order - b.order : precedence(a.owner, b.owner);
+}
+
+export function servedDocument(object: KubernetesObject): KubernetesDocument {
+  return normalize(documentOf(object));
+}
+
+/** The view of a stored object, with `changes` in place of its members. Those of `spec` are merged. */
+export function storedView(object: KubernetesObject, changes: Members = {}, serviceId?: string): View {
+  const given = servedDocument(object);
+  const spec = changes['spec'] && { ...membersAt(given, 'spec'), ...membersAt(changes, 'spec') };
+  const document = { ...given, ...changes, ...compact({ spec }) };
+  return { document, stack: object.stack, owner: object, order: 0, serviceId };
+}
+
+export function derivedView(owner: KubernetesObject, document: KubernetesDocument, serviceId?: string): View {
+  return { document, stack: owner.stack, owner, order: 1, serviceId };
+}
+
+/** A UUID that every manager computes alike. */
+export function uidOf(...parts: readonly (string | number)[]): string {
+  return hash('sha256', parts.join('/')).replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, '$1-$2-$3-$4-$5');
+}
+
+export interface Reference {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly name: string;
+  readonly uid: string;
+}
+
+export function referenceTo({ apiVersion, kind, metadata }: KubernetesDocument): Reference {
+  return { apiVersion, kind, name: metadata.name, uid: metadata.uid ?? '' };
+}
+
+export function controlledBy(reference: Reference): readonly Members[] {
+  return [{ ...reference, controller: true, blockOwnerDeletion: true }];
+}
+
+export function condition(type: string, holds: boolean, atMs: number, reason = '', message = ''): Members {
+  return compact({
+    type,
+    status: holds ? 'True' : 'False',
+    lastTransitionTime: timestampOf(atMs),
+    reason: reason || undefined,
+    message: message || undefined,
+  });
+}
+
+/** The condition that says what the object waits for, if it does. */
+export function pendingConditions({ pending = [], meta }: KubernetesObject): Members[] {
+  return pending.length === 0
+    ? []
+    : [condition('Pending', true, meta.updatedAt, 'Waiting', pending.join('; '))];
+}
