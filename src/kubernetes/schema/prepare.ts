@@ -1,0 +1,218 @@
+/** From a request's body to the document to store: patches, defaults, validation, immutability and field managers. */
+import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
+import { timestampOf } from '../../model/kubernetes/objects.ts';
+import { serverSideApply } from './apply.ts';
+import { forbiddenField, invalidValue, required, tooLong, unsupported } from './causes.ts';
+import { conform, type Reading } from './conform.ts';
+import { decodeBody, duplicatesOf, mediaTypeOf } from './decode.ts';
+import { withDefaults } from './defaults.ts';
+import { isEqual, isObject, type JsonObject, objectOf, without, withValue } from './json.ts';
+import { jsonPatch, mergePatch } from './json-patch.ts';
+import { trackUpdate, type Writer } from './managers.ts';
+import { PATCH_TYPES, patchTypesOf } from './open-api.ts';
+import { apiVersionOf, type Resource } from './resources.ts';
+import { SCALE, scaleOf } from './scale.ts';
+import { shapeOfKind } from './shapes.ts';
+import { badRequest, invalid, type StatusCause, type Subject, unsupportedMediaType } from './status.ts';
+import { strategicPatch } from './strategic-patch.ts';
+import { checkUpdate, withAllocations } from './updates.ts';
+import { validate } from './validate.ts';
+
+export type WriteInput =
+  | { readonly kind: 'replace'; readonly document: unknown }
+  | { readonly kind: 'patch'; readonly contentType: string; readonly body: Buffer };
+
+export interface WriteRequest {
+  readonly resource: Resource;
+  /** The object as a get returns it, also for a subresource; null for a creation. */
+  readonly before: KubernetesDocument | null;
+  /** A document that `decodeBody` returned is also checked for duplicate fields. */
+  readonly input: WriteInput;
+  readonly fieldManager: string;
+  readonly force: boolean;
+  /** `Strict`, `Ignore`, or `Warn`, which is the default. */
+  readonly fieldValidation: string | null | undefined;
+  /** With `scale`, the input is or patches a Scale, and the result is the workload. */
+  readonly subresource?: string | null | undefined;
+  readonly nowMs: number;
+}
+
+export interface PreparedWrite {
+  /**
+   * Without a status. Its `resourceVersion` and `uid` are those that the input states, or else those of `before`: the
+   * caller checks them, and the name and namespace.
+   */
+  readonly document: KubernetesDocument;
+  readonly warnings: readonly string[];
+}
+
+/** The kind of which the input is an object. */
+type Target = Subject & Pick<Resource, 'version'>;
+
+const VALIDATIONS = ['', 'Ignore', 'Strict', 'Warn'];
+const MANAGER_LENGTH_MAX = 128;
+const CAUSES_MAX = 1_000;
+/** Only the server sets these. */
+const SERVER_METADATA = [
+  'creationTimestamp',
+  'generation',
+  'deletionTimestamp',
+  'deletionGracePeriodSeconds',
+  'selfLink',
+];
+
+function isApply({ input }: WriteRequest): boolean {
+  return input.kind === 'patch' && mediaTypeOf(input.contentType) === PATCH_TYPES.apply;
+}
+
+function checkOptions(request: WriteRequest): void {
+  const { input, before, fieldManager, force } = request;
+  const validation = request.fieldValidation ?? '';
+  const causes = [
+    !VALIDATIONS.includes(validation) && unsupported('fieldValidation', validation, VALIDATIONS),
+    fieldManager.length > MANAGER_LENGTH_MAX && tooLong('fieldManager', MANAGER_LENGTH_MAX),
+    /\p{Cc}/u.test(fieldManager) &&
+      invalidValue('fieldManager', fieldManager, 'must only contain printable characters'),
+    isApply(request) && fieldManager === '' && required('fieldManager', 'is required for apply patch'),
+    input.kind === 'patch' &&
+      !isApply(request) &&
+      force &&
+      forbiddenField('force', 'may not be specified for non-apply patch'),
+  ].filter((cause) => cause !== false);
+  const verb = input.kind === 'patch' ? 'Patch' : before === null ? 'Create' : 'Update';
+  if (causes.length > 0)
+    throw invalid({ kind: `${verb}Options`, group: 'meta.k8s.io', plural: '' }, '', causes);
+}
+
+/** The object that the input asks for, or an apply patch itself, and the paths of the body's duplicate fields. */
+function requested(
+  input: WriteInput,
+  current: JsonObject,
+  { kind }: Target,
+): [JsonObject, readonly string[]] {
+  const type = input.kind === 'patch' ? mediaTypeOf(input.contentType) : null;
+  if (type !== null && !patchTypesOf(kind).includes(type)) throw unsupportedMediaType(patchTypesOf(kind));
+  const body = input.kind === 'patch' ? decodeBody(type ?? '', input.body) : input.document;
+  let result = body;
+  if (type === PATCH_TYPES.json) result = jsonPatch(current, body);
+  if (type === PATCH_TYPES.merge) result = mergePatch(current, body);
+  if (type === PATCH_TYPES.strategic && isObject(body))
+    result = strategicPatch(current, body, shapeOfKind(kind));
+  if (!isObject(result)) throw badRequest(`the body of the request must describe a ${kind}, as an object`);
+  return [result, duplicatesOf(body as object)];
+}
+
+interface Read {
+  readonly given: JsonObject;
+  /** With the schema's types, and without a status. */
+  readonly value: JsonObject;
+  readonly warnings: readonly string[];
+}
+
+function readInput(request: WriteRequest, current: JsonObject, target: Target): Read {
+  const { input, fieldValidation } = request;
+  const [given, duplicates] = requested(input, current, target);
+  const reading: Reading = isApply(request) ? 'intent' : 'object';
+  const type = { apiVersion: apiVersionOf(target), kind: target.kind };
+  for (const [key, expected] of Object.entries(type)) {
+    const stated = valueAt(given, key) ?? (reading === 'intent' ? '' : expected);
+    if (stated !== expected)
+      throw badRequest(`the ${key} in the data does not match the expected ${key} (${expected})`);
+  }
+  const { value, unknown, mistyped } = conform(
+    { ...without(given, 'status'), ...type },
+    shapeOfKind(target.kind),
+    reading,
+  );
+  const refuse = (why: string): Error => {
+    if (input.kind === 'replace')
+      return badRequest(
+        `${target.kind} in version "${target.version}" cannot be handled as a ${target.kind}: ${why}`,
+      );
+    if (reading === 'intent') return badRequest(`failed to create typed patch object: ${why}`);
+    return invalid(target, nameOf(current), [invalidValue('patch', undefined, why)]);
+  };
+  if (mistyped.length > 0) throw refuse(mistyped.join(', '));
+  // Nobody could own a field that the schema lacks.
+  if (reading === 'intent' && unknown.length > 0)
+    throw refuse(unknown.map((path) => `.${path}: field not declared in schema`).join(', '));
+  const quoted = (path: string): string => JSON.stringify(path.slice(0, 300));
+  const findings = [
+    ...duplicates.map((path) => `duplicate field ${quoted(path)}`),
+    ...unknown.map((path) => `unknown field ${quoted(path)}`),
+  ];
+  if (fieldValidation === 'Strict' && findings.length > 0)
+    throw refuse(`strict decoding error: ${findings.join(', ')}`);
+  return { given, value, warnings: fieldValidation === 'Ignore' ? [] : findings };
+}
+
+function nameOf(document: JsonObject): string {
+  return (valueAt(document, 'metadata', 'name') ?? '') as string;
+}
+
+/** The workload that a Scale asks for; for an apply, the patch of the workload. */
+function ofScale(scale: JsonObject, before: JsonObject, isIntent: boolean): JsonObject {
+  const { resourceVersion, uid, name } = objectOf(scale.metadata);
+  const replicas = valueAt(scale, 'spec', 'replicas') ?? (isIntent ? undefined : 0);
+  const base = isIntent ? {} : before;
+  const stated = Object.entries({ resourceVersion, uid, name }).filter(([, value]) => value !== undefined);
+  const metadata = { ...objectOf(base.metadata), ...Object.fromEntries(stated) };
+  return withValue({ ...base, metadata }, ['spec', 'replicas'], replicas);
+}
+
+/** The object with its defaults, and with what the server keeps of `before`. */
+function completed(document: JsonObject, before: JsonObject | null, resource: Resource): JsonObject {
+  const shape = shapeOfKind(resource.kind);
+  const old = objectOf(before?.metadata);
+  const ignored = [
+    ...SERVER_METADATA,
+    ...(before === null ? ['uid', 'resourceVersion'] : []),
+    ...(resource.isNamespaced ? [] : ['namespace']),
+  ];
+  const kept = Object.fromEntries(
+    [...SERVER_METADATA, 'uid', 'resourceVersion', 'namespace'].map((key) => [key, old[key]]),
+  );
+  const metadata = { ...kept, ...without(objectOf(document.metadata), ...ignored) };
+  const defaulted = (one: JsonObject): JsonObject => withDefaults(conform(one, shape, 'object').value, shape);
+  const result = defaulted({ ...document, metadata });
+  return before === null || resource.kind !== 'Service' ? result : defaulted(withAllocations(before, result));
+}
+
+/** What `stack deploy` accepted and Kubernetes would not stays, as long as an update leaves it alone. */
+function check(before: JsonObject | null, after: JsonObject, resource: Resource): void {
+  const causesOf = (one: JsonObject): IteratorObject<StatusCause> =>
+    validate(one, shapeOfKind(resource.kind)).take(CAUSES_MAX);
+  const known = new Set(before === null ? [] : causesOf(before).map((cause) => JSON.stringify(cause)));
+  const causes = [
+    ...causesOf(after).filter((cause) => !known.has(JSON.stringify(cause))),
+    ...(before === null ? [] : checkUpdate(before, after)),
+  ];
+  if (causes.length > 0) throw invalid(resource, nameOf(after), causes);
+}
+
+/** Throws a StatusError. A write that changes nothing gives a document equal to `before` without its status. */
+export function prepareWrite(request: WriteRequest): PreparedWrite {
+  checkOptions(request);
+  const { resource, force } = request;
+  const shape = shapeOfKind(resource.kind);
+  const isScale = request.subresource === 'scale';
+  const view = request.before === null ? null : without(request.before, 'status');
+  const before = view === null ? null : completed(view, view, resource);
+  const current = request.before !== null && isScale ? scaleOf(request.before) : (request.before ?? {});
+  const { given, value, warnings } = readInput(request, current, isScale ? SCALE : resource);
+  const wanted = isScale ? ofScale(value, before ?? {}, isApply(request)) : value;
+  const writer: Writer = {
+    manager: request.fieldManager,
+    apiVersion: apiVersionOf(resource),
+    subresource: isScale ? 'scale' : '',
+    time: timestampOf(request.nowMs),
+  };
+  const complete = (document: JsonObject): JsonObject => completed(document, before, resource);
+  if (isApply(request) && valueAt(wanted, 'metadata', 'managedFields') !== undefined)
+    throw badRequest('metadata.managedFields must be nil');
+  const after = isApply(request)
+    ? serverSideApply({ before, given, intent: wanted, shape, writer, force, complete })
+    : trackUpdate(before, complete(wanted), shape, writer);
+  check(before, after, resource);
+  return { document: (isEqual(after, before) ? view : after) as KubernetesDocument, warnings };
+}

@@ -1,0 +1,15 @@
+/** The subresource `scale` of a workload. */
+import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
+
+export const SCALE = { kind: 'Scale', group: 'autoscaling', version: 'v1', plural: 'scales' } as const;
+
+export function scaleOf(workload: KubernetesDocument): KubernetesDocument {
+  const { name, namespace, uid, resourceVersion, creationTimestamp } = workload.metadata;
+  return {
+    apiVersion: 'autoscaling/v1',
+    kind: 'Scale',
+    metadata: { name, namespace, uid, resourceVersion, creationTimestamp },
+    spec: { replicas: valueAt(workload, 'spec', 'replicas') },
+    status: { replicas: valueAt(workload, 'status', 'replicas') ?? 0 },
+  } as KubernetesDocument;
+}
