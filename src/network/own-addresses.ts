@@ -1,6 +1,7 @@
 /** Loads the rules of `plan/own-address.ts` into tasks. They end with the task's network namespace. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { NAMESPACE_LABEL } from '../model/network/reach.ts';
 import type { Task } from '../model/objects.ts';
 import { NetworkNamespace } from '../system/network-namespace.ts';
 import type { StartedTask } from '../worker/types.ts';
@@ -9,6 +10,16 @@ import { foundIn, needsRules, ownAddressRules, type TaskAddresses } from './plan
 
 /** For the check of the kernel. */
 const SAMPLE: TaskAddresses = { own: '192.0.2.1', ingress: '192.0.2.2', further: [], ports: [] };
+
+/**
+ * A pod gets the packets of other stacks on its own interface, although its route to them is on the ingress network. A strict
+ * filter, which namespaces inherit from some hosts, would drop them.
+ */
+function loosenReversePathFilter(): void {
+  const path = (device: string): string => `/proc/sys/net/ipv4/conf/${device}/rp_filter`;
+  if (['all', 'default'].some((device) => readFileSync(path(device), 'utf8').trim() === '1'))
+    writeFileSync(path('all'), '2');
+}
 
 export class OwnAddresses {
   readonly #deps: Pick<OverlayDependencies, 'commands' | 'logger'>;
@@ -47,6 +58,7 @@ export class OwnAddresses {
       );
       if (exitCode !== 0) throw new SwarmdError('RUNTIME', stderr);
       this.#loaded.set(task, pid);
+      if (NAMESPACE_LABEL in task.spec.container.labels) namespace.run(loosenReversePathFilter);
     } catch (error) {
       if (systemErrorCode(error) !== 'ENOENT')
         this.#deps.logger.warn('a task with published ports or routes must listen on all its addresses', {

@@ -6,10 +6,13 @@ import {
   isInScope,
   matchesPattern,
 } from '../../model/access/caller.ts';
+import { patternsOverlap } from '../../model/access/quota.ts';
 import { NEW_META } from '../../model/meta.ts';
 import type { Action, Change } from '../state/actions.ts';
 import { REACH_PREFIX, reachIndex, reachPatterns } from '../state/reach-index.ts';
 import type { StateView } from '../state/view.ts';
+
+const WARNINGS_MAX = 5;
 
 /** The action that makes `allows` the grants of the pattern; none if they already are. */
 export function grantActions(view: StateView, id: string, allows: readonly string[]): Action[] {
@@ -34,7 +37,7 @@ function deployersOf(view: StateView, stack: string, caller: Caller): (readonly 
 }
 
 /** Whether each stack that `pattern` matches is one of `patterns`. */
-export function isWithin(pattern: string, patterns: readonly string[]): boolean {
+function isWithin(pattern: string, patterns: readonly string[]): boolean {
   return patterns.some((own) => matchesPattern(own, pattern));
 }
 
@@ -61,6 +64,25 @@ export function reachRemovals(view: StateView, stack: string): Action[] {
     stack,
     allows.filter((text) => !text.startsWith(REACH_PREFIX)),
   );
+}
+
+/** For a new deployer: the grants by which the pods of its stacks connect to stacks that are not its own. */
+export function widerReachWarnings(view: StateView, { role, stacks }: Authority): string[] {
+  if (stacks === null || !includesRole(role, 'deployer')) return [];
+  const wider = [...view.all('grant')]
+    .filter(({ id }) => stacks.some((own) => patternsOverlap(own, id)))
+    .sort((a, b) => (a.id < b.id ? -1 : 1))
+    .flatMap(({ id, allows }) =>
+      reachPatterns(allows).flatMap((pattern) => (isWithin(pattern, stacks) ? [] : { id, pattern })),
+    );
+  const warnings = wider
+    .slice(0, WARNINGS_MAX)
+    .map(
+      ({ id, pattern }) =>
+        `whoever deploys stack ${id} can connect to the pods of ${pattern === '*' ? 'all Kubernetes stacks' : `the stacks ${pattern}`}; to end that: swarmd grant rm '${id}' '${REACH_PREFIX}${pattern}'`,
+    );
+  const more = wider.length - warnings.length;
+  return more === 0 ? warnings : [...warnings, `${more} more grants reach as far; see: swarmd grant ls`];
 }
 
 /** Whether the change only takes reach from one of the caller's stacks, or gives it some within the caller's own. */

@@ -15,6 +15,7 @@ import type { ApiParams, ApiResult } from '../../model/api.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { rootDigest } from '../../pki/join-token.ts';
+import { widerReachWarnings } from '../admission/reach-grants.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import type { Outcome } from '../state/actions.ts';
@@ -72,7 +73,9 @@ async function createToken(
   const room = earlier === undefined ? roomForIdentity(view, nowMs) : [deletionOf(earlier)];
   // The idempotency key remembers the first action's object.
   await commit(context, [{ kind: 'create', table: 'identity', object: identity }, ...room], signal);
-  return { token, identity: viewer(context)(view.get('identity', identity.id) ?? identity) };
+  const warnings = widerReachWarnings(view, authority);
+  const shown = viewer(context)(view.get('identity', identity.id) ?? identity);
+  return { token, identity: shown, ...(warnings.length > 0 && { warnings }) };
 }
 
 /** The error for a repeated `identity.create`: only the hash is left of the token that the first call made. */

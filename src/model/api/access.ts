@@ -17,7 +17,7 @@ export const accessContracts = {
     /** The token is returned only once. A repeated call fails with ALREADY_EXISTS and `details.lostIdentity`. */
     'identity.create': onLeader<
       IdentityTerms & { name: string; once?: string | null },
-      { token: string; identity: IdentityView }
+      { token: string; identity: IdentityView; warnings?: readonly string[] }
     >('admin', 'change', {
       locks: 'all',
       retriedBy: 'client',

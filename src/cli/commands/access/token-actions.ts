@@ -11,7 +11,14 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { columnsOf, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
+import {
+  columnsOf,
+  type ListOptions,
+  printError,
+  printLine,
+  printList,
+  printWarnings,
+} from '../../output/format.ts';
 import { grantText, termsOf } from './token-terms.ts';
 import { humanDuration, naturalCompare } from '../../../presentation/format.ts';
 
@@ -21,18 +28,21 @@ export function create(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   if (name === undefined || role === undefined)
     throw new UsageError('--name and --role are required', fullName(command), 1);
   return withApi(command, cli, async (api) => {
-    const { token, identity } = await createToken(api, { name, role, ...terms }).catch((error: unknown) => {
-      // After these the call may have been applied.
-      if (
-        error instanceof SwarmdError &&
-        ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED'].includes(error.code)
-      )
-        printError(
-          cli,
-          `warning: if "swarmd token ls" shows a new token ${name}, it cannot be recovered; remove it`,
-        );
-      throw error;
-    });
+    const { token, identity, warnings } = await createToken(api, { name, role, ...terms }).catch(
+      (error: unknown) => {
+        // After these the call may have been applied.
+        if (
+          error instanceof SwarmdError &&
+          ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED'].includes(error.code)
+        )
+          printError(
+            cli,
+            `warning: if "swarmd token ls" shows a new token ${name}, it cannot be recovered; remove it`,
+          );
+        throw error;
+      },
+    );
+    printWarnings(cli, warnings);
     if (quiet === true) printLine(cli, token);
     else {
       printLine(cli, `Token ${name} ${grantText(identity)}. It is shown only once.\n`);

@@ -1,6 +1,7 @@
 /** Reads `x-network-policy`. */
 import { didYouMean } from '../../../base/nearest-name.ts';
 import {
+  ANY_POD,
   ANY_SERVICE,
   type NetworkPolicy,
   type PolicyPeer,
@@ -63,7 +64,7 @@ function readPeer(node: YamlNode, path: string, { stack, services, warnings }: L
     });
   }
   const word = text(node, path);
-  if (word === ANY_SERVICE) return { service: word };
+  if (word === ANY_SERVICE || word === ANY_POD) return { service: word };
   if (isRange(word)) return { cidr: asRange(word) };
   // A profile may leave the service out.
   if (!services.has(word))
