@@ -26,7 +26,7 @@ export function grantActions(view: StateView, id: string, allows: readonly strin
 }
 
 /** The patterns of everyone who has some, and may deploy the stack. */
-function deployersOf(view: StateView, stack: string, caller: Caller): (readonly string[])[] {
+function deployersOf(view: StateView, stack: string, caller: Authority): (readonly string[])[] {
   const groups = [...view.all('provider')]
     .flatMap((provider) => provider.groups)
     .map(({ role, stacks }): Authority => ({ role, stacks: stacks.length === 0 ? null : stacks }));
@@ -45,7 +45,7 @@ function isWithin(pattern: string, patterns: readonly string[]): boolean {
  * For the commit that gives a stack its first stored workload or Service; `view` is the state before it. The stack reaches
  * what all of its deployers may deploy anyway. Nothing if it has such objects already, or an admin has chosen its reach.
  */
-export function reachActions(view: StateView, stack: string, caller: Caller): Action[] {
+export function reachActions(view: StateView, stack: string, caller: Authority): Action[] {
   const allows = view.get('grant', stack)?.allows ?? [];
   if (view.derived(reachIndex).has(stack) || reachPatterns(allows).length > 0) return [];
   const deployers = deployersOf(view, stack, caller);

@@ -37,10 +37,8 @@ export function reachOf(grants: Iterable<StackGrant>, stack: string): Reach {
   return { stack, patterns: patterns.has('*') ? ['*'] : [...patterns].sort() };
 }
 
-/** Undefined unless the object is a Service. */
-export function offerOf(object: KubernetesObject): ServiceOffer | undefined {
-  const { kind, name, namespace, meta, isPrivate, by } = object;
-  if (kind !== 'Service') return undefined;
+/** Of a Service. */
+export function offerOf({ name, namespace, meta, isPrivate, by }: KubernetesObject): ServiceOffer {
   return {
     name: serviceDomainName(name, namespace).toLowerCase(),
     createdAt: meta.createdAt,

@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
+import { OWN_CALLER } from '../../../model/access/caller.ts';
 import { withExactImages } from '../../../model/images/resolve.ts';
 import {
   DERIVED_LABEL,
@@ -25,6 +26,7 @@ import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
 import { type Derivation, deriveStack, STORED } from '../../../stacks/formats/kubernetes/derive.ts';
 import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
 import { admitDelegated } from '../../admission/confinement.ts';
+import { reachActions } from '../../admission/reach-grants.ts';
 import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
 import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
@@ -37,6 +39,7 @@ import {
   prepareDeployment,
 } from '../stacks/deployment.ts';
 import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
+import { networkWarnings } from './network-warnings.ts';
 import { pullCredentials } from './pull-secrets.ts';
 import { podSpecOf, sharedObjects, surroundingsOf } from './surroundings.ts';
 
@@ -157,6 +160,15 @@ function prepareChange(
       uses: outcome.uses.length === 0 ? undefined : outcome.uses,
     }) as KubernetesObject;
   });
+  const writer = request.by ?? OWN_CALLER;
+  const warningsOf = networkWarnings({ view, stack, objects: next, writer });
+  for (const one of next.filter(({ id }) => written.has(id))) {
+    const { file = STORED, line = 1 } =
+      change.writes.find((draft) => objectId(stack, draft) === one.id)?.node?.mark ?? {};
+    warnings.push(
+      ...warningsOf(one).map((message) => ({ file, line, key: `${one.kind}/${one.name}`, message })),
+    );
+  }
   const index = view.derived(kubernetesIndex);
   const owned = new Set(next.map(({ service }) => service));
   const staying = objectsOf(view, stack)
@@ -165,6 +177,7 @@ function prepareChange(
   const objectActions = (planned: ReadonlyMap<string, Service>): Action[] => [
     ...removals.map(objectRemoval),
     ...next.flatMap((one) => objectWrite(view, one, planned, context.nowMs())),
+    ...(next.some(({ service }) => service !== undefined) ? reachActions(view, stack, writer) : []),
   ];
   const deployment = prepareDeployment(context, {
     ...request,

@@ -1,4 +1,4 @@
-/** What the derivation of one stack takes from outside it. Invariant: a private object serves no other stack. */
+/** What the derivation of one stack takes from outside it. Invariant: a private object serves no other stack, except as a peer of its writer's policies. */
 import { isInScope } from '../../../model/access/caller.ts';
 import { valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
@@ -16,6 +16,8 @@ export function surroundingsOf(
 ): Pick<DerivationInput, 'facts' | 'neighbours' | 'borrow'> {
   const index = view.derived(kubernetesIndex);
   const isOffered = (one: KubernetesObject): boolean => one.stack !== stack && one.isPrivate !== true;
+  const isOfSameDeployer = ({ stack: other, by }: KubernetesObject): boolean =>
+    other !== stack && isInScope({ stacks: by?.stacks ?? [] }, stack);
   const [cluster] = view.all('cluster');
   return {
     facts: clusterFacts(stack, {
@@ -27,7 +29,7 @@ export function surroundingsOf(
     neighbours: {
       workloads: lazy(() =>
         [...view.all('kubernetesObject')]
-          .filter(isOffered)
+          .filter((one) => isOffered(one) || isOfSameDeployer(one))
           .flatMap((one) => workloadOf(view, one) ?? [])
           .sort((a, b) => (a.service < b.service ? -1 : 1)),
       ),
@@ -83,7 +85,7 @@ export function listAt(value: unknown, ...keys: readonly string[]): readonly unk
 }
 
 /** The template of a workload's pods; any other object itself. */
-function templateOf(object: KubernetesObject): unknown {
+export function templateOf(object: KubernetesObject): unknown {
   const spec = valueAt(documentOf(object), 'spec');
   return valueAt(valueAt(spec, 'jobTemplate', 'spec') ?? spec, 'template') ?? documentOf(object);
 }

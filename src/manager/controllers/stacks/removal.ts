@@ -3,6 +3,7 @@ import { STACK_LABEL } from '../../../model/objects.ts';
 import type { ObjectChange, StackChanges } from '../../../model/stack/api.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { fileIdsOf } from '../../../stacks/plan/file-versions.ts';
+import { reachRemovals } from '../../admission/reach-grants.ts';
 import { deferRemoval, networksOfDependants } from '../../planning/dependencies/networks.ts';
 import type { Action } from '../../state/actions.ts';
 import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
@@ -21,6 +22,7 @@ export function forgetStack(view: StateView, stack: string): Action[] {
     { kind: 'delete', table: 'source', id: stack, expect: null },
     ...deleteRevisions(view, revisionsOf(view, stack)),
     ...view.derived(kubernetesIndex).ofStack(stack).map(objectRemoval),
+    ...reachRemovals(view, stack),
   ];
 }
 

@@ -11,8 +11,7 @@ import type { StateView } from '../../../state/view.ts';
 export function ownerRecordOf(view: StateView, service: string): Partial<ServiceRecord> {
   const owner = view.derived(kubernetesIndex).ownerOf(service);
   if (owner === undefined) return {};
-  const offer = offerOf(owner);
-  return { namespace: owner.namespace, ...(offer && { offer }) };
+  return { namespace: owner.namespace, ...(owner.kind === 'Service' && { offer: offerOf(owner) }) };
 }
 
 /** Whether the task's packets to other stacks may leave by another network than its stack's. */

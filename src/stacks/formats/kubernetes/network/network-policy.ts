@@ -1,6 +1,7 @@
 /** Reads NetworkPolicies, which add up, into the `networkPolicy` of the workloads that they select. */
 import { parseIpPrefix } from '../../../../model/network/ip-address.ts';
 import {
+  ANY_POD,
   ANY_SERVICE,
   type Direction,
   DIRECTIONS,
@@ -10,15 +11,19 @@ import {
   type PolicyRule,
 } from '../../../../model/network/network-policy.ts';
 import type { Field } from '../../field.ts';
-import type { Manifest, Workload } from '../objects.ts';
+import { readLabelSelector } from '../label-selector.ts';
+import type { Manifest, NeighbourWorkload, Workload } from '../objects.ts';
 import { passOverAnnotations } from '../annotations.ts';
 import { isOnHostNetwork, type Pods } from './pods.ts';
 import { isEntry } from './publishing.ts';
 import { portsOf, readPortReference, readProtocol, type Service } from './service.ts';
 
+/** A workload of any stack. */
+type Peer = Pick<NeighbourWorkload, 'service' | 'ports'>;
+
 interface Peers {
   readonly peers: readonly PolicyPeer[];
-  readonly workloads: readonly Workload[];
+  readonly workloads: readonly Peer[];
   /** Whether they may include pods that the files lack, such as an ingress controller. */
   readonly hasStrangers: boolean;
 }
@@ -109,17 +114,20 @@ function readPeer(field: Field, namespace: string, pods: Pods): Peers {
     };
   }
   const [namespaces, selector] = [field.get('namespaceSelector'), field.get('podSelector')];
-  const workloads = pods.matching(
-    namespaces === undefined ? [namespace] : pods.namespaces(namespaces),
-    selector,
-  );
-  if (workloads.length === 0) field.notApplicable('it selects no pod of these files');
-  // Naming each of them would make the policies of a stack grow with the square of its size.
-  const peers =
-    workloads.length === pods.all.length && workloads.length > 1
-      ? [{ service: ANY_SERVICE }]
-      : workloads.map(peerOf);
-  return { peers, workloads, hasStrangers: namespaces !== undefined || workloads.length === 0 };
+  const within = namespaces === undefined ? [namespace] : pods.namespaces(namespaces);
+  const [own, foreign] = [pods.matching(within, selector).map(asPeer), pods.neighbours(within, selector)];
+  const workloads = [...own, ...foreign];
+  const hasStrangers = namespaces !== undefined || own.length === 0;
+  // Naming each of them would make the policies grow with the square of the number of workloads.
+  const isEmpty = (one: Field | undefined): boolean =>
+    one === undefined || readLabelSelector(one).length === 0;
+  if (pods.hasNeighbours && namespaces !== undefined && isEmpty(namespaces) && isEmpty(selector))
+    return { peers: [{ service: ANY_POD }], workloads, hasStrangers };
+  if (workloads.length === 0)
+    field.notApplicable(pods.hasNeighbours ? 'it selects no pod so far' : 'it selects no pod of these files');
+  const ofStack =
+    own.length === pods.all.length && own.length > 1 ? [{ service: ANY_SERVICE }] : own.map(peerOf);
+  return { peers: [...ofStack, ...foreign.map(peerOf)], workloads, hasStrangers };
 }
 
 function readRange(field: Field): string {
@@ -127,8 +135,12 @@ function readRange(field: Field): string {
   return field.text();
 }
 
-function peerOf({ spec }: Workload): PolicyPeer {
-  return { service: spec.name };
+function asPeer({ spec, ports }: Workload): Peer {
+  return { service: spec.name, ports };
+}
+
+function peerOf({ service }: Peer): PolicyPeer {
+  return { service };
 }
 
 function policyOf(workload: Workload, written: Rules, pods: Pods): NetworkPolicy | undefined {
@@ -155,7 +167,8 @@ function policyOf(workload: Workload, written: Rules, pods: Pods): NetworkPolicy
 /** A port's name may stand for another number in each of the called workloads. */
 function egressRules({ from, ports }: WrittenRule, pods: Pods): PolicyRule[] {
   const named = ports?.filter(({ reference }) => typeof reference === 'string') ?? [];
-  const called = named.length === 0 ? [] : (from?.workloads ?? pods.all);
+  const called =
+    named.length === 0 ? [] : (from?.workloads ?? [...pods.all.map(asPeer), ...pods.neighbours()]);
   return [...ruleOf(from?.peers, ports), ...called.flatMap((one) => ruleOf([peerOf(one)], named, one))];
 }
 
@@ -163,7 +176,7 @@ function egressRules({ from, ports }: WrittenRule, pods: Pods): PolicyRule[] {
 function ruleOf(
   peers: readonly PolicyPeer[] | undefined,
   written: WrittenRule['ports'],
-  called?: Workload,
+  called?: Pick<Peer, 'ports'>,
 ): PolicyRule[] {
   const ports = written?.flatMap(({ protocol, reference, endPort }): PolicyPort[] => {
     if (reference === undefined) return [{ protocol }];

@@ -11,11 +11,12 @@ import {
   selectorText,
   WorkloadIndex,
 } from '../label-selector.ts';
-import { type Manifest, NAMESPACE_LABEL, type Workload } from '../objects.ts';
+import { type Manifest, NAMESPACE_LABEL, type NeighbourWorkload, type Workload } from '../objects.ts';
 
 /** Labels that differ among the pods of a StatefulSet. */
 const POD_NAME = 'statefulset.kubernetes.io/pod-name';
 const POD_INDEX = 'apps.kubernetes.io/pod-index';
+const NAME_LABEL = 'kubernetes.io/metadata.name';
 /** Each search for the nearest labels reads all workloads, and only the first errors are shown. */
 const HINTS_MAX = 20;
 
@@ -30,6 +31,9 @@ export class Pods {
   readonly #namespaces = new Map<string, Labels>();
   /** By `NAMESPACE/NAME`. */
   readonly #statefulSets = new Map<string, Workload>();
+  /** The namespaces whose labels the stack's own objects state. */
+  readonly #stated = new Set<string>();
+  #neighbours: ReadonlyMap<string, readonly NeighbourWorkload[]> | undefined;
   #hints = 0;
 
   constructor(workloads: readonly Workload[], manifests: readonly Manifest[], stack: StackBuilder) {
@@ -39,7 +43,8 @@ export class Pods {
     for (const { kind, name, namespace, labels } of manifests) {
       const [own, stated] =
         kind === 'Namespace' ? [name, labels] : [namespace, this.#namespaces.get(namespace)];
-      this.#namespaces.set(own, { ...stated, 'kubernetes.io/metadata.name': own });
+      this.#namespaces.set(own, { ...stated, [NAME_LABEL]: own });
+      if (kind === 'Namespace') this.#stated.add(name);
     }
     for (const workload of workloads) {
       const { kind, namespace, name } = workload.manifest;
@@ -49,7 +54,29 @@ export class Pods {
 
   namespaces(field: Field): string[] {
     const selector = readLabelSelector(field);
-    return [...this.#namespaces].flatMap(([name, labels]) => (matchesLabels(selector, labels) ? name : []));
+    const foreign = this.#stack.cluster?.neighbours?.namespaces();
+    return [...new Set([...this.#namespaces.keys(), ...this.#byNamespace().keys()])].filter((name) => {
+      const labels = this.#stated.has(name) ? this.#namespaces.get(name) : foreign?.get(name);
+      return matchesLabels(selector, { ...labels, [NAME_LABEL]: name });
+    });
+  }
+
+  /** Whether the pods of other stacks are known. */
+  get hasNeighbours(): boolean {
+    return this.#stack.isStored;
+  }
+
+  /** As {@link matching}, among the workloads of other stacks. Without `namespaces`: in all. */
+  neighbours(namespaces?: readonly string[], field?: Field): NeighbourWorkload[] {
+    const selector = field === undefined ? [] : readLabelSelector(field);
+    return (namespaces ?? [...this.#byNamespace().keys()])
+      .flatMap((namespace) => this.#byNamespace().get(namespace) ?? [])
+      .filter(({ podLabels }) => matchesLabels(selector, podLabels));
+  }
+
+  #byNamespace(): ReadonlyMap<string, readonly NeighbourWorkload[]> {
+    const all = this.#stack.cluster?.neighbours;
+    return (this.#neighbours ??= Map.groupBy(all?.workloads() ?? [], ({ namespace }) => namespace));
   }
 
   /** Without a selector: all workloads of the namespaces. */

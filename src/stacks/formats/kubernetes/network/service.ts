@@ -47,7 +47,11 @@ export function readPortReference(field: Field): number | string {
 }
 
 /** The numbers that a port's number or name stands for in a workload's pods. */
-export function portsOf({ ports }: Workload, protocol: PortProtocol, reference: number | string): number[] {
+export function portsOf(
+  { ports }: Pick<Workload, 'ports'>,
+  protocol: PortProtocol,
+  reference: number | string,
+): number[] {
   if (typeof reference === 'number') return [reference];
   return ports
     .filter((one) => one.name === reference && one.protocol === protocol)
