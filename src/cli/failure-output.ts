@@ -9,6 +9,7 @@ import { LogMasker } from '../model/access/log-masker.ts';
 import type { ServiceView } from '../model/api.ts';
 import { secretIdsOf } from '../model/file-references.ts';
 import type { Task } from '../model/objects.ts';
+import { crashingMember } from '../model/status/restarts.ts';
 import { checkOutputIn } from '../model/status/texts.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import type { LogRecord } from '../model/task-io.ts';
@@ -42,7 +43,11 @@ export class FailureOutput {
       past: new Set(tasks.flatMap((task) => (isHistory(current, task) ? task.id : []))),
     };
     const { service, past } = this.#first;
-    if (tasks.some((task) => task.id === this.#task?.id && task.status.state === 'running'))
+    if (
+      tasks.some(
+        (task) => task.id === this.#task?.id && task.status.state === 'running' && troubleOf(task) === 0,
+      )
+    )
       this.#task = null;
     for (const task of tasks.toSorted((a, b) => a.meta.createdAt - b.meta.createdAt)) {
       if (past.has(task.id) || troubleOf(task) < (this.#task === null ? 1 : troubleOf(this.#task))) continue;
@@ -77,7 +82,9 @@ export class FailureOutput {
     // Nobody asked for these lines, and the output of a deployment often ends up in a public log.
     // An older manager refuses `hideSecrets`, so that nothing is shown.
     const hiding = secretIdsOf(task.spec).length > 0 && { hideSecrets: true };
-    const params = { ref: task.id, follow: false, tail: LINES_MAX, sinceMs: null, ...hiding };
+    const { name } = crashingMember(task.status, 1) ?? {};
+    const run = name !== undefined && { previous: true, ...(name !== '' && { container: name }) };
+    const params = { ref: task.id, follow: false, tail: LINES_MAX, sinceMs: null, ...hiding, ...run };
     const masker = new LogMasker([specCredentials(task.spec)], stripVTControlCharacters);
     const records: LogRecord[] = [];
     for await (const batch of this.#api.serviceLogs(params, { signal: limit.signal })) {
@@ -108,7 +115,7 @@ function isHistory({ updateStatus }: ServiceView, task: Task): boolean {
 
 /** 2: it ended when it should not have. 1: its program runs, but is not ready. */
 function troubleOf({ status, finished, update, desiredState, jobIteration }: Task): number {
-  if (status.state === 'failed') return 2;
+  if (status.state === 'failed' || crashingMember(status, 1) !== undefined) return 2;
   if (status.state !== 'complete') return status.state === 'starting' && status.container?.pid ? 1 : 0;
   const isRestarted = desiredState === 'shutdown' && finished !== true && jobIteration === undefined;
   return isRestarted || update?.failedAt !== undefined ? 2 : 0;

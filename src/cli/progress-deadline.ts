@@ -7,15 +7,18 @@
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
 import { isUpdating } from '../model/status/service-status.ts';
-import { compareTaskStates, hasEnded, hasFailed, isTerminalState } from '../model/task-state.ts';
+import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
-import { isGlobal } from '../model/workload/service-mode.ts';
+import { crashingMember } from '../model/status/restarts.ts';
+import { isGlobal, isJob } from '../model/workload/service-mode.ts';
 import { isOverdue } from '../model/workload/slow-start.ts';
 
 /** Failures in one slot that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
+/** The same for a container that restarts in place, whose fourth exit comes after 30 s of back-off. */
+export const CONTAINER_EXITS_MAX = 4;
 /** How long a task may be blocked, such as without a node or its image, while the service makes no progress. */
 export const UNSCHEDULABLE_MS = 60_000;
 /** The same limit for a task that has started but is not ready. */
@@ -74,6 +77,13 @@ export class ProgressDeadline {
         );
       }
     }
+    // Also during an update, which sees no task fail.
+    const crashing = own.find((task) => isDesired(task) && crashingMember(task.status, CONTAINER_EXITS_MAX));
+    if (crashing !== undefined && !isJob(service.spec) && !isSettledByUpdate(service))
+      return taskProblem(
+        crashing,
+        `a container of task ${crashing.id.slice(0, 12)} keeps exiting: ${crashing.status.error}`,
+      );
     const isQueued = awaitsRoom(service, tasks);
     return this.#stuckBecause(
       isQueued ? own.filter(({ status }) => status.state !== 'pending') : own,
@@ -124,6 +134,11 @@ function awaitsRoom({ spec, updateStatus }: ServiceView, tasks: readonly Task[])
       !isTerminalState(status.state) &&
       !(status.state === 'running' && desiredState === 'running'),
   );
+}
+
+/** Whether the service's update is about to roll back, which is then the outcome. */
+function isSettledByUpdate({ spec, updateStatus }: ServiceView): boolean {
+  return updateStatus?.state === 'updating' && spec.update.failureAction === 'rollback';
 }
 
 function isFailedOrLost(task: Task): boolean {

@@ -15,6 +15,7 @@ import { humanDuration } from '../presentation/format.ts';
 import { dueText } from '../presentation/schedule.ts';
 import { promotionHint } from '../presentation/canary.ts';
 import { FailureOutput } from './failure-output.ts';
+import { restartsOf } from '../model/status/restarts.ts';
 import { hasEnded, isLive } from '../model/task-state.ts';
 
 export const POLL_MS = 200;
@@ -238,7 +239,9 @@ class StabilityWindow {
   /** The duration so far; null while a slot is not filled. */
   stableForMs(isFilled: boolean, tasks: readonly Task[], nowMs: number): number | null {
     // Compare ids: a task may have ended and been replaced between two polls.
-    const ids = tasks.flatMap(({ id, status }) => (status.state === 'running' ? id : []));
+    const ids = tasks.flatMap(({ id, status }) =>
+      status.state === 'running' ? `${id}/${restartsOf(status)}` : [],
+    );
     const running = isFilled ? ids.toSorted().join() : null;
     if (running !== this.#running) this.#since = nowMs;
     this.#running = running;

@@ -7,9 +7,9 @@ export const POD_CONTAINERS_MAX = 16;
 /** The fields of a task spec that hold additional containers. */
 export const podLists = ['initContainers', 'sidecars'] as const;
 
-/** Whether the task has more than its main container. */
-export function isPod({ initContainers, sidecars }: TaskSpec): boolean {
-  return (initContainers?.length ?? 0) + (sidecars?.length ?? 0) > 0;
+/** Whether the task has more than its main container, if only a pause container. */
+export function isPod({ initContainers, sidecars, pod }: TaskSpec): boolean {
+  return pod !== undefined || (initContainers?.length ?? 0) + (sidecars?.length ?? 0) > 0;
 }
 
 /** The init containers, then the sidecars. */
@@ -81,6 +81,8 @@ export interface MemberStatus {
   readonly state: 'waiting' | 'running' | 'backoff' | 'ended';
   readonly isReady: boolean;
   readonly restarts: number;
+  /** Exits that led to a restart, or will, without a run of 10 minutes between them. Absent: none. */
+  readonly exitsInRow?: number;
   /** The current or last run, and the one before it. */
   readonly run?: MemberRun;
   readonly previousRun?: MemberRun;

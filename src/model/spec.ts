@@ -146,6 +146,14 @@ export interface PodContainer {
   readonly mayExit?: boolean;
 }
 
+/** Gives the namespaces and volumes of a task to the pod, so that its containers can end and restart one by one (ADR 119). */
+export interface PodOptions {
+  /** Which exits restart a container in place. `whole-task`: none does, and a failure ends all containers. */
+  readonly restart: 'always' | 'on-failure' | 'never' | 'whole-task';
+  /** The containers see each other's processes. */
+  readonly sharesProcesses?: boolean;
+}
+
 /** Everything that defines a task; two tasks with equal specs are interchangeable. */
 export interface TaskSpec {
   readonly runtime: RuntimeKind;
@@ -156,6 +164,7 @@ export interface TaskSpec {
   readonly initContainers?: readonly PodContainer[];
   /** Run alongside `container` in its network namespace. The task fails if one exits. */
   readonly sidecars?: readonly PodContainer[];
+  readonly pod?: PodOptions;
   readonly resources: ResourceRequirements;
   readonly restart: RestartPolicy;
   readonly placement: Placement;

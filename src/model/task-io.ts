@@ -50,6 +50,8 @@ export interface LogSelection {
   readonly streams?: readonly LogStream[];
   /** Name of an init container or sidecar; absent: the main container. */
   readonly container?: string;
+  /** The last run that has ended, of a container that restarts in place. */
+  readonly previous?: boolean;
 }
 
 /** A request to a runtime for one task's output. */

@@ -43,7 +43,7 @@ export class OwnAddresses {
 
   /** Never rejects: most programs listen on all addresses, and work without the rules. */
   async load(task: Task, addresses: TaskAddresses, state: StartedTask, signal: AbortSignal): Promise<void> {
-    const { pid } = state.container;
+    const { pid } = state.pause ?? state.container;
     if (this.#loaded.get(task) === pid || !needsRules(addresses) || !(await this.isSupported(signal))) return;
     let namespace: NetworkNamespace | undefined;
     try {

@@ -141,6 +141,7 @@ export class Agent {
       taskOf: (taskId: TaskId) => this.#state.tasks.get(taskId)?.task ?? undefined,
       hasStarted: (taskId: TaskId) =>
         compareTaskStates(this.#state.tasks.get(taskId)?.status.state ?? 'new', 'running') >= 0,
+      membersOf: (taskId: TaskId) => this.#state.tasks.get(taskId)?.status.members,
       changed: (taskId: TaskId) => this.#dispatch({ kind: 'changed', taskId }),
     };
     this.#probes = new TaskProbes({ ...watching, specOf: (taskId) => watching.taskOf(taskId)?.spec });
@@ -214,9 +215,7 @@ export class Agent {
     const leaseEndMs = this.#fence.adopt(stored.tasks);
     this.#dependencies.onRestored?.(routingOf(this.#assignments.tables));
     this.#description = await describe();
-    for (const runtime of runtimes) {
-      runtime.onEvent((taskId) => this.#dispatch({ kind: 'changed', taskId }));
-    }
+    for (const runtime of runtimes) runtime.onEvent((taskId) => this.#dispatch({ kind: 'changed', taskId }));
     this.#link = this.#createLink(this.#addressesWith(stored.managers));
     if (stored.managers.length > 0) onManagers(stored.managers);
     if (stored.routing.networks.length + stored.routing.services.length > 0) this.#publishRouting();

@@ -5,7 +5,8 @@
  * restart.
  */
 import type { NeededNames } from '../model/session/needs.ts';
-import type { Mount, RuntimeKind } from '../model/spec.ts';
+import type { MemberRun } from '../model/pod.ts';
+import type { Mount, PodOptions, RuntimeKind } from '../model/spec.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { ContainerStatus, NodeDescription, PortMapping, Task } from '../model/objects.ts';
 import type { MemberRecord } from '../model/network/policy-members.ts';
@@ -36,6 +37,21 @@ export interface PodShape {
   readonly mayExit?: readonly string[];
   /** The task is a job's: it is complete only when those have exited too. */
   readonly awaitsSidecars?: true;
+  /** Set if the rules of pod-restarts.ts apply. */
+  readonly restart?: PodOptions['restart'];
+  /** A pause container holds the namespaces; with `sharesProcesses` also that of process ids. */
+  readonly hasPause?: true;
+  readonly sharesProcesses?: true;
+}
+
+/** What came before a run of a container that restarts in place. Stored in a label on it. */
+export interface RunHistory {
+  readonly restarts: number;
+  /** Restarts without a long run between them. */
+  readonly streak: number;
+  readonly previous?: MemberRun;
+  /** The container of the previous run. */
+  readonly replaces?: string;
 }
 
 /** Identifies a container within its pod. The main container's name is ''. */
@@ -48,7 +64,8 @@ export interface PodPlace {
 
 /** A task's state as reported by its runtime. */
 export interface RuntimeTaskState
-  extends Pick<Observation, 'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running'> {
+  extends Pick<Observation, 'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running'>,
+    Pick<Observation, 'members' | 'unhealthy' | 'isRestartDue' | 'pause'> {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;
@@ -58,12 +75,19 @@ export interface RuntimeTaskState
   /** The network namespace of a process task that has one. Its process enters it a moment after the start. */
   readonly namespacePath?: string;
   /** Absent: no health check. */
-  readonly health?: 'starting' | 'healthy' | 'unhealthy';
+  readonly health?: NonNullable<Observation['health']>;
   /** Why it exited (OOM kill, signal); empty if there is nothing to add to the exit code. */
   readonly error: string;
   /** A remark for the task's status message, such as a limit this host cannot enforce. */
   readonly note?: string;
   readonly finishedAtMs?: number;
+  /** This and the next only for a container of a pod whose shape has `restart`. */
+  readonly startedAtMs?: number;
+  readonly history?: RunHistory;
+  /** Why the worker stopped its previous run. */
+  readonly previousError?: string;
+  /** For such a pod: the wall-clock time at which its state changes without an event. */
+  readonly changesAtMs?: number;
   /** The volumes and bind mounts that a task which shares its volumes gets. */
   readonly mounts?: readonly Mount[];
   /** For a pod's container: the pod's shape, and the container's volume names by mount path. */
@@ -78,6 +102,12 @@ export interface EarlyPort extends PortMapping {
 
 /** Resolves, once a container may get its stop signal, with what is left of its grace period; undefined for all of it. */
 export type GraceOf = (container: string) => Promise<number | undefined>;
+
+export interface Interruption {
+  readonly name: string;
+  readonly restarts: number;
+  readonly reason: string;
+}
 
 /** Files and networking a task gets from the node. */
 export interface TaskSetup {
@@ -137,6 +167,11 @@ export interface Runtime {
    * Sends the stop signal, then SIGKILL after the grace period. Resolves once the task has exited or if it is absent.
    */
   stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf): Promise<void>;
+  /**
+   * Stops one run of a pod's container, which then counts as failed for `reason`. Does nothing, and does not call
+   * `graceOf`, if that run has ended or the whole task is being stopped.
+   */
+  interrupt?(taskId: TaskId, run: Interruption, signal: AbortSignal, graceOf: GraceOf): Promise<void>;
   /** Kills the task if it is running, and removes it. Succeeds if it is absent. */
   remove(taskId: TaskId, signal: AbortSignal): Promise<void>;
   inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null>;
@@ -217,7 +252,7 @@ export interface TaskNamespace {
   readonly resolvConf?: string;
 }
 
-export type StartedTask = Pick<RuntimeTaskState, 'container' | 'namespacePath'>;
+export type StartedTask = Pick<RuntimeTaskState, 'container' | 'namespacePath' | 'pause'>;
 
 /** Creates task networks on this node. Implemented in src/network. */
 export interface TaskNetworkProvider {

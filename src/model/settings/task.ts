@@ -5,7 +5,7 @@ import {
   SHARING_LEVEL,
   WORKLOADS_LEVEL,
 } from '../../base/feature-level.ts';
-import type { RestartPolicy, TaskSpec } from '../spec.ts';
+import type { PodOptions, RestartPolicy, TaskSpec } from '../spec.ts';
 import { defaultRestartBackoff, type RestartBackoff } from '../workload/rollout.ts';
 import { containerSettings } from './container.ts';
 import { placementSettings, resourceSettings } from './placement.ts';
@@ -157,6 +157,25 @@ export const taskSettings = {
     key: 'x-waits-for',
     line: { label: 'Held', group: 'Dependencies' },
     since: { level: LEVEL_0_3, name: 'a task that waits for an object' },
+    access: 'safe',
+  },
+  pod: {
+    value: options<PodOptions>({
+      members: {
+        restart: {
+          key: 'restart',
+          value: choice('always', 'on-failure', 'never', 'whole-task'),
+          needed: 'a restart policy',
+        },
+        sharesProcesses: { key: 'share_processes', value: boolean },
+      },
+      defaults: {},
+      short: 'restart',
+    }),
+    key: 'x-pod',
+    line: { label: 'Pod', group: 'Updates and restarts' },
+    // An older worker ignores it, and replaces the whole task when a container exits.
+    since: { level: LEVEL_0_3, name: 'a pod whose containers restart in place' },
     access: 'safe',
   },
 } satisfies Settings<TaskSpec>;

@@ -18,6 +18,7 @@ import {
   progressIn,
   warningsOf,
 } from './texts.ts';
+import { crashingMember, isBackingOff } from './restarts.ts';
 import { isHeldBack, isTerminalState } from '../task-state.ts';
 import { formatDuration } from '../quantities.ts';
 import { restartDelayMs } from '../workload/rollout-limits.ts';
@@ -52,7 +53,7 @@ export type TaskCondition =
       'AllocationFailed' | 'Retrying' | 'Claimed' | 'NotReady' | 'DependencyFailing' | 'DependencyFailed'
     >
   | (Condition<'Blocked', 'Unschedulable'> & { readonly filters: readonly FilterReason[] })
-  | Condition<'Unhealthy', 'HealthCheckNotPassing'>
+  | Condition<'Unhealthy', 'HealthCheckNotPassing' | 'ContainerRestarting'>
   | Condition<'Failed', 'NonZeroExit' | 'Error' | 'Rejected'>
   /** The task was ended through no fault of its own. */
   | Condition<'Evicted', 'NodeChanged' | 'NodeLost' | 'Preempted'>
@@ -172,7 +173,8 @@ export function taskConditions(task: Task): readonly TaskCondition[] {
   const { status } = task;
   const main = displacementCondition(task) ?? stateCondition(status) ?? delayCondition(task);
   const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;
-  const isUnhealthy = status.healthy === false && !isTerminalState(status.state);
+  const isRestarting = crashingMember(status) !== undefined || status.members?.some(isBackingOff) === true;
+  const isUnhealthy = (status.healthy === false || isRestarting) && !isTerminalState(status.state);
   const warnings = warningsOf(status);
   if (main === null && progress === null && !isUnhealthy && warnings.length === 0) return NONE;
   const conditions = main === null ? [] : [main];
@@ -180,7 +182,7 @@ export function taskConditions(task: Task): readonly TaskCondition[] {
   if (isUnhealthy)
     conditions.push({
       type: 'Unhealthy',
-      reason: 'HealthCheckNotPassing',
+      reason: isRestarting ? 'ContainerRestarting' : 'HealthCheckNotPassing',
       message: status.error || status.message,
     });
   for (const message of warnings) conditions.push({ type: 'Warning', reason: 'TaskWarning', message });

@@ -20,6 +20,7 @@ import {
   READ_OUTPUT_HINT,
   withRollbackWarnings,
 } from './texts.ts';
+import { crashingMember } from './restarts.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { foundNoNode, isDesired, isTerminalState, isUp, keepsRunning, isLive } from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
@@ -58,6 +59,8 @@ interface Evidence {
   /** Tasks that have been starting for longer than the grace period. */
   readonly slow: Task[];
   readonly unhealthy: Task[];
+  /** Tasks with a container that keeps restarting in place. */
+  readonly crashing: Task[];
 }
 
 /**
@@ -134,6 +137,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     unschedulable: [],
     slow: [],
     unhealthy: [],
+    crashing: [],
   };
   const keepsSlot = slotKeeperCheck(service, tasks);
   const versions = [service.specVersion, stableService(service).specVersion];
@@ -161,7 +165,8 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
       (origin.failures?.count ?? 0) >= REPEATED_FAILURES
     )
       evidence.repeatedErrors.push(origin.error);
-    if (nowMs - at <= GRACE_PERIOD_MS) continue;
+    if (crashingMember(task.status) !== undefined) evidence.crashing.push(task);
+    if (nowMs - at <= GRACE_PERIOD_MS || evidence.crashing.at(-1) === task) continue;
     if (state !== 'running' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
       evidence.slow.push(task);
     if (healthy === false) evidence.unhealthy.push(task);
@@ -224,16 +229,18 @@ function blockedFirst(evidence: Evidence): Evidence {
 function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCondition | null {
   const pause = state === 'paused' || state === 'rollback-paused' ? PAUSES[state] : null;
   const evidence = pause === null ? blockedFirst(all) : all;
-  const { service, recentFailures, unschedulable, abandoned, done, slow, unhealthy, nowMs } = evidence;
+  const { service, recentFailures, unschedulable, abandoned, done, slow, unhealthy, crashing, nowMs } =
+    evidence;
   const { running, desired } = service.taskCounts;
   const isShort = !isFilled;
-  const hasCause = [recentFailures, unschedulable, abandoned, slow, evidence.repeatedErrors].some(
+  const hasCause = [recentFailures, unschedulable, abandoned, slow, evidence.repeatedErrors, crashing].some(
     (tasks) => tasks.length > 0,
   );
   const sinceFailureMs = nowMs - (recentFailures[0]?.status.at ?? 0);
   // A paused update restarts nothing, so missing tasks are then no sign of a crash loop.
   const isCrashLoop =
-    failsRepeatedly(evidence) && ((isShort && pause === null) || sinceFailureMs < GRACE_PERIOD_MS);
+    crashing.length > 0 ||
+    (failsRepeatedly(evidence) && ((isShort && pause === null) || sinceFailureMs < GRACE_PERIOD_MS));
   const up = isCrashLoop ? stableTasks(evidence) : running;
   const isDown = up === 0 && (isCrashLoop || (isShort && hasCause));
   const parts: string[] = [];
@@ -255,15 +262,18 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
   };
 }
 
-function failsRepeatedly({ recentFailures, repeatedErrors }: Evidence): boolean {
-  return recentFailures.length >= REPEATED_FAILURES || repeatedErrors.length > 0;
+function failsRepeatedly({ recentFailures, repeatedErrors, crashing }: Evidence): boolean {
+  return recentFailures.length >= REPEATED_FAILURES || repeatedErrors.length + crashing.length > 0;
 }
 
 /** Counts running tasks, except those that just started in a slot that keeps failing. */
 function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
   const failing = new Set(recentFailures.map(slotOf));
   return tasks.filter(
-    (task) => keepsRunning(task) && (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(slotOf(task))),
+    (task) =>
+      keepsRunning(task) &&
+      crashingMember(task.status) === undefined &&
+      (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(slotOf(task))),
   ).length;
 }
 
@@ -274,10 +284,10 @@ function problemReason({ unschedulable, abandoned, slow, service }: Evidence): P
   return slow.length > 0 ? 'SlowStart' : 'Restarting';
 }
 
-function hintOf({ abandoned, recentFailures }: Evidence): Pick<HealthCondition, 'hint'> {
+function hintOf({ abandoned, recentFailures, crashing }: Evidence): Pick<HealthCondition, 'hint'> {
   if (abandoned.length > 0)
     return { hint: 'its restart policy does not start it again; an update or a restart does' };
-  return recentFailures.length > 0 ? { hint: READ_OUTPUT_HINT } : {};
+  return recentFailures.length + crashing.length > 0 ? { hint: READ_OUTPUT_HINT } : {};
 }
 
 function healthWithoutProblem(evidence: Evidence, { state, isFilled }: RolloutVerdict): HealthCondition {
@@ -381,6 +391,7 @@ function causeOf(evidence: Evidence): Cause {
   const [waiting] = slow;
   const causes: Cause[] = [
     { cause: unschedulable[0] === undefined ? '' : pendingCause(unschedulable[0]) },
+    ...evidence.crashing.slice(0, 1).map(({ id, status }) => ({ cause: status.error, taskId: id })),
     failureOf(recentFailures[0]),
     failureOf(abandoned[0]),
     { cause: repeatedErrors[0] ?? '' },

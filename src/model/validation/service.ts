@@ -68,6 +68,8 @@ function checkAutoUpdate({ autoUpdate, task }: ServiceSpec, problems: Problems):
 function checkMode(spec: ServiceSpec, problems: Problems): void {
   const { kind } = spec.mode;
   const isJob = kind === 'replicated-job' || kind === 'global-job';
+  if (isJob && spec.task.pod?.restart === 'always')
+    problems.push('task.pod.restart: a job would never complete; use on-failure or never');
   for (const name of ['update', 'rollback'] as const) {
     if (isJob && !isDefaultConfig(spec[name])) {
       problems.push(`${name}: jobs have no rolling updates; omit it`);

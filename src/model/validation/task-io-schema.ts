@@ -34,6 +34,7 @@ const selection = {
   sinceMs: number(0).nullable().default(null),
   streams: list(z.enum(['stdout', 'stderr'])).optional(),
   container: nonEmptyText.optional(),
+  previous: z.boolean().optional(),
 };
 
 const logSelection = object<LogSelection>(selection);

@@ -24,6 +24,7 @@ import type {
 } from '../spec.ts';
 import type { ConfigId, SecretId } from '../ids.ts';
 import { checkHooks, checkProbes } from './probes.ts';
+import { checkPodOptions } from './workload/pod.ts';
 import { checkProcessSpec } from './process.ts';
 import { checkStorage, isPathBelow } from './workload/volumes.ts';
 import { checkVariables } from './workload/variables.ts';
@@ -68,6 +69,7 @@ const MAIN_CONTAINER_ONLY = ['hostname', 'domainname', 'hosts', 'dns'] as const;
 
 function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
   const names = new Set<string>();
+  checkPodOptions(spec, `${path}.pod`, problems);
   for (const list of podLists) {
     for (const [index, { name, container, limits = {}, sidecar = false, mayExit }] of (
       spec[list] ?? []

@@ -9,6 +9,7 @@
 import type { ErrorCode } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { ContainerStatus, PortMapping, Task, TaskStatus } from '../../model/objects.ts';
+import type { MemberStatus } from '../../model/pod.ts';
 import type { PortFault } from '../../model/routes/port-faults.ts';
 import type { Mount, RuntimeKind } from '../../model/spec.ts';
 
@@ -32,6 +33,14 @@ export interface Observation {
   readonly main?: 'created' | 'missing';
   /** Pods only: the names of the containers that run. The main one's is ''. */
   readonly running?: readonly string[];
+  /** This and the next three only for pods whose containers end one by one (pod-restarts.ts). */
+  readonly members?: readonly MemberStatus[];
+  /** The containers whose health check fails. */
+  readonly unhealthy?: readonly { readonly name: string; readonly checkOutput?: string }[];
+  /** The start that it needs is that of a container that has run before. */
+  readonly isRestartDue?: true;
+  /** The container that holds its namespaces. */
+  readonly pause?: ContainerStatus;
   readonly error: string;
   readonly note?: string;
   /** From `listen` only: the routed ports on which nothing listens. */

@@ -3,9 +3,9 @@
  *
  * Invariants:
  * - No container starts after an early sidecar whose start hook or startup probe has not passed.
- * - The task is ready only while all its containers are, and a failure of any of them fails it.
+ * - The task is ready only while all its containers are. A failure of any of them fails it, unless they end one by one.
  */
-import { podContainers } from '../../model/pod.ts';
+import { type MemberStatus, podContainers } from '../../model/pod.ts';
 import type { ContainerSpec, TaskSpec } from '../../model/spec.ts';
 import type { Observation } from './local-task.ts';
 import type { ProbeHealth } from './probes.ts';
@@ -53,4 +53,43 @@ export function withHealth(seen: Observation, containers: readonly ContainerHeal
   return containers.some(({ name, hasProbes }) => name === '' && hasProbes)
     ? { ...seen, health: 'healthy' }
     : seen;
+}
+
+/**
+ * Like {@link withHealth}, for a pod whose containers end one by one. One that fails a check only makes the pod unready,
+ * until it has been stopped. `reported` keeps a run ready while its checks start over after a restart of the worker.
+ */
+export function withMemberHealth(
+  seen: Observation,
+  containers: readonly ContainerHealth[],
+  reported: readonly MemberStatus[] = [],
+): Observation {
+  const { needs, members = [], ...rest } = seen;
+  const unready = containers.filter(
+    ({ name, health }) =>
+      health !== 'healthy' &&
+      !(health === 'starting' && members.some((one) => one.name === name && wasReady(one, reported))),
+  );
+  const starting =
+    seen.main === 'created' && needs === 'start' && !seen.isRestartDue
+      ? containers.find(({ isStarted }) => !isStarted)
+      : undefined;
+  const worst = unready.find(({ reason }) => reason !== '');
+  const isProbed = containers.some(({ name, hasProbes }) => name === '' && hasProbes);
+  const health = unready.length > 0 ? 'unready' : (seen.health ?? (isProbed ? 'healthy' : undefined));
+  const reason = worst && (worst.name === '' ? worst.reason : `sidecar ${worst.name}: ${worst.reason}`);
+  return {
+    ...rest,
+    members: members.map((one) =>
+      unready.some(({ name }) => name === one.name) ? { ...one, isReady: false } : one,
+    ),
+    ...(starting === undefined ? needs && { needs } : { waitsFor: `sidecar ${starting.name}` }),
+    ...(health && { health }),
+    ...(reason && !members.some(({ state }) => state === 'backoff') && { reason }),
+  };
+}
+
+/** Whether this very run of a container has been reported as ready. */
+export function wasReady({ name, restarts }: MemberStatus, reported: readonly MemberStatus[] = []): boolean {
+  return reported.some((one) => one.name === name && one.restarts === restarts && one.isReady);
 }

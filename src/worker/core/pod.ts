@@ -1,5 +1,6 @@
 /**
- * Splits a pod into single-container tasks, and derives the pod's state from theirs (ADR 22).
+ * Splits a pod into single-container tasks, and derives the pod's state from theirs (ADR 22). The state of a
+ * pod whose containers end one by one is derived in pod-restarts.ts.
  *
  * Invariants:
  * - All state derives from the containers, so a restarted worker resumes where it left off.
@@ -7,13 +8,21 @@
  * - A pod has not exited while any of its containers runs.
  */
 import { hash } from 'node:crypto';
+import { compact } from '../../base/compact.ts';
+import { defaultContainerSpec } from '../../model/defaults.ts';
 import { ID_LENGTH, type TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { barePath, earlySidecars, isPod, sharedMount } from '../../model/pod.ts';
-import type { ContainerSpec, PodContainer, TaskSpec } from '../../model/spec.ts';
+import type { ContainerSpec, Mount, PodContainer, TaskSpec } from '../../model/spec.ts';
+import { isOneOff } from '../../model/stack/one-off.ts';
 import { withVolumeSettings } from '../../model/workload/volumes.ts';
 import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
+
+/** The name of the container that only holds a pod's namespaces. No container of a spec can have it. */
+export const PAUSE = '_pause';
+/** No registry has this name; the runtime makes the image. */
+export const PAUSE_IMAGE = 'swarmd.invalid/pause:1';
 
 /** The runtime's id for a container of a pod. The main container, named '', has the task's id. */
 export function memberId({ taskId }: PodShape, name: string): TaskId {
@@ -21,18 +30,18 @@ export function memberId({ taskId }: PodShape, name: string): TaskId {
 }
 
 /** Names of all containers, the main one last. */
-export function memberNames({ init, sidecars }: PodShape): string[] {
-  return [...init, ...sidecars, ''];
+export function memberNames({ init, sidecars, hasPause }: PodShape): string[] {
+  return [...(hasPause ? [PAUSE] : []), ...init, ...sidecars, ''];
 }
 
-/** The container that is created first and owns the network namespace: the first early sidecar, else the main one. */
-export function holderOf({ early = [] }: PodShape): string {
-  return early[0] ?? '';
+/** The container that is created first and owns the network namespace. */
+export function holderOf({ early = [], hasPause }: PodShape): string {
+  return hasPause ? PAUSE : (early[0] ?? '');
 }
 
 /** Whether the container gets the task's address itself. Init containers before the holder use it one after another. */
 export function hasOwnNetwork(shape: PodShape, name: string): boolean {
-  const order = [...shape.init, '', ...shape.sidecars];
+  const order = [PAUSE, ...shape.init, '', ...shape.sidecars];
   return order.indexOf(name) <= order.indexOf(holderOf(shape));
 }
 
@@ -43,6 +52,7 @@ export function sidecarsOf({ early = [], sidecars }: PodShape): string[] {
 
 /** A container's name for messages: `sidecar proxy`, `init container migrate`. */
 export function memberTitle(shape: PodShape, name: string): string {
+  if (name === PAUSE) return 'pause container';
   return `${sidecarsOf(shape).includes(name) ? 'sidecar' : 'init container'} ${name}`;
 }
 
@@ -85,6 +95,7 @@ export function splitPod(task: Task): readonly PodMember[] {
     ...(early.length === 0 ? {} : { early: namesOf(early) }),
     ...(mayExit.length === 0 ? {} : { mayExit }),
     ...(mayExit.length === 0 || !runsToEnd(task) ? {} : { awaitsSidecars: true }),
+    ...optionsOf(task),
   };
   const { hostname, domainname, hosts, dns, ...main } = spec.container;
   // Containers that join the holder's network namespace inherit these; processes do not.
@@ -112,11 +123,64 @@ export function splitPod(task: Task): readonly PodMember[] {
   });
   const other = ({ name, container, limits = {} }: PodContainer): PodMember =>
     member({ shape, name }, withSharedMounts(container, main, name === holderOf(shape)), { limits });
+  if (shape.hasPause) {
+    const { sysctls: _sysctls, shmSizeBytes: _shm, ...own } = main;
+    const joined = [...initContainers, ...sidecars].map(other);
+    const pause = pauseContainer(
+      shape,
+      main,
+      joined.map((one) => one.task.spec.container),
+    );
+    return [
+      member({ shape, name: PAUSE }, pause, {}),
+      member({ shape, name: '' }, own, spec.resources),
+      ...joined,
+    ];
+  }
   const [holder] = early;
   const others = [...initContainers, ...sidecars].filter((one) => one !== holder).map(other);
   if (holder === undefined) return [member({ shape, name: '' }, main, spec.resources), ...others];
   const sharedPaths = holder.container.mounts.flatMap((mount) => barePath(mount) ?? []);
   return [other(holder), member({ shape, name: '', sharedPaths }, main, spec.resources), ...others];
+}
+
+function optionsOf({ spec: { pod, runtime }, serviceAnnotations }: Task): Partial<PodShape> {
+  if (pod === undefined) return {};
+  return {
+    // A one-off's client waits for its one exit.
+    restart: isOneOff(serviceAnnotations) ? 'never' : pod.restart,
+    // The namespace of processes has a name, so it needs none.
+    ...(runtime === 'docker' && { hasPause: true }),
+    ...(pod.sharesProcesses === true && { sharesProcesses: true }),
+  };
+}
+
+/** It has the settings of the namespaces, and the volumes that would otherwise go with a container. */
+function pauseContainer(
+  shape: PodShape,
+  main: ContainerSpec,
+  others: readonly ContainerSpec[],
+): ContainerSpec {
+  const mounts = new Map<string, Mount>();
+  for (const mount of [main, ...others].flatMap((one) => one.mounts)) {
+    const { subpath: _, ...volume } = mount.volume ?? {};
+    const target = barePath(mount) ?? (volume.memory && `/volumes/${mount.source}`);
+    if (target !== undefined) mounts.getOrInsert(target, { ...mount, target, readOnly: false, volume });
+  }
+  return {
+    ...defaultContainerSpec,
+    ...compact({ sysctls: main.sysctls, shmSizeBytes: main.shmSizeBytes }),
+    image: PAUSE_IMAGE,
+    mounts: [...mounts.values()],
+    ipc: main.ipc === 'host' ? 'host' : 'shareable',
+    user: '65535:65535',
+    readOnly: true,
+    init: false,
+    capabilityDrop: ['ALL'],
+    // For an engine that shuts down. The end of a PID namespace kills all in it, so then it ignores the signal.
+    stopSignal: shape.sharesProcesses ? 'SIGTERM' : 'SIGKILL',
+    stopGraceMs: main.stopGraceMs,
+  };
 }
 
 /**
@@ -140,7 +204,7 @@ export function isSettled({ needs, waitsFor }: Observation): boolean {
   return needs === undefined && waitsFor === undefined;
 }
 
-function hasSucceeded(state: RuntimeTaskState | undefined): boolean {
+export function hasSucceeded(state: RuntimeTaskState | undefined): boolean {
   return state?.phase === 'exited' && state.container.exitCode === 0 && state.error === '';
 }
 

@@ -52,7 +52,8 @@ export function waitingForOthers(before: LocalTasks, after: LocalTasks): TaskId[
 }
 
 /** The networking of a container that joins the network namespace of another. */
-export function namespaceOf({ container }: Pick<RuntimeTaskState, 'container'>): TaskNetworking {
+export function namespaceOf(state: Pick<RuntimeTaskState, 'container' | 'pause'>): TaskNetworking {
+  const container = state.pause ?? state.container;
   const attachment = { engineNetwork: `container:${container.containerId}`, address: '', aliases: [] };
   return { attachments: [attachment], dnsServers: [], publishOnNode: false };
 }
@@ -79,7 +80,11 @@ export function borrowed({ spec }: Task, states: ReadonlyMap<string, RuntimeTask
     else if (kind === 'volumes') {
       for (const mount of state.mounts ?? [])
         mounts.set(mount.target, { ...mount, readOnly: readOnly || mount.readOnly });
-    } else result = { ...result, namespaces: { ...result.namespaces, [kind]: state.container.containerId } };
+    } else {
+      const isHeld = kind === 'ipc' || state.pod?.shape.sharesProcesses === true;
+      const { containerId } = (isHeld ? state.pause : undefined) ?? state.container;
+      result = { ...result, namespaces: { ...result.namespaces, [kind]: containerId } };
+    }
   }
   return { ...result, mounts: [...mounts.values()] };
 }

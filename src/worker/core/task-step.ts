@@ -218,12 +218,18 @@ function startWhenKnown(local: LocalTask, { container }: Observation, context: S
 }
 
 /** Handles a pod that is still starting, or whose main container has exited before the others. */
-function unsettled(local: LocalTask, { needs, waitsFor }: Observation, context: StepContext): Advance | null {
+function unsettled(local: LocalTask, observed: Observation, context: StepContext): Advance | null {
   const { status } = local;
+  const { needs, waitsFor, members, reason: error = '' } = observed;
   const update = (change: Partial<TaskStatus>): Advance => ({
     kind: 'status',
     local: { ...local, status: { ...status, ...change, at: context.nowMs } },
   });
+  // A restart takes the task out of routing first. The steps of a start are not worth a report each.
+  if (members !== undefined && (needs === undefined || observed.isRestartDue)) {
+    const facts = { ...withFacts(observed, status.state), error };
+    if (!sameStatus({ ...status, ...facts }, status)) return update(facts);
+  }
   // Take it out of routing while its sidecars stop.
   if (needs === 'stop' && status.state === 'running' && status.healthy !== false)
     return update({ healthy: false });
@@ -311,11 +317,12 @@ function fail(local: LocalTask, context: StepContext, error: string): Change {
 }
 
 function withFacts(observed: Observation, state: TaskState): Partial<TaskStatus> {
-  const { container, ports, health } = observed;
+  const { container, ports, health, members } = observed;
   // A running task stays healthy while its checks start over after a worker restart.
   const healthy = health === 'healthy' || (health === 'starting' && state === 'running');
   return {
     container,
+    ...(members && { members }),
     ...(ports.length > 0 ? { ports } : {}),
     ...(health === undefined ? {} : { healthy }),
   };
@@ -351,8 +358,8 @@ function withStatus(
 
 function sameStatus(a: TaskStatus, b: TaskStatus): boolean {
   return (
-    JSON.stringify([a.container, a.ports, a.healthy, a.error]) ===
-    JSON.stringify([b.container, b.ports, b.healthy, b.error])
+    JSON.stringify([a.container, a.ports, a.healthy, a.error, a.members]) ===
+    JSON.stringify([b.container, b.ports, b.healthy, b.error, b.members])
   );
 }
 

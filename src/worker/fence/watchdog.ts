@@ -153,9 +153,19 @@ export class ShellWatchdog implements Watchdog, WatchdogTargets {
     const name = target.kind === 'cgroup' ? target.containerId : `${target.pid} ${target.startTicks}`;
     const line = `${target.kind} ${signal} ${name}`;
     if (guarded.targets.has(line)) return;
-    appendFileSync(this.#path(guarded.task.id, 'targets'), `${line}\n`);
+    const former = target.kind === 'cgroup' ? `cgroup ${signal} ${target.replaces}` : '';
+    if (former.length === line.length && guarded.targets.has(former)) this.#replace(guarded, former, line);
+    else appendFileSync(this.#path(guarded.task.id, 'targets'), `${line}\n`);
     guarded.targets.add(line);
     guarded.isExposed = false;
+  }
+
+  /** Each line delays the watchdog, so restarts must not add any. In place, because an empty file would release it. */
+  #replace({ task, targets }: Guarded, former: string, line: string): void {
+    const text = this.#read(task.id, 'targets');
+    const next = text.includes(former) ? text.replace(former, line) : `${text}${line}\n`;
+    writeFileSync(this.#path(task.id, 'targets'), next, { flag: 'r+' });
+    targets.delete(former);
   }
 
   #requirePermit(id: TaskId): void {

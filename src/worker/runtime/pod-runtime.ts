@@ -18,12 +18,14 @@ import {
   memberId,
   memberNames,
   type MemberStates,
-  memberTitle,
+  PAUSE,
+  PAUSE_IMAGE,
   podState,
   sidecarsOf,
 } from '../core/pod.ts';
 import type {
   GraceOf,
+  Interruption,
   Needs,
   PodShape,
   Runtime,
@@ -32,13 +34,8 @@ import type {
   TaskSetup,
 } from '../types.ts';
 import { namespaceOf } from '../core/sharing.ts';
-
-type Containers = Runtime & {
-  /** Lets a container start after the holder has exited and taken the network with it. */
-  leaveNetwork?(taskId: TaskId, signal: AbortSignal): Promise<void>;
-  /** Frees what the containers of a pod that has ended hold. */
-  release?(holder: TaskId, members: readonly TaskId[]): Promise<void>;
-};
+import { type Containers, onMember } from './pod-members.ts';
+import { noPreviousRun, RestartingPods } from './restarting-pods.ts';
 
 /** Time for an engine to notice that a container has exited. */
 const EXIT_NOTICE_MS = 1_000;
@@ -47,6 +44,7 @@ export class PodRuntime implements Runtime {
   readonly kind: RuntimeKind;
   readonly #containers: Containers;
   readonly #clock: Clock;
+  readonly #restarting: RestartingPods;
   /** The pod of each container id. */
   readonly #shapes = new Map<TaskId, PodShape>();
 
@@ -54,9 +52,11 @@ export class PodRuntime implements Runtime {
     this.kind = containers.kind;
     this.#clock = clock;
     this.#containers = containers;
+    this.#restarting = new RestartingPods(containers, clock);
   }
 
-  readonly prepare: Containers['prepare'] = (...args) => this.#containers.prepare(...args);
+  readonly prepare: Containers['prepare'] = (task, ...rest) =>
+    task.spec.container.image === PAUSE_IMAGE ? Promise.resolve() : this.#containers.prepare(task, ...rest);
   readonly join: NonNullable<Containers['join']> = async (taskId, ...rest) =>
     await this.#containers.join?.(this.#holder(taskId), ...rest);
   readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>
@@ -66,24 +66,35 @@ export class PodRuntime implements Runtime {
   readonly directories = (): readonly string[] => this.#containers.directories?.() ?? [];
   readonly wasPaused = (taskId: TaskId, sinceMs?: number): boolean =>
     [taskId, ...this.#others(taskId)].some((id) => this.#containers.wasPaused?.(id, sinceMs));
-  readonly close: Containers['close'] = () => this.#containers.close();
+
+  close(): Promise<void> {
+    this.#restarting.close();
+    return this.#containers.close();
+  }
 
   /** Creates one container. Those of a pod must come in the order of `splitPod`. */
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     if (setup.pod === undefined) return await this.#containers.create(task, setup, signal);
     const { shape, name, sharedPaths = [] } = setup.pod;
     this.#register(shape);
+    using _image = name === PAUSE ? await this.#containers.pauseImage?.use(signal) : undefined;
     // The processes of a pod share its namespace by name, and have no anonymous volumes.
     if (name === holderOf(shape) || this.kind === 'process')
       return await onMember(shape, name, () => this.#containers.create(task, setup, signal));
     const holder = await this.#requireCreated(shape, holderOf(shape), signal);
     const networking = hasOwnNetwork(shape, name) ? setup.networking : namespaceOf(holder);
     const sharedVolumes =
-      name === ''
-        ? new Map([...holder.pod.volumes].filter(([path]) => sharedPaths.includes(path)))
+      name === '' || shape.hasPause
+        ? new Map([...holder.pod.volumes].filter(([path]) => shape.hasPause ?? sharedPaths.includes(path)))
         : (await this.#requireCreated(shape, '', signal)).pod.volumes;
+    const { containerId } = holder.container;
+    const namespaces = {
+      ...(shape.hasPause && task.spec.container.ipc !== 'host' && { ipc: containerId }),
+      ...(shape.sharesProcesses && { pid: containerId }),
+      ...setup.namespaces,
+    };
     await onMember(shape, name, () =>
-      this.#containers.create(task, { ...setup, networking, sharedVolumes }, signal),
+      this.#containers.create(task, { ...setup, networking, sharedVolumes, namespaces }, signal),
     );
   }
 
@@ -92,6 +103,7 @@ export class PodRuntime implements Runtime {
     const shape = this.#shapes.get(taskId);
     if (shape === undefined) return await this.#containers.start(taskId, signal);
     const states = await this.#states(shape, signal);
+    if (shape.restart !== undefined) return await this.#restarting.start(shape, states, signal);
     const isAlone = states.get('')?.phase === 'exited' && states.get(holderOf(shape))?.phase === 'exited';
     for (const name of dueToStart(shape, states)) {
       try {
@@ -107,9 +119,10 @@ export class PodRuntime implements Runtime {
   }
 
   async stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf): Promise<void> {
+    const shape = this.#shapes.get(taskId);
+    if (shape?.restart !== undefined) return await this.#restarting.stop(shape, signal, graceOf);
     // Stop the main container first: it may need its sidecars until it exits.
     await this.#containers.stop(taskId, signal, graceOf);
-    const shape = this.#shapes.get(taskId);
     if (shape === undefined) return;
     const { early = [] } = shape;
     const stop = (name: string): Promise<void> =>
@@ -118,10 +131,17 @@ export class PodRuntime implements Runtime {
     for (const name of early.toReversed()) await stop(name);
   }
 
+  async interrupt(taskId: TaskId, run: Interruption, signal: AbortSignal, graceOf: GraceOf): Promise<void> {
+    const shape = this.#shapes.get(taskId);
+    if (shape !== undefined) await this.#restarting.interrupt(shape, run, signal, graceOf);
+  }
+
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const holder = this.#holder(taskId);
     const ids = [...[...this.#others(taskId), taskId].filter((id) => id !== holder), holder];
     for (const id of ids) await this.#containers.remove(id, signal);
+    if (this.#shapes.get(taskId)?.hasPause) await this.#containers.pauseImage?.release(signal);
+    this.#restarting.forget(taskId);
     for (const id of ids) this.#shapes.delete(id);
   }
 
@@ -133,9 +153,10 @@ export class PodRuntime implements Runtime {
       shape = this.#register(state.pod.shape);
     }
     const states = await this.#states(shape, signal);
-    const whole = podState(shape, states);
+    const whole =
+      shape.restart === undefined ? podState(shape, states) : this.#restarting.state(shape, states);
     const running = [...states].flatMap(([name, { phase }]) => (phase === 'running' ? [name] : []));
-    const state = whole?.phase === 'running' ? { ...whole, running } : whole;
+    const state = whole?.phase === 'running' ? { running, ...whole } : whole;
     if (state?.phase === 'exited')
       await this.#containers.release?.(this.#holder(taskId), [taskId, ...this.#others(taskId)]);
     const notes = new Set([...states.values()].flatMap(({ note }) => note ?? []));
@@ -156,6 +177,7 @@ export class PodRuntime implements Runtime {
   }
 
   onEvent(listener: (taskId: TaskId) => void): void {
+    this.#restarting.onDue(listener);
     this.#containers.onEvent((id) => listener(this.#shapes.get(id)?.taskId ?? id));
   }
 
@@ -174,10 +196,11 @@ export class PodRuntime implements Runtime {
   }
 
   async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
-    yield* this.#containers.logs(
-      { ...request, taskId: this.#named(request.taskId, request.container) },
-      signal,
-    );
+    const shape = this.#shapes.get(request.taskId);
+    const taskId = this.#named(request.taskId, request.container);
+    if (shape?.hasPause) return yield* this.#restarting.logs(shape, request, signal);
+    if (request.previous === true) throw noPreviousRun(request);
+    yield* this.#containers.logs({ ...request, taskId }, signal);
   }
 
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
@@ -192,8 +215,10 @@ export class PodRuntime implements Runtime {
       taskId,
       ...(shape === undefined ? [] : sidecarsOf(shape).map((name) => memberId(shape, name))),
     ];
-    const [main = null, ...others] = await Promise.all(ids.map((id) => this.#containers.stats(id, signal)));
-    return main && others.filter((stats) => stats !== null).reduce(addStats, main);
+    const all = await Promise.all(ids.map((id) => this.#containers.stats(id, signal)));
+    const [first, ...others] = all.filter((stats) => stats !== null);
+    if (first === undefined || (all[0] === null && shape?.restart === undefined)) return null;
+    return others.reduce(addStats, { ...first, taskId });
   }
 
   async freeSpace(needs: Needs, isLow: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
@@ -213,10 +238,12 @@ export class PodRuntime implements Runtime {
     return shape;
   }
 
-  /** Ids of the init containers and sidecars. */
+  /** Ids of all containers but the main one. */
   #others(taskId: TaskId): TaskId[] {
     const shape = this.#shapes.get(taskId);
-    return shape === undefined ? [] : [...shape.init, ...shape.sidecars].map((name) => memberId(shape, name));
+    return shape === undefined
+      ? []
+      : memberNames(shape).flatMap((name) => (name === '' ? [] : memberId(shape, name)));
   }
 
   #holder(taskId: TaskId): TaskId {
@@ -241,7 +268,8 @@ export class PodRuntime implements Runtime {
   #named(taskId: TaskId, name: string | undefined): TaskId {
     if (name === undefined) return taskId;
     const shape = this.#shapes.get(taskId);
-    if (shape !== undefined && memberNames(shape).includes(name)) return memberId(shape, name);
+    if (shape !== undefined && name !== PAUSE && memberNames(shape).includes(name))
+      return memberId(shape, name);
     throw new SwarmdError('NOT_FOUND', `task ${taskId} has no container ${name} on this node`);
   }
 
@@ -259,18 +287,6 @@ export class PodRuntime implements Runtime {
       if (state !== null) states.set(name, state);
     }
     return states;
-  }
-}
-
-/** Runs `work` on one container of a pod, and adds the container's name to any error. */
-async function onMember(shape: PodShape, name: string, work: (id: TaskId) => Promise<void>): Promise<void> {
-  const id = memberId(shape, name);
-  try {
-    await work(id);
-  } catch (cause) {
-    if (name === '' || !(cause instanceof SwarmdError)) throw cause;
-    const message = `${memberTitle(shape, name)}: ${cause.message.replaceAll(id, shape.taskId)}`;
-    throw new SwarmdError(cause.code, message, { cause, details: cause.details });
   }
 }
 

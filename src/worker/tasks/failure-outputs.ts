@@ -1,5 +1,5 @@
 /**
- * Reads the end of a failed task's output, and adds it to the report of the failure.
+ * Reads the end of the output of a failed task, or of a container that restarts, and adds it to the report of the failure.
  * Invariant: a read never fails a report, and delays only that of its own task, by at most {@link OUTPUT_READ_MS}.
  */
 import { stripVTControlCharacters } from 'node:util';
@@ -9,9 +9,11 @@ import { LogMasker } from '../../model/access/log-masker.ts';
 import { OUTPUT_LINES_MAX, OUTPUTS_PER_WINDOW, outputTail } from '../../model/history/failure-output.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
+import type { MemberStatus } from '../../model/pod.ts';
+import { newlyExited } from '../../model/status/restarts.ts';
 import { failedMemberIn } from '../../model/status/texts.ts';
 import type { LogRecord } from '../../model/task-io.ts';
-import { hasEnded } from '../../model/task-state.ts';
+import { hasEnded, isTerminalState } from '../../model/task-state.ts';
 import { nextReport, type StatusQueue, type StatusUpdates } from '../core/status-queue.ts';
 import type { Runtime } from '../types.ts';
 
@@ -21,6 +23,8 @@ const WAITING_MAX = 100;
 
 interface Waiting {
   readonly serviceId: string;
+  /** The task has failed, and not just a container that restarts. */
+  readonly isFailed: boolean;
   /** Null while they are read. */
   lines: readonly string[] | null;
 }
@@ -29,6 +33,8 @@ export class FailureOutputs {
   readonly #clock: Clock;
   readonly #runtimes: readonly Pick<Runtime, 'kind' | 'logs'>[];
   readonly #waiting = new Map<TaskId, Waiting>();
+  /** The last status of each task whose containers may restart. */
+  readonly #last = new Map<TaskId, TaskStatus>();
 
   constructor(clock: Clock, runtimes: readonly Pick<Runtime, 'kind' | 'logs'>[]) {
     this.#clock = clock;
@@ -37,16 +43,21 @@ export class FailureOutputs {
 
   /** Call with each queued status. `onRead` is called once a status that was held back may be sent. */
   observe(task: Task, status: TaskStatus, signal: AbortSignal, onRead: () => void): void {
+    const isFailed = status.state === 'failed';
+    const [exited] = newlyExited(this.#last.get(task.id), status);
+    if (status.members === undefined || isTerminalState(status.state)) this.#last.delete(task.id);
+    else this.#last.set(task.id, status);
     // A task that is resumed withdraws its failure.
-    if (status.state !== 'failed') this.#waiting.delete(task.id);
+    if (exited !== undefined || this.#waiting.get(task.id)?.isFailed === !isFailed)
+      this.#waiting.delete(task.id);
     // The managers have the event of a task that has ended for them.
-    if (status.state !== 'failed' || hasEnded(task) || this.#waiting.has(task.id)) return;
+    if ((!isFailed && exited === undefined) || hasEnded(task) || this.#waiting.has(task.id)) return;
     const { serviceId } = task;
     const siblings = [...this.#waiting.values()].filter((one) => one.serviceId === serviceId);
     if (siblings.length >= OUTPUTS_PER_WINDOW || this.#waiting.size >= WAITING_MAX) return;
-    const waiting: Waiting = { serviceId, lines: null };
+    const waiting: Waiting = { serviceId, isFailed, lines: null };
     this.#waiting.set(task.id, waiting);
-    void this.#read(task, status, signal).then((lines) => {
+    void this.#read(task, status, isFailed ? undefined : exited, signal).then((lines) => {
       waiting.lines = lines;
       if (!signal.aborted) onRead();
     });
@@ -63,15 +74,21 @@ export class FailureOutputs {
   }
 
   /** Empty if the task printed nothing, or its log cannot be read. */
-  async #read({ id, spec }: Task, { error }: TaskStatus, signal: AbortSignal): Promise<string[]> {
+  async #read(
+    { id, spec }: Task,
+    { error }: TaskStatus,
+    exited: MemberStatus | undefined,
+    signal: AbortSignal,
+  ): Promise<string[]> {
     const runtime = this.#runtimes.find(({ kind }) => kind === spec.runtime);
-    const container = failedMemberIn(error);
+    const container = exited === undefined ? failedMemberIn(error) : exited.name || null;
     const request = {
       taskId: id,
       follow: false,
       tail: OUTPUT_LINES_MAX,
       sinceMs: null,
       ...(container !== null && { container }),
+      ...(exited !== undefined && { previous: true }),
     };
     // It only joins the pieces of lines here. The leader masks them, since only managers have every secret.
     const joiner = new LogMasker([], stripVTControlCharacters);

@@ -5,7 +5,8 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
-import type { HookAction } from '../../model/spec.ts';
+import { earlySidecars } from '../../model/pod.ts';
+import type { ContainerSpec, HookAction } from '../../model/spec.ts';
 import { namedContainers, runningNames } from '../core/pod-checks.ts';
 import type { ProbeResult } from '../core/probes.ts';
 import type { Runtime } from '../types.ts';
@@ -49,6 +50,14 @@ export async function runStartHook(action: HookAction, run: HookRun): Promise<Pr
     if (signal.aborted || !(isEarly || result.isOutage === true)) return result;
     await sleep(clock, RETRY_MS, signal).catch(() => {});
   }
+}
+
+/** Runs the stop hook of one container, and returns what is left of its grace period. Never rejects. */
+export async function runStopHook({ hooks, stopGraceMs }: ContainerSpec, run: HookRun): Promise<number> {
+  if (hooks?.preStop === undefined || stopGraceMs === 0) return stopGraceMs;
+  const deadlineMs = run.clock.monotonicMs() + stopGraceMs;
+  await runHook(hooks.preStop, stopGraceMs, run);
+  return Math.max(GRACE_AFTER_HOOK_MIN_MS, deadlineMs - run.clock.monotonicMs());
 }
 
 /** The time limits of the hooks around a backup. */
@@ -115,7 +124,17 @@ export class StopHooks {
         ? []
         : [{ name, action: hooks.preStop, stopGraceMs }];
     });
-    if (hooked.length === 0 && timeoutMs === undefined) return await runtime.stop(task.id, signal);
+    const last = task.spec.pod === undefined ? [] : earlySidecars(task.spec);
+    if (hooked.length + last.length === 0 && timeoutMs === undefined)
+      return await runtime.stop(task.id, signal);
+    const startedMs = this.#clock.monotonicMs();
+    // The sidecars that stop last get only what the other containers have left of the grace period.
+    const sharedLeftMs = (name: string): number | undefined => {
+      const graceMs = last.find((one) => one.name === name)?.container.stopGraceMs;
+      if (graceMs === undefined) return undefined;
+      const leftMs = startedMs + graceMs - this.#clock.monotonicMs();
+      return Math.max(Math.min(GRACE_AFTER_HOOK_MIN_MS, graceMs), leftMs);
+    };
     const running = runningNames(await runtime.inspect(task.id, signal));
     const ended = this.#ended.getOrInsert(task.id, new Map());
     const stopped = new AbortController();
@@ -140,7 +159,7 @@ export class StopHooks {
       await runtime.stop(task.id, signal, async (name) => {
         const leftMs = (await graces.get(name)) ?? ended.get(name) ?? timeoutOf(name);
         signal.throwIfAborted();
-        return leftMs;
+        return sharedLeftMs(name) ?? leftMs;
       });
     } finally {
       stopped.abort();

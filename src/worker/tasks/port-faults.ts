@@ -117,11 +117,12 @@ export class PortWatcher {
     const ports = unpublishedPorts(task.endpointSpec)
       .filter(({ protocol }) => protocol === 'tcp')
       .map(({ port }) => [port, listenPortOf(task, seen, port)] as const);
-    if (ports.length === 0 || !(seen.container.pid > 0)) return null;
+    const { pid } = seen.pause ?? seen.container;
+    if (ports.length === 0 || !(pid > 0)) return null;
     const watched: Watched = { abort: new AbortController(), faults: [] };
     this.#watched.set(task.id, watched);
     // It fails only when it is aborted.
-    this.#poll(task.id, watched, new Map(ports), () => read(seen.container.pid)).catch(() => {});
+    this.#poll(task.id, watched, new Map(ports), () => read(pid)).catch(() => {});
     return watched;
   }
 

@@ -6,12 +6,22 @@
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
+import type { MemberStatus } from '../../model/pod.ts';
+import { UNHEALTHY_ERROR } from '../../model/status/texts.ts';
 import type { HookAction, Probes, TaskSpec } from '../../model/spec.ts';
 import type { Observation } from '../core/local-task.ts';
 import { isSettled } from '../core/pod.ts';
-import { type ContainerHealth, namedContainers, runningNames, withHealth } from '../core/pod-checks.ts';
+import {
+  type ContainerHealth,
+  namedContainers,
+  runningNames,
+  wasReady,
+  withHealth,
+  withMemberHealth,
+} from '../core/pod-checks.ts';
 import { initialProbes, probeHealth } from '../core/probes.ts';
 import { runStartHook } from './hooks.ts';
+import { Interruptions } from './interruptions.ts';
 import { inContainer, type Probed, runProbe } from './probe-actions.ts';
 import type { Runtime, TaskAddress } from '../types.ts';
 import { ProbeScheduler } from './probe-scheduler.ts';
@@ -21,6 +31,8 @@ export interface TaskProbesDependencies {
   specOf(taskId: TaskId): TaskSpec | undefined;
   /** Whether the task has reached RUNNING, which shows that its start hooks have passed. */
   hasStarted(taskId: TaskId): boolean;
+  /** The containers in the task's last status. */
+  membersOf?(taskId: TaskId): readonly MemberStatus[] | undefined;
   /** Called when a task's health or its reason changes. */
   changed(taskId: TaskId): void;
 }
@@ -29,6 +41,8 @@ export interface TaskProbesDependencies {
 interface Watched {
   readonly taskId: TaskId;
   readonly name: string;
+  /** Tells the runs of a container apart. */
+  readonly restarts: number;
   readonly runtime: Probed;
   readonly abort: AbortController;
   readonly probes: Probes;
@@ -70,14 +84,18 @@ function healthOf({ name, probes, scheduler, hookFailure }: Watched): ContainerH
 export class TaskProbes {
   readonly #dependencies: TaskProbesDependencies;
   readonly #watched = new Map<TaskId, Map<string, Watched>>();
+  readonly #interruptions: Interruptions;
   #stopped = false;
 
   constructor(dependencies: TaskProbesDependencies) {
     this.#dependencies = dependencies;
+    this.#interruptions = new Interruptions(dependencies);
   }
 
   /** Adds their results to an observation. Also starts and stops them as the task's containers do. */
   apply(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
+    if (seen?.members !== undefined && seen.phase === 'running' && seen.needs !== 'stop')
+      return this.#applyToMembers(runtime, seen, seen.members);
     const names =
       seen === null || seen.needs === 'stop'
         ? []
@@ -90,22 +108,49 @@ export class TaskProbes {
     return seen && withHealth(seen, containers.map(healthOf));
   }
 
+  /** Each run of a container has its own hook and probes, and is stopped if they fail. */
+  #applyToMembers(runtime: Runtime, seen: Observation, members: readonly MemberStatus[]): Observation {
+    const { taskId } = seen;
+    const containers: ContainerHealth[] = [];
+    for (const member of members) {
+      const { name, restarts, state } = member;
+      const known = this.#watched.get(taskId)?.get(name);
+      // A listing may be older than the start of the run that is watched.
+      const lastEnded = state === 'backoff' || state === 'ended' ? restarts : restarts - 1;
+      if (known !== undefined && known.restarts <= lastEnded) this.#end(known);
+      if (state !== 'running') continue;
+      const watched = this.#watched.get(taskId)?.get(name) ?? this.#begin(runtime, taskId, name, member);
+      const health = watched && healthOf(watched);
+      if (health !== null) containers.push(health);
+      const check = seen.unhealthy?.find((one) => one.name === name);
+      const checked = check && [UNHEALTHY_ERROR, check.checkOutput ?? []].flat().join(': ');
+      const reason = health?.health === 'unhealthy' ? health.reason : checked;
+      if (reason !== undefined) this.#interruptions.begin(runtime, taskId, { name, restarts, reason });
+    }
+    return withMemberHealth(seen, containers, this.#dependencies.membersOf?.(taskId));
+  }
+
   /** Aborts all hooks and probes. */
   stop(): void {
     this.#stopped = true;
+    this.#interruptions.stop();
     for (const containers of this.#watched.values())
       for (const watched of containers.values()) this.#end(watched);
   }
 
-  #begin(runtime: Runtime, taskId: TaskId, name: string): Watched | null {
-    const { specOf, hasStarted } = this.#dependencies;
+  #begin(runtime: Runtime, taskId: TaskId, name: string, member?: MemberStatus): Watched | null {
+    const { specOf, hasStarted, membersOf } = this.#dependencies;
+    const { restarts = 0 } = member ?? {};
     const spec = this.#stopped ? undefined : specOf(taskId);
     const { probes = {}, hooks } = (spec && namedContainers(spec).get(name)) ?? {};
-    const hook = hasStarted(taskId) ? undefined : hooks?.postStart;
+    const hasPassed =
+      (restarts === 0 && hasStarted(taskId)) || (member && wasReady(member, membersOf?.(taskId)));
+    const hook = hasPassed ? undefined : hooks?.postStart;
     if (hook === undefined && Object.keys(probes).length === 0) return null;
     const watched: Watched = {
       taskId,
       name,
+      restarts,
       runtime: inContainer(cachingAddresses(runtime), name),
       abort: new AbortController(),
       probes,

@@ -188,7 +188,10 @@ async function readTask(
         position = batch.position;
       }
       // An engine that shuts down cleanly ends its log streams as if they were complete.
-      const isRunning = selection.follow && (await runtime.inspect(taskId, signal))?.phase === 'running';
+      const isRunning =
+        selection.follow &&
+        selection.previous !== true &&
+        (await runtime.inspect(taskId, signal))?.phase === 'running';
       if (!isRunning) return await send({ kind: 'end', taskId, error: '' });
     } catch (error) {
       if (signal.aborted) throw error;

@@ -16,6 +16,7 @@ export interface LogFlags {
   readonly timestamps?: boolean;
   readonly since?: string;
   readonly container?: string;
+  readonly previous?: boolean;
   readonly raw?: boolean;
   readonly details?: boolean;
   readonly trunc?: boolean;
@@ -32,6 +33,7 @@ export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
     .flag('-t, --timestamps', 'with the time of each line')
     .value('--since <time>', 'lines after a time (2026-01-31T12:00:00Z) or duration (10m)')
     .value('-c, --container <name>', 'of this sidecar or init container')
+    .flag('--previous', 'of the last run that ended, where containers restart in place')
     .flag('--raw', 'the lines only')
     .flag('--details', 'with the ids of node, service and task')
     .flag('--no-trunc', 'full ids')
@@ -48,6 +50,7 @@ export function logSelectionOf(cli: CliEnv, command: SwarmdCommand): Omit<Servic
     tail: parseTail(command, flags.tail),
     sinceMs: flags.since === undefined ? null : parseSince(command, flags.since, cli.clock.nowMs()),
     ...(flags.container === undefined ? {} : { container: flags.container }),
+    ...(flags.previous === true && { previous: true }),
   };
 }
 

@@ -9,6 +9,7 @@ import { LogMasker } from '../../../model/access/log-masker.ts';
 import { OUTPUT_WINDOW_MS, OUTPUTS_PER_WINDOW, outputTail } from '../../../model/history/failure-output.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
+import { newlyExited } from '../../../model/status/restarts.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import { specCredentials } from '../../../stacks/plan/spec-credentials.ts';
 import { secretsOf } from '../../access/task-secrets.ts';
@@ -31,7 +32,8 @@ export class KeptOutputs {
   /** The report as it may be proposed. Never rejects. */
   async admit({ output, ...report }: TaskReport): Promise<TaskReport> {
     const task = this.#view.get('task', report.id);
-    if (output === undefined || task === undefined || report.status.state !== 'failed' || hasEnded(task))
+    if (output === undefined || task === undefined || hasEnded(task)) return report;
+    if (report.status.state !== 'failed' && newlyExited(task.status, report.status).length === 0)
       return report;
     if (clusterLevel(this.#view) < LEVEL_0_3 || !this.#hasRoom(task, report)) return report;
     const secrets = await secretsOf(this.#view, task.id).catch(() => null);

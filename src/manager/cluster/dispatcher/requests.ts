@@ -172,6 +172,7 @@ const memberStatus = openObject<MemberStatus>({
   state: z.enum(['waiting', 'running', 'backoff', 'ended']),
   isReady: z.boolean(),
   restarts: amount,
+  exitsInRow: ifValid(z.int()),
   run: ifValid(memberRun),
   previousRun: ifValid(memberRun),
 }).overwrite(compact);

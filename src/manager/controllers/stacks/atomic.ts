@@ -27,6 +27,7 @@ import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
+import { crashingMember, restartsOf } from '../../../model/status/restarts.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
@@ -152,6 +153,7 @@ function failureOf(
     if (hasFailed(task) && task.finished === true)
       return `a task failed and is not restarted${reasonOf(task)}`;
     if (isOverdue(task)) return `a task does not become healthy${reasonOf(task)}`;
+    if (crashingMember(task.status, CRASHES_MAX)) return `a container keeps exiting${reasonOf(task)}`;
     const isRestarted =
       task.status.state === 'complete' && !isJob(service.spec) && !isActive(task) && task.finished !== true;
     if (!hasFailed(task) && !isRestarted) continue;
@@ -200,7 +202,7 @@ function monitoredUntil(
     status.state === 'complete' && isUpdating(updateStatus);
   const ends = tasks
     .filter((task) => task.specVersion === specVersion && (isUp(task) || isUnderReview(task)))
-    .map((task) => task.update?.runningAt ?? task.meta.updatedAt)
+    .map((task) => (restartsOf(task.status) > 0 ? undefined : task.update?.runningAt) ?? task.meta.updatedAt)
     .filter((since) => !isDue(since, monitorMs, nowMs))
     .map((since) => since + monitorMs);
   return ends.reduce((earliest, end) => Math.min(earliest, end), Infinity);

@@ -66,6 +66,7 @@ export function readPod(context: Context): Workload {
     runtime: isProcess ? ('process' as const) : ('docker' as const),
     container: main.container,
     // Mesos ends a pod when a container fails, but not when it finishes.
+    pod: sidecars.length === 0 ? undefined : ({ restart: 'whole-task' } as const),
     sidecars: nonEmpty(sidecars.map((one) => ({ ...one, mayExit: true }))),
     resources: { reservations: reservationOf(resources), limits: main.limits ?? {} },
     restart: readRestartPolicy(scheduling?.get('backoff'), ['backoff', 'backoffFactor', 'maxLaunchDelay']),

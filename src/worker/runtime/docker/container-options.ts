@@ -25,10 +25,12 @@ import { taskName } from '../../../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './files.ts';
 import { mountSettings, shortBind, shortTmpfs } from './mounts.ts';
 import { resolvConfFiles } from './resolv-conf.ts';
+import { RUN_LABEL } from './runs.ts';
 import { isolationSettings } from './security.ts';
 import { withDirectories } from './storage/directories.ts';
 import { CONCEALED_LABEL } from '../../../model/variables/concealed.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
+import { PAUSE } from '../../core/pod.ts';
 import { isOnHostNetwork } from '../../core/variables/start-facts.ts';
 import type { TaskNetworking, TaskSetup } from '../../types.ts';
 import { earlyHostname } from '../../../model/network/endpoint-names.ts';
@@ -100,8 +102,9 @@ export function containerCreateOptions(
     Image: engineImage(container.image),
     Env: [...container.env, ...genericResourceEnv(task)],
     Labels: {
-      ...containerLabels(whole, identity),
+      ...containerLabels(whole, identity, pod?.name === PAUSE),
       ...podLabels,
+      ...(pod?.shape.hasPause && { [RUN_LABEL]: '' }),
       ...origin,
       ...(hasClient && { [ONE_OFF_LABEL]: '' }),
       ...setupLabels(setup),
@@ -135,7 +138,8 @@ export function containerCreateOptions(
   return { name, body, furtherNetworks, files };
 }
 
-function containerLabels(task: Task, identity: ContainerIdentity): Record<string, string> {
+/** Scripts find a service's containers by its name, and do not mean a pause container. */
+function containerLabels(task: Task, identity: ContainerIdentity, isPause: boolean): Record<string, string> {
   const stack = task.serviceAnnotations.labels[STACK_LABEL];
   const name = taskName(task);
   return {
@@ -143,7 +147,7 @@ function containerLabels(task: Task, identity: ContainerIdentity): Record<string
     ...(stack === undefined ? {} : { [STACK_LABEL]: stack }),
     [NODE_LABEL]: identity.nodeId,
     'com.docker.swarm.service.id': task.serviceId,
-    'com.docker.swarm.service.name': task.serviceAnnotations.name,
+    ...(!isPause && { 'com.docker.swarm.service.name': task.serviceAnnotations.name }),
     'com.docker.swarm.task': '',
     'com.docker.swarm.task.id': task.id,
     'com.docker.swarm.task.name': name,

@@ -1,10 +1,12 @@
 /** The engine's calls on task containers. A call whose goal is already reached succeeds. */
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
+import type { RunHistory } from '../../types.ts';
 import { type ContainerPlan, type NetworkJoin, TASK_LABEL } from './container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { ADOPTED_LABEL } from './anonymous-volumes.ts';
+import { historyOf, nextRun } from './runs.ts';
 import { ANONYMOUS } from './volumes.ts';
 
 /** The suffix of the name of a container whose creation is incomplete. */
@@ -118,9 +120,42 @@ export class DockerContainers {
 
   /** Looks up a task's container by label. */
   async find(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
-    const [found] = await this.search([`${TASK_LABEL}=${taskId}`], signal);
+    const [found] = await this.#runs(taskId, signal);
     if (found === undefined) return null;
     return { id: found.Id, partial: found.Names.some((name) => name.endsWith(PARTIAL)) };
+  }
+
+  /** The container of the run that followed so many restarts; null if it is gone. */
+  async findRun(taskId: TaskId, restarts: number, signal: AbortSignal): Promise<{ id: string } | null> {
+    const runs = await this.#runs(taskId, signal);
+    const found = runs.find(({ Labels }) => historyOf(Labels).restarts === restarts);
+    return found === undefined ? null : { id: found.Id };
+  }
+
+  /** Creates the container for the run after that of `info`, and removes those before. Returns its id. */
+  async renew(
+    taskId: TaskId,
+    info: Dockerode.ContainerInspectInfo,
+    history: RunHistory,
+    signal: AbortSignal,
+  ): Promise<string> {
+    for (const { Id, Labels } of await this.#runs(taskId, signal)) {
+      // The answer to an earlier request was lost.
+      if (historyOf(Labels).restarts === history.restarts) return Id;
+      if (Id !== info.Id) await this.delete(Id, signal);
+    }
+    // The name is what people recognize, but it may lead to another image by now.
+    const named = await this.#engine
+      .json<{ Id: string }>('GET', `/images/${info.Config.Image}/json`, signal)
+      .catch(() => null);
+    const { name, body } = nextRun(info, named?.Id === info.Image ? info.Config.Image : info.Image, history);
+    return (await this.create({ name, body, furtherNetworks: [], files: [] }, name, signal)).id;
+  }
+
+  /** A task's containers, that of the last run first. */
+  async #runs(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
+    const found = await this.search([`${TASK_LABEL}=${taskId}`], signal);
+    return found.toSorted((a, b) => historyOf(b.Labels).restarts - historyOf(a.Labels).restarts);
   }
 
   search(labels: readonly string[], signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {

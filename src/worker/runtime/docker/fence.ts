@@ -11,6 +11,7 @@ import type { TaskId } from '../../../model/ids.ts';
 import type { Target, WatchdogTargets } from '../../fence/types.ts';
 import type { ContainerPlan } from './container-options.ts';
 import { hasProcess, seesProcessesOf } from './liveness.ts';
+import { historyOf } from './runs.ts';
 
 export const PERMIT_TARGET = '/.swarmd-fence';
 
@@ -68,7 +69,9 @@ export class DockerFence {
 }
 
 function targetOf({ Id, Config }: Dockerode.ContainerInspectInfo): Target {
+  const { replaces } = historyOf(Config.Labels);
   return {
+    ...(replaces !== undefined && { replaces }),
     kind: 'cgroup',
     containerId: Id,
     stopSignal: (Config as { StopSignal?: string }).StopSignal ?? '',

@@ -6,7 +6,6 @@
  * - Every engine call has a timeout.
  * - An unreachable engine is an outage (`details.waits`), and never fails a task.
  */
-import type { Readable } from 'node:stream';
 import type Dockerode from 'dockerode';
 import { latestMs, timesOf } from '../../../base/steady-time.ts';
 import { type Clock, sleep } from '../../../base/clock.ts';
@@ -28,14 +27,15 @@ import { awaitsClient, containerAddress, DockerChannels } from './channels.ts';
 import { containerCreateOptions, networkJoins, NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { DockerContainers, PARTIAL } from './containers.ts';
 import { DockerEngine } from './engine.ts';
-import { engineError, engineOutage } from './errors.ts';
+import { engineOutage } from './errors.ts';
 import { DockerExits } from './exits.ts';
 import { GarbageCollector, type KeepTimes } from './garbage-collector.ts';
 import { heldImages } from './held-images.ts';
 import { DockerImages } from './image.ts';
 import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
 import { LogRotation } from './log-rotation.ts';
-import { gathered, logBatches, parsePosition, sinceOf } from './logs.ts';
+import { containerLogs } from './log-request.ts';
+import { PauseImage } from './pause-image.ts';
 import { eventLogPath } from './exit-recorder.ts';
 import { StartGates } from './start-gates.ts';
 import { isUp, listeningPort, taskState } from './state.ts';
@@ -49,6 +49,7 @@ import type { TaskApi } from '../api-socket.ts';
 import type {
   GraceOf,
   Needs,
+  RunHistory,
   Runtime,
   RuntimeTaskState,
   TaskAddress,
@@ -129,6 +130,7 @@ export class DockerRuntime implements Runtime {
   readonly #downloads: ContainerDownloads;
   readonly #channels: DockerChannels;
   readonly #gates: StartGates;
+  readonly pauseImage: PauseImage;
   readonly #apiMounts: ApiMounts | null;
   readonly #ids = new Map<TaskId, string>();
   /** Warnings that are shown with a task's status. */
@@ -179,6 +181,7 @@ export class DockerRuntime implements Runtime {
         : new GarbageCollector(this.#engine, heldImages(this.#engine), garbage, dependencies);
     this.#images = new DockerImages(this.#engine, dependencies.clock, dependencies.askHelper, this.#garbage);
     this.#channels = new DockerChannels(this.#engine, dependencies.clock);
+    this.pauseImage = new PauseImage(this.#engine);
     this.#gates = new StartGates(dependencies.clock);
     const { taskApi: api } = dependencies;
     this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
@@ -369,6 +372,14 @@ export class DockerRuntime implements Runtime {
       this.#ids.set(taskId, await this.#containers.withoutNetwork(info, signal));
   }
 
+  /** Replaces a container that has exited by one for its next run. */
+  async renew(taskId: TaskId, history: RunHistory, signal: AbortSignal): Promise<void> {
+    const info = await this.#required(taskId, signal);
+    this.#ids.set(taskId, await this.#containers.renew(taskId, info, history, signal));
+    this.#exits.forget(taskId);
+    this.#pauses.forget(taskId);
+  }
+
   readonly release: TaskStorage['release'] = (...args) => this.#storage.release(...args);
 
   async join(
@@ -384,13 +395,14 @@ export class DockerRuntime implements Runtime {
     }
   }
 
-  async stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf): Promise<void> {
+  /** After `isFailure`, any later daemon takes even an exit with code 0 for an interruption. */
+  async stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf, isFailure = false): Promise<void> {
     const leftMs = await graceOf?.('');
     const found = await this.#known(taskId, signal);
     if (found === null) return;
     const info = await this.#containers.inspect(found.id, signal);
     if (info === null || !isUp(info)) return;
-    this.#exits.stopping(taskId);
+    if (!isFailure) this.#exits.stopping(taskId);
     const graceMs = leftMs ?? ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
     await this.#containers.stop(taskId, found.id, graceMs, signal);
   }
@@ -478,36 +490,9 @@ export class DockerRuntime implements Runtime {
     this.#liveness.watch(seesProcessesOf(this.#engine.host) ? restored : new Map(), listener);
   }
 
-  async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
-    const { Id: id, Config: config } = await this.#required(request.taskId, signal);
-    const after = request.after === undefined ? null : parsePosition(request.after);
-    const tail = after === null && request.tail !== null ? String(request.tail) : 'all';
-    const sinceMs = request.sinceMs === null ? null : (request.sinceMs / 1_000).toFixed(3);
-    const since = after === null ? sinceMs : sinceOf(after);
-    const streams = request.streams ?? ['stdout', 'stderr'];
-    const inner = new AbortController();
-    const onAbort = (): void => inner.abort(signal.reason);
-    signal.addEventListener('abort', onAbort, { once: true });
-    try {
-      const stream = await this.#engine.stream(`read the logs of task ${request.taskId}`, inner.signal, {
-        method: 'GET',
-        path: `/containers/${id}/logs`,
-        query: {
-          stdout: streams.includes('stdout'),
-          stderr: streams.includes('stderr'),
-          timestamps: true,
-          follow: request.follow,
-          tail,
-          ...(since === null ? {} : { since }),
-        },
-      });
-      yield* logBatches(gathered(stream as Readable, this.#clock, signal), config.Tty, after);
-    } catch (error) {
-      if (!signal.aborted) throw engineError(error, this.#options.engineHost, 'the logs broke off');
-    } finally {
-      signal.removeEventListener('abort', onAbort);
-      inner.abort();
-    }
+  async *logs(request: LogRequest & { readonly run?: number }, signal: AbortSignal): AsyncIterable<LogBatch> {
+    const info = await this.#required(request.taskId, signal, request.run);
+    yield* containerLogs(this.#engine, this.#clock, info, request, signal);
   }
 
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
@@ -528,8 +513,14 @@ export class DockerRuntime implements Runtime {
     return info.State.Running ? await this.#channels.stats(taskId, info, signal) : null;
   }
 
-  async #required(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo> {
-    const found = await this.#known(taskId, signal);
+  async #required(
+    taskId: TaskId,
+    signal: AbortSignal,
+    run?: number,
+  ): Promise<Dockerode.ContainerInspectInfo> {
+    const found = await (run === undefined
+      ? this.#known(taskId, signal)
+      : this.#containers.findRun(taskId, run, signal));
     const info = found === null ? null : await this.#containers.inspect(found.id, signal);
     if (info !== null) return info;
     throw new SwarmdError('NOT_FOUND', `task ${taskId} has no container on this node`);

@@ -3,10 +3,11 @@ import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
 import type { ContainerStatus, PortMapping } from '../../../model/objects.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
-import { parseShape } from '../../core/pod.ts';
+import { PAUSE_IMAGE, parseShape } from '../../core/pod.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import { POD_LABEL, PORTS_LABEL } from './container-options.ts';
 import type { EarlyPort, RuntimeTaskState } from '../../types.ts';
+import { historyOf } from './runs.ts';
 import { sharedMounts } from './shared.ts';
 import { HEALTH_RETRIES } from '../../core/health.ts';
 import { lastLines } from '../../core/probes.ts';
@@ -24,11 +25,15 @@ export function taskState(
   const { State } = info;
   const container = { containerId: info.Id, pid: State.Pid, ...lastingOf(info) };
   const mounts = sharedMounts(info);
+  const pod = podOf(taskId, info);
+  const restarts = pod.pod?.shape.restart !== undefined;
+  const startedAtMs = Date.parse(State.StartedAt);
   const base = {
     taskId,
     ports: portMappings(info),
     ...(mounts.length === 0 ? {} : { mounts }),
-    ...podOf(taskId, info),
+    ...pod,
+    ...(restarts && { history: historyOf(info.Config.Labels), ...(startedAtMs > 0 && { startedAtMs }) }),
   };
   if (isUp(info)) {
     const health = healthOf(info, wasPaused);
@@ -38,8 +43,14 @@ export function taskState(
     if (checkOutput !== '') return { ...running, health: 'unhealthy', checkOutput };
     return health === undefined ? running : { ...running, health };
   }
+  // A command that cannot be started is a failed run, which must not take the rest of the pod with it.
+  if (restarts && startedAtMs < 0 && State.Error !== '' && info.Config.Image !== PAUSE_IMAGE) {
+    const atMs = Date.parse(info.Created);
+    const failed = { container: { ...container, exitCode: State.ExitCode || 128 }, error: State.Error };
+    return { ...base, ...failed, phase: 'exited', startedAtMs: atMs, finishedAtMs: atMs };
+  }
   // One that is being removed has the status "removing" and exit code 0, even if it never ran.
-  if (State.Status === 'created' || Date.parse(State.StartedAt) < 0)
+  if (State.Status === 'created' || startedAtMs < 0)
     return { ...base, phase: 'created', container, error: State.Error };
   const finishedAtMs = Date.parse(State.FinishedAt);
   return {

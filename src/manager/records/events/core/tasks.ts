@@ -2,6 +2,7 @@
 import type { EventCause } from '../../../../model/history/event.ts';
 import type { Task } from '../../../../model/objects.ts';
 import { taskConditions } from '../../../../model/status/conditions.ts';
+import { beginsCrashLoop, lastExitOf, newlyExited } from '../../../../model/status/restarts.ts';
 import { EXIT_UNCONFIRMED, exitIn, withoutNodeCounts } from '../../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isTerminalState } from '../../../../model/task-state.ts';
 import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
@@ -59,7 +60,9 @@ function placementEvents(entry: Entry, subject: Subject, before: Task | null, ta
   const attributes = replaces === undefined ? undefined : { replaces };
   if (before === null) {
     cause ??= newSlotCause(entry.view, task);
-    if (cause?.kind === 'task-failed') crashLoopEvent(entry, subject, task, cause);
+    // The planner marks one replacement per streak of failures; see replacement/origins.ts.
+    if (cause?.kind === 'task-failed' && task.origin?.beginsCrashLoop === true)
+      crashLoopEvent(entry, subject, task, cause);
     // One plan may restart a task and then roll its update back: that replacement never starts.
     if (!isDesired(task)) return;
     emit(entry, subject, 'created', `${name} created`, { cause, attributes });
@@ -75,15 +78,13 @@ function placementEvents(entry: Entry, subject: Subject, before: Task | null, ta
     });
 }
 
-/** The planner marks one replacement per streak of failures; see replacement/origins.ts. */
 function crashLoopEvent(
   entry: Entry,
   { stack, serviceName: name = '' }: Subject,
   task: Task,
   cause: EventCause,
 ): void {
-  const { serviceId, origin } = task;
-  if (origin?.beginsCrashLoop !== true) return;
+  const { serviceId } = task;
   const subject: Subject = {
     kind: 'service',
     objectId: serviceId,
@@ -95,11 +96,35 @@ function crashLoopEvent(
   emit(entry, subject, 'crash-loop', `${name} keeps failing`, { cause, alert: 'crash-loop' });
 }
 
+/** The exits of containers that restart in place. Returns whether there was one. */
+function exitEvents(entry: Entry, subject: Subject, before: Task | null, task: Task): boolean {
+  const { name, nodeName: where = 'no node' } = subject;
+  const exited = isDesired(task) ? newlyExited(before?.status, task.status) : [];
+  for (const member of exited) {
+    const { exitCode = 0, isOutOfMemory } = lastExitOf(member) ?? {};
+    const error =
+      exited.length === 1 && task.status.error !== '' ? task.status.error : `exit code ${exitCode}`;
+    const message = `${name} restarts a container on ${where} (${brief(error)})`;
+    const attributes = {
+      error,
+      exitCode: String(exitCode),
+      ...(member.name !== '' && { container: member.name }),
+      ...(isOutOfMemory && { oom: 'true' }),
+    };
+    const output = member === exited[0] ? entry.outputs?.get(task.id) : undefined;
+    emit(entry, subject, 'failed', message, { attributes, output });
+    if (beginsCrashLoop(member)) crashLoopEvent(entry, subject, task, { kind: 'task-failed', message });
+  }
+  return exited.length > 0;
+}
+
 function statusEvents(entry: Entry, subject: Subject, before: Task | null, task: Task): void {
   const { name, nodeName: where = 'no node' } = subject;
   const { state, error, healthy } = task.status;
   if (isTerminalState(state)) {
     if (before === null || !hasEnded(before)) endEvent(entry, subject, task);
+  } else if (exitEvents(entry, subject, before, task) && before?.status.state === state) {
+    // That says why it waits, or is unhealthy.
   } else if (state !== 'running') {
     const wait = waitOf(task);
     if (wait === undefined) return;
@@ -123,7 +148,8 @@ function statusEvents(entry: Entry, subject: Subject, before: Task | null, task:
 
 /** A task that has exited is briefly reported as unhealthy, which only takes it out of routing. */
 function isUnhealthy({ status }: Task): boolean {
-  return status.healthy === false && status.error !== EXIT_UNCONFIRMED;
+  const isEnding = status.members !== undefined && status.error === '';
+  return status.healthy === false && status.error !== EXIT_UNCONFIRMED && !isEnding;
 }
 
 /** What keeps the task from starting, apart from the usual steps. */

@@ -1,13 +1,14 @@
 /** A pod as a task: one container is the main one, and the others are its init containers and sidecars. */
 import { defaultTaskSpec } from '../../../../model/defaults.ts';
+import { usesNodeKernel } from '../../../../model/network/engine-runtimes.ts';
 import { POD_CONTAINERS_MAX } from '../../../../model/pod.ts';
-import type { PodContainer, PortConfig, TaskSpec } from '../../../../model/spec.ts';
+import type { PodContainer, PodOptions, PortConfig, TaskSpec } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { type ContainerPort, NAMESPACE_LABEL } from '../objects.ts';
 import type { Claim } from '../storage/claims.ts';
 import { readContainer, type Shared } from './container.ts';
 import type { PodContext } from './context.ts';
-import { attachmentsOf, isOnHostNetwork, readHostPorts, readNames, readPorts } from './network.ts';
+import { attachmentsOf, readHostPorts, readNames, readPorts } from './network.ts';
 import {
   type Amounts,
   combine,
@@ -56,13 +57,6 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
     others[0];
   if (main === undefined) throw spec.error('has no containers');
   const sidecars = others.filter((one) => one !== main).map((one) => (mayExit ? { ...one, mayExit } : one));
-  // A container with ports is taken for a server, which outlives its helpers.
-  const mainField = containers[members.findIndex(({ entry }) => entry === main)] as Field;
-  const holdsNetwork = isOnHostNetwork(spec) || inits.some(({ sidecar }) => sidecar === true);
-  if (mayExit && sidecars.length > 0 && !holdsNetwork && mainField.list('ports').length === 0)
-    mainField.warn(
-      'the other containers lose their network when this one ends; list the one that ends last first',
-    );
   const whole = readResources(spec.get('resources'));
   const requests = combine(
     combine(podRequests(members), whole.requests, Math.max),
@@ -71,6 +65,7 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
   if (members.length > 1 && whole.limits.size > 0)
     spec.get('resources', 'limits')?.warn('it limits the main container only; set limits on each container');
   const runtime = spec.get('runtimeClassName')?.text() || undefined;
+  const engineRuntime = runtime && (RUNTIMES.get(runtime) ?? runtime);
   const task: TaskSpec = {
     ...defaultTaskSpec,
     container: {
@@ -87,11 +82,26 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
     ...compact({
       initContainers: inits.length === 0 ? undefined : inits,
       sidecars: sidecars.length === 0 ? undefined : sidecars,
-      engineRuntime: runtime && (RUNTIMES.get(runtime) ?? runtime),
+      engineRuntime,
+      pod: readOptions(spec, mayExit, engineRuntime),
       discoveryVariables: (spec.get('enableServiceLinks')?.boolean() ?? true) || undefined,
     }),
   };
   return { task, ports, hostPorts: readHostPorts(pod), claims: volumes.claims };
+}
+
+function readOptions(
+  spec: Field,
+  mayExit: boolean,
+  engineRuntime: string | undefined,
+): PodOptions | undefined {
+  if (!usesNodeKernel(engineRuntime)) {
+    spec.get('runtimeClassName')?.warn('its containers do not restart in place: the whole pod is replaced');
+    return undefined;
+  }
+  const ending = spec.get('restartPolicy')?.text() === 'Never' ? 'never' : 'on-failure';
+  const sharesProcesses = spec.get('shareProcessNamespace')?.boolean() || undefined;
+  return { restart: mayExit ? ending : 'always', ...compact({ sharesProcesses }) };
 }
 
 function readMembers(pod: PodContext, shared: Shared): Member[] {
@@ -130,7 +140,6 @@ function reportInapplicable({ spec, payloads, manifest, stack }: PodContext): vo
     unless(key, 'default')?.notApplicable('there is no Kubernetes API server');
   unless('automountServiceAccountToken', 'false')?.notApplicable('there is no Kubernetes API server');
   unless('schedulerName', 'default-scheduler')?.notApplicable("swarmd's scheduler places all tasks");
-  unless('shareProcessNamespace', 'false')?.ignore("the containers do not see each other's processes");
   unless('hostUsers', 'true')?.ignore("user namespaces are a setting of the node's engine");
   unless('activeDeadlineSeconds', '')?.ignore('tasks have no time limit; run the command under `timeout`');
   unless('hostnameOverride', '')?.ignore('use `hostname`');

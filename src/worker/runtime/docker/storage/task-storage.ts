@@ -131,7 +131,10 @@ export class TaskStorage {
     );
     for (const [source, uses] of Map.groupBy(mounts.filter(isTaskVolume), (mount) => mount.source)) {
       const isWritten = uses.some(hasSubpath) || sandbox?.source === source;
-      const mustLast = isWritten || (pod?.shape.init.length ?? 0) > 0;
+      // A pause container keeps the engine's tmpfs from its start on.
+      const mustLast = pod?.shape.hasPause
+        ? sandbox?.source === source
+        : isWritten || (pod?.shape.init.length ?? 0) > 0;
       await this.#createVolume(job, uses[0] as Mount, { owner, mustLast, isShared: pod !== undefined });
     }
     const warnings = await this.#unpackBundles(job, task, mounts, setup);

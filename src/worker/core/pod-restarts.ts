@@ -1,0 +1,293 @@
+/**
+ * The rules of a pod with `task.pod`, whose containers end and restart one by one (ADR 119).
+ *
+ * Invariants:
+ * - Each run is a container of its own, which carries the history of the runs before it. Nothing else is stored.
+ * - Once a main container or sidecar has started, no init container runs again.
+ * - The pause container starts first and never restarts: the pod ends with it.
+ */
+import type { MemberRun, MemberStatus } from '../../model/pod.ts';
+import { RESTART_NOTICE_MS } from '../../model/status/restarts.ts';
+import type { PodShape, RunHistory, RuntimeTaskState } from '../types.ts';
+import { hasSucceeded, holderOf, type MemberStates, memberTitle, PAUSE } from './pod.ts';
+
+/** The kubelet's back-off. */
+export const RESTART_DELAY_MS = 10_000;
+export const RESTART_DELAY_MAX_MS = 300_000;
+export const RESTART_RESET_MS = 600_000;
+
+export const FIRST_RUN: RunHistory = { restarts: 0, streak: 0 };
+
+/** The containers that start together after the init containers. */
+export const regularsOf = ({ sidecars }: PodShape): string[] => ['', ...sidecars];
+const isEarly = ({ early = [] }: PodShape, name: string): boolean => early.includes(name);
+const isInit = (shape: PodShape, name: string): boolean => shape.init.includes(name) && !isEarly(shape, name);
+const finishOf = (state: RuntimeTaskState | undefined): number => state?.finishedAtMs ?? 0;
+const titleOf = (shape: PodShape, name: string): string =>
+  name === '' ? 'the main container' : memberTitle(shape, name);
+
+/** Whether the container has exited and is to run again. */
+export function isRestarting(shape: PodShape, name: string, state: RuntimeTaskState | undefined): boolean {
+  if (state?.phase !== 'exited' || shape.restart === 'whole-task') return false;
+  if (isEarly(shape, name)) return true;
+  if (shape.restart === 'never') return false;
+  return !hasSucceeded(state) || (shape.restart === 'always' && !isInit(shape, name));
+}
+
+function streakOf({ history = FIRST_RUN, startedAtMs = 0, finishedAtMs = 0 }: RuntimeTaskState): number {
+  return finishedAtMs - startedAtMs >= RESTART_RESET_MS ? 0 : history.streak;
+}
+
+function delayMs(state: RuntimeTaskState): number {
+  const streak = streakOf(state);
+  return streak === 0 ? 0 : Math.min(RESTART_DELAY_MS * 2 ** (streak - 1), RESTART_DELAY_MAX_MS);
+}
+
+/** A time further away than any delay means that the clock was set back. */
+function restartAtMs(state: RuntimeTaskState, nowMs: number): number {
+  const atMs = finishOf(state) + delayMs(state);
+  return delayMs(state) === 0 || atMs - nowMs > 2 * RESTART_DELAY_MAX_MS ? nowMs : atMs;
+}
+
+function runOf({ startedAtMs, finishedAtMs, container, error }: RuntimeTaskState): MemberRun | undefined {
+  if (startedAtMs === undefined) return undefined;
+  return {
+    startedAt: startedAtMs,
+    ...(finishedAtMs !== undefined && { finishedAt: finishedAtMs }),
+    ...(container.exitCode !== undefined && { exitCode: container.exitCode }),
+    ...(error.includes('out of memory') && { isOutOfMemory: true }),
+  };
+}
+
+/** The history of the run that follows an exited one. */
+export function nextHistory(state: RuntimeTaskState): RunHistory {
+  const previous = runOf(state);
+  return {
+    restarts: (state.history?.restarts ?? 0) + 1,
+    streak: streakOf(state) + 1,
+    replaces: state.container.containerId,
+    ...(previous && { previous }),
+  };
+}
+
+function hasRun(state: RuntimeTaskState | undefined): boolean {
+  return state !== undefined && (state.phase !== 'created' || (state.history?.restarts ?? 0) > 0);
+}
+
+function hasBegun(shape: PodShape, states: MemberStates): boolean {
+  return regularsOf(shape).some((name) => hasRun(states.get(name)));
+}
+
+/** Whether an init container has succeeded. It may have been pruned since, which the start of a later one shows. */
+function isDone(shape: PodShape, states: MemberStates, name: string): boolean {
+  if (states.has(name)) return hasSucceeded(states.get(name));
+  const later = [...shape.init.slice(shape.init.indexOf(name) + 1), ...regularsOf(shape)];
+  return later.some((one) => hasRun(states.get(one)));
+}
+
+const isHealthy = (state: RuntimeTaskState | undefined): boolean =>
+  state?.phase === 'running' && (state.health ?? 'healthy') === 'healthy';
+
+/** Whether the container has succeeded for good. */
+const isFinished = (shape: PodShape, states: MemberStates, name: string): boolean =>
+  hasSucceeded(states.get(name)) && !isRestarting(shape, name, states.get(name));
+
+/** The init container that the pod has reached. */
+function currentInit(shape: PodShape, states: MemberStates): string | undefined {
+  if (hasBegun(shape, states)) return undefined;
+  return shape.init.find((name) =>
+    isEarly(shape, name)
+      ? !isHealthy(states.get(name)) && !isFinished(shape, states, name)
+      : !isDone(shape, states, name),
+  );
+}
+
+/** The containers that have run before and are due to run again. */
+export function dueToRestart(shape: PodShape, states: MemberStates, nowMs: number): string[] {
+  return [...shape.init, ...regularsOf(shape)].filter((name) => {
+    const state = states.get(name);
+    if (state?.phase === 'created') return hasRun(state);
+    return state !== undefined && isRestarting(shape, name, state) && restartAtMs(state, nowMs) <= nowMs;
+  });
+}
+
+/** The containers that are due for their first run, in order. */
+export function dueToBegin(shape: PodShape, states: MemberStates): string[] {
+  const init = currentInit(shape, states);
+  return [PAUSE, ...(init === undefined ? regularsOf(shape) : [init])].filter(
+    (name) => states.has(name) && !hasRun(states.get(name)),
+  );
+}
+
+export function memberStatus(shape: PodShape, states: MemberStates, name: string): MemberStatus {
+  const found = states.get(name);
+  const { restarts, streak, previous } = found?.history ?? FIRST_RUN;
+  const run = found && runOf(found);
+  const isReady = isInit(shape, name) ? isDone(shape, states, name) : isHealthy(found);
+  const ended = isRestarting(shape, name, found) ? 'backoff' : 'ended';
+  const state = ({ created: 'waiting', running: 'running', exited: ended } as const)[
+    found?.phase ?? 'exited'
+  ];
+  const exitsInRow = found && state === 'backoff' ? streakOf(found) + 1 : streak;
+  return {
+    name,
+    state,
+    isReady,
+    restarts,
+    ...(exitsInRow > 0 && { exitsInRow }),
+    ...(run && { run }),
+    ...(previous && { previousRun: previous }),
+  };
+}
+
+/** The state of the whole pod; null if none of its containers exists. */
+export function restartingPodState(
+  shape: PodShape,
+  states: MemberStates,
+  nowMs: number,
+): RuntimeTaskState | null {
+  if (states.size === 0) return null;
+  const base = baseOf(shape, states);
+  const names = [...shape.init, ...regularsOf(shape)];
+  if ([...states.values()].every((state) => !hasRun(state))) {
+    const isComplete = states.size === names.length + (shape.hasPause ? 1 : 0);
+    return { ...base, phase: 'created', ...(!isComplete && { needs: 'create' }) };
+  }
+  const members = names.map((name) => memberStatus(shape, states, name));
+  const running = names.filter((name) => states.get(name)?.phase === 'running');
+  const main: RuntimeTaskState['main'] = states.has('') ? (hasBegun(shape, states) ? undefined : 'created') : 'missing';
+  const live = { ...base, phase: 'running', members, running, ...(main && { main }) } as const;
+  const init = running.find((name) => isInit(shape, name));
+  // A prune has removed what had not started. The pod is created again once this has ended.
+  if (main === 'missing' && init !== undefined) return { ...live, waitsFor: memberTitle(shape, init) };
+  const end = endOf(shape, states);
+  if (end === null) return { ...live, ...healthOf(shape, states, nowMs), ...nextOf(shape, states, nowMs) };
+  if ([...states.values()].some(({ phase }) => phase === 'running'))
+    return { ...live, health: 'unready', needs: 'stop' };
+  const ended = members.map((one) => (one.state === 'backoff' ? { ...one, state: 'ended' as const } : one));
+  return { ...base, phase: 'exited', members: ended, ...(main === 'missing' && { main }), ...end };
+}
+
+const REMOVED = { containerId: '', pid: 0, exitCode: 137 };
+
+/** The main container, with the ports and networks of the pod. */
+function baseOf(shape: PodShape, states: MemberStates): Omit<RuntimeTaskState, 'phase'> {
+  const { container = REMOVED, mounts, pod } = states.get('') ?? {};
+  const holder = states.get(holderOf(shape));
+  const { ports = [], networks, namespacePath } = holder ?? {};
+  return {
+    taskId: shape.taskId,
+    container,
+    ports,
+    error: '',
+    ...(mounts && { mounts }),
+    ...(pod && { pod }),
+    ...(networks && { networks }),
+    ...(namespacePath !== undefined && { namespacePath }),
+    ...(shape.hasPause && holder && { pause: holder.container }),
+  };
+}
+
+type End = Pick<RuntimeTaskState, 'container' | 'error' | 'finishedAtMs'>;
+
+/** How the pod has ended, or ends once the rest of it is stopped; null while it goes on. */
+function endOf(shape: PodShape, states: MemberStates): End | null {
+  const removed = [...regularsOf(shape), ...shape.init].find((name) => {
+    const state = states.get(name);
+    if (state === undefined) return !isInit(shape, name) || !isDone(shape, states, name);
+    return state.container.containerId === '' && isRestarting(shape, name, state);
+  });
+  if (removed !== undefined)
+    return { container: REMOVED, error: `${titleOf(shape, removed)} was removed by another program` };
+  const own = resultOf(shape, states);
+  const pause = states.get(PAUSE);
+  if (!shape.hasPause || pause?.phase === 'running') return own;
+  // What exited after the pause container was stopped because of it, whatever its exit code.
+  if (own !== null && pause !== undefined && (own.finishedAtMs ?? 0) <= finishOf(pause)) return own;
+  const { container = REMOVED, error = '' } = states.get('') ?? {};
+  const cause = pause === undefined ? 'was removed by another program' : 'has ended';
+  return {
+    container,
+    error: error || pause?.error || `the pod's pause container ${cause}`,
+    ...(pause?.finishedAtMs !== undefined && { finishedAtMs: pause.finishedAtMs }),
+  };
+}
+
+/** The outcome that the containers themselves have reached; null if there is none yet. */
+function resultOf(shape: PodShape, states: MemberStates): End | null {
+  const isOver = (name: string): boolean =>
+    states.get(name)?.phase === 'exited' && !isRestarting(shape, name, states.get(name));
+  const regulars = regularsOf(shape);
+  const endMs = regulars.every(isOver)
+    ? Math.max(...regulars.map((name) => finishOf(states.get(name))))
+    : Infinity;
+  const [failed] = [...shape.init, ...regulars]
+    .filter((name) => isOver(name) && !hasSucceeded(states.get(name)))
+    .filter((name) => !isEarly(shape, name) || finishOf(states.get(name)) < endMs)
+    .toSorted((a, b) => finishOf(states.get(a)) - finishOf(states.get(b)));
+  const isFatal = failed !== undefined && (shape.restart === 'whole-task' || isInit(shape, failed));
+  const state = states.get(failed ?? '');
+  if (state === undefined || (!isFatal && endMs === Infinity)) return null;
+  const cause = state.error === '' ? '' : `: ${state.error}`;
+  return {
+    container: state.container,
+    error: failed ? `${memberTitle(shape, failed)} failed${cause}` : state.error,
+    finishedAtMs: isFatal ? finishOf(state) : endMs,
+  };
+}
+
+/** What the pod needs or waits for, and when that changes by itself. */
+function nextOf(shape: PodShape, states: MemberStates, nowMs: number): Partial<RuntimeTaskState> {
+  const times = [...states].flatMap(([name, state]) => {
+    if (name !== PAUSE && isRestarting(shape, name, state)) return restartAtMs(state, nowMs);
+    return isFresh(state, nowMs) ? (state.startedAtMs ?? nowMs) + RESTART_NOTICE_MS : [];
+  });
+  const changesAtMs = Math.min(...times.filter((atMs) => atMs > nowMs));
+  const timer = changesAtMs === Infinity ? {} : { changesAtMs };
+  if (dueToRestart(shape, states, nowMs).length > 0) return { ...timer, needs: 'start', isRestartDue: true };
+  if (dueToBegin(shape, states).length > 0) return { ...timer, needs: 'start' };
+  const init = currentInit(shape, states);
+  return init === undefined ? timer : { ...timer, waitsFor: memberTitle(shape, init) };
+}
+
+/** Whether the container has been restarted a moment ago. */
+function isFresh({ phase, history, startedAtMs = Infinity }: RuntimeTaskState, nowMs: number): boolean {
+  return phase !== 'exited' && history?.previous !== undefined && nowMs - startedAtMs < RESTART_NOTICE_MS;
+}
+
+/** The pod's health without its probes. A container that has succeeded for good does not count. */
+function healthOf(shape: PodShape, states: MemberStates, nowMs: number): Partial<RuntimeTaskState> {
+  const names = [...shape.init, ...regularsOf(shape)].filter((name) => !isFinished(shape, states, name));
+  const troubles = names.flatMap((name) => troubleOf(shape, name, states.get(name), nowMs) ?? []);
+  const [trouble] = troubles.toSorted((a, b) => b.weight - a.weight);
+  const unhealthy = names.flatMap((name) => {
+    const { health, checkOutput } = states.get(name) ?? {};
+    return health === 'unhealthy' ? { name, ...(checkOutput !== undefined && { checkOutput }) } : [];
+  });
+  const rest = { ...(trouble && { reason: trouble.text }), ...(unhealthy.length > 0 && { unhealthy }) };
+  const isUp = names.every((name) => isInit(shape, name) || isHealthy(states.get(name)));
+  if (!isUp) return { ...rest, health: 'unready' };
+  return states.get('')?.health === 'healthy' ? { ...rest, health: 'healthy' } : rest;
+}
+
+/** A container that is down weighs more than one that runs again. */
+function troubleOf(
+  shape: PodShape,
+  name: string,
+  state: RuntimeTaskState | undefined,
+  nowMs: number,
+): { readonly weight: number; readonly text: string } | undefined {
+  if (state === undefined) return undefined;
+  const { restarts, previous } = state.history ?? FIRST_RUN;
+  const exit = (code = 0, cause = ''): string =>
+    `${titleOf(shape, name)} exited with code ${code}${cause === '' ? '' : `: ${cause}`}`;
+  if (state.phase === 'exited') {
+    const ended = exit(state.container.exitCode, state.error);
+    if (!isRestarting(shape, name, state)) return { weight: 1, text: ended };
+    const delay = delayMs(state) === 0 ? '' : ` in ${delayMs(state) / 1_000} s`;
+    return { weight: 2, text: `restart ${restarts + 1}${delay} after ${ended}` };
+  }
+  if (!isFresh(state, nowMs)) return undefined;
+  const cause = state.previousError ?? (previous?.isOutOfMemory ? 'out of memory' : '');
+  return { weight: 0, text: `restart ${restarts} after ${exit(previous?.exitCode, cause)}` };
+}

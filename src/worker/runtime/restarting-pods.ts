@@ -1,0 +1,175 @@
+/**
+ * Starts, stops and restarts the containers of pods by the rules of core/pod-restarts.ts (ADR 119).
+ *
+ * It keeps only timers and the reasons of its own interruptions. A restarted daemon loses nothing but those texts.
+ */
+import { type Clock, sleep, type Timer } from '../../base/clock.ts';
+import { hasCode, SwarmdError } from '../../base/errors.ts';
+import type { TaskId } from '../../model/ids.ts';
+import type { LogBatch, LogRequest } from '../../model/task-io.ts';
+import { memberId, type MemberStates, PAUSE } from '../core/pod.ts';
+import {
+  dueToBegin,
+  dueToRestart,
+  isRestarting,
+  nextHistory,
+  restartingPodState,
+} from '../core/pod-restarts.ts';
+import type { GraceOf, Interruption, PodShape, RuntimeTaskState } from '../types.ts';
+import { type Containers, onMember } from './pod-members.ts';
+
+/** How often a follower of a log looks for the container's next run. */
+const NEXT_RUN_POLL_MS = 500;
+
+export function noPreviousRun({ taskId, container }: LogRequest): SwarmdError {
+  const name = container ? `container ${container}` : 'the main container';
+  return new SwarmdError('NOT_FOUND', `${name} of task ${taskId} has no previous run`);
+}
+
+const restartsOf = (state: RuntimeTaskState | null): number => state?.history?.restarts ?? 0;
+
+export class RestartingPods {
+  readonly #containers: Containers;
+  readonly #clock: Clock;
+  readonly #timers = new Map<TaskId, Timer>();
+  readonly #listeners: ((taskId: TaskId) => void)[] = [];
+  /** The last interruption of each container, by its name. */
+  readonly #interrupted = new Map<TaskId, Map<string, Interruption>>();
+  readonly #stopping = new Set<TaskId>();
+  #isClosed = false;
+
+  constructor(containers: Containers, clock: Clock) {
+    this.#containers = containers;
+    this.#clock = clock;
+  }
+
+  /** Calls back when the state of a pod has changed with the time. */
+  onDue(listener: (taskId: TaskId) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  state(shape: PodShape, states: MemberStates): RuntimeTaskState | null {
+    const { taskId } = shape;
+    const nowMs = this.#clock.nowMs();
+    const state = restartingPodState(shape, this.#withReasons(shape, states), nowMs);
+    // An inspection may be older than another, so one without a time leaves the timer alone.
+    if (state?.changesAtMs === undefined || this.#isClosed) return state;
+    this.#timers.get(taskId)?.cancel();
+    const timer = this.#clock.setTimer(state.changesAtMs - nowMs, () => {
+      this.#timers.delete(taskId);
+      for (const listener of this.#listeners) listener(taskId);
+    });
+    this.#timers.set(taskId, timer);
+    return state;
+  }
+
+  /** Restarts go alone: only the caller knows whether the probes allow the next container to begin. */
+  async start(shape: PodShape, found: MemberStates, signal: AbortSignal): Promise<void> {
+    const states = this.#withReasons(shape, found);
+    const nowMs = this.#clock.nowMs();
+    if (restartingPodState(shape, states, nowMs)?.needs === 'stop') return;
+    const again = dueToRestart(shape, states, nowMs);
+    for (const name of again.length > 0 ? again : dueToBegin(shape, states)) {
+      const state = states.get(name);
+      await onMember(shape, name, async (id) => {
+        if (state?.phase === 'exited') await this.#containers.renew?.(id, nextHistory(state), signal);
+        try {
+          await this.#containers.start(id, signal);
+        } catch (error) {
+          // A run that failed to start is handled like any other failed run.
+          if (name === PAUSE || (await this.#containers.inspect(id, signal))?.phase !== 'exited') throw error;
+        }
+      });
+    }
+  }
+
+  /** All containers together, then the early sidecars in reverse order, then the pause container. */
+  async stop(shape: PodShape, signal: AbortSignal, graceOf?: GraceOf): Promise<void> {
+    const { early = [] } = shape;
+    this.#stopping.add(shape.taskId);
+    const stop = (name: string): Promise<void> =>
+      this.#containers.stop(memberId(shape, name), signal, graceOf && (() => graceOf(name)));
+    await Promise.all(
+      ['', ...shape.init, ...shape.sidecars].filter((name) => !early.includes(name)).map(stop),
+    );
+    for (const name of early.toReversed()) await stop(name);
+    if (shape.hasPause) await this.#containers.stop(memberId(shape, PAUSE), signal, () => Promise.resolve(0));
+  }
+
+  async interrupt(shape: PodShape, run: Interruption, signal: AbortSignal, graceOf: GraceOf): Promise<void> {
+    const id = memberId(shape, run.name);
+    const isRunning = async (): Promise<boolean> => {
+      const state = await this.#containers.inspect(id, signal);
+      return state?.phase === 'running' && restartsOf(state) === run.restarts;
+    };
+    if (this.#stopping.has(shape.taskId) || !(await isRunning())) return;
+    this.#interrupted.getOrInsert(shape.taskId, new Map()).set(run.name, run);
+    const leftMs = await graceOf(run.name);
+    // It may have exited and restarted during its hook.
+    if (await isRunning()) await this.#containers.stop(id, signal, () => Promise.resolve(leftMs), true);
+  }
+
+  /** The log of the current or the previous run. A follower also gets those of the runs that come. */
+  async *logs(shape: PodShape, request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
+    const name = request.container ?? '';
+    const taskId = memberId(shape, name);
+    const state = await this.#containers.inspect(taskId, signal);
+    let run = restartsOf(state);
+    if (request.previous === true) {
+      if (!isRestarting(shape, name, state ?? undefined)) run -= 1;
+      if (run < 0) throw noPreviousRun(request);
+      return yield* this.#containers.logs({ ...request, taskId, run, follow: false }, signal);
+    }
+    if (request.after !== undefined && run > 0) yield* this.#runLog({ ...request, taskId }, run - 1, signal);
+    yield* this.#containers.logs({ ...request, taskId, run }, signal);
+    while (request.follow && (await this.#awaitRun(shape, name, run, signal))) {
+      run += 1;
+      yield* this.#runLog({ ...request, taskId, tail: null }, run, signal);
+    }
+  }
+
+  forget(taskId: TaskId): void {
+    this.#timers.get(taskId)?.cancel();
+    this.#timers.delete(taskId);
+    this.#interrupted.delete(taskId);
+    this.#stopping.delete(taskId);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const timer of this.#timers.values()) timer.cancel();
+  }
+
+  /** Yields nothing for a run whose container is gone. */
+  async *#runLog(request: LogRequest, run: number, signal: AbortSignal): AsyncIterable<LogBatch> {
+    try {
+      yield* this.#containers.logs({ ...request, run }, signal);
+    } catch (error) {
+      if (!hasCode(error, 'NOT_FOUND')) throw error;
+    }
+  }
+
+  /** Whether a run after `run` has started. False as soon as none is to come. */
+  async #awaitRun(shape: PodShape, name: string, run: number, signal: AbortSignal): Promise<boolean> {
+    for (;;) {
+      const state = await this.#containers.inspect(memberId(shape, name), signal);
+      const isNext = restartsOf(state) > run;
+      if (isNext && state?.phase !== 'created') return true;
+      if (!isNext && !isRestarting(shape, name, state ?? undefined)) return false;
+      if ((await this.#containers.inspect(memberId(shape, PAUSE), signal))?.phase !== 'running') return false;
+      await sleep(this.#clock, NEXT_RUN_POLL_MS, signal);
+    }
+  }
+
+  #withReasons({ taskId }: PodShape, states: MemberStates): MemberStates {
+    const result = new Map(states);
+    for (const { name, restarts, reason } of this.#interrupted.get(taskId)?.values() ?? []) {
+      const state = states.get(name);
+      if (state?.phase === 'exited' && restartsOf(state) === restarts)
+        result.set(name, { ...state, error: reason });
+      else if (state !== undefined && restartsOf(state) === restarts + 1)
+        result.set(name, { ...state, previousError: reason });
+    }
+    return result;
+  }
+}
