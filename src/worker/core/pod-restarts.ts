@@ -155,7 +155,11 @@ export function restartingPodState(
   }
   const members = names.map((name) => memberStatus(shape, states, name));
   const running = names.filter((name) => states.get(name)?.phase === 'running');
-  const main: RuntimeTaskState['main'] = states.has('') ? (hasBegun(shape, states) ? undefined : 'created') : 'missing';
+  const main: RuntimeTaskState['main'] = states.has('')
+    ? hasBegun(shape, states)
+      ? undefined
+      : 'created'
+    : 'missing';
   const live = { ...base, phase: 'running', members, running, ...(main && { main }) } as const;
   const init = running.find((name) => isInit(shape, name));
   // A prune has removed what had not started. The pod is created again once this has ended.

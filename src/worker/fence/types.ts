@@ -23,8 +23,7 @@ export interface Watchdog {
 /** How the processes of one container are found in /proc. Neither form can match a later user of a pid. */
 export type Target = {
   readonly stopSignal: string;
-} & /** `replaces`: the container of its previous run, which has exited. */
-(
+} /** `replaces`: the container of its previous run, which has exited. */ & (
   | { readonly kind: 'cgroup'; readonly containerId: string; readonly replaces?: string }
   | { readonly kind: 'session'; readonly pid: number; readonly startTicks: number }
 );

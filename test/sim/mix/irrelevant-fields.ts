@@ -22,7 +22,7 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
     ...['resources', 'initContainers', 'sidecars'].flatMap((owner) =>
       below(`service.task.${owner}.limits`, 'pids swapBytes swappiness'),
     ),
-    ...below('service.task', 'apiAccess logDriver.options networks.driverOptions'),
+    ...below('service.task', 'apiAccess pod logDriver.options networks.driverOptions'),
   ],
   'it has no meaning in this place of the schema': [
     ...below('service.task.resources.reservations', 'pids swapBytes swappiness'),

@@ -267,14 +267,18 @@ test('claims of one name in two namespaces share no data, also if the files lack
   );
 });
 
-test('a pod whose first container may end before the others is warned of', () => {
-  const warningsOf = (restartPolicy: string, first: object = {}) => {
-    const containers = [
-      { name: 'a', image: 'app:1', ...first },
-      { name: 'b', image: 'app:1' },
-    ];
-    return deploy([object('Pod', 'web', { spec: { restartPolicy, containers } })]).warnings;
+test("a pod's containers restart in place by its policy, unless its runtime cannot share namespaces", () => {
+  const podOf = (more: object) => {
+    const { service, warnings } = deploy([object('Pod', 'web', { spec: podSpec({}, more) })]);
+    return [service('web').task.pod, warnings];
   };
-  assert.match(warningsOf('OnFailure'), /containers\[0\]: the other containers lose their network/);
-  assert.equal(warningsOf('Always') + warningsOf('Never', { ports: [{ containerPort: 80 }] }), '');
+  assert.deepEqual(podOf({}), [{ restart: 'always' }, '']);
+  assert.deepEqual(podOf({ restartPolicy: 'OnFailure' }), [{ restart: 'on-failure' }, '']);
+  assert.deepEqual(podOf({ restartPolicy: 'Never', shareProcessNamespace: true }), [
+    { restart: 'never', sharesProcesses: true },
+    '',
+  ]);
+  const [sandboxed, warnings] = podOf({ runtimeClassName: 'gvisor' });
+  assert.equal(sandboxed, undefined);
+  assert.match(warnings as string, /do not restart in place/);
 });
