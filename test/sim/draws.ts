@@ -115,6 +115,8 @@ export interface Draws {
   readonly hasPressure?: boolean;
   /** The mix uses what Kubernetes' controllers need: removed tasks, held rollouts and the limits of jobs. */
   readonly hasControllers?: boolean;
+  /** The operator also stores Kubernetes objects. */
+  readonly hasObjects?: boolean;
   /** Whether the overlay of workers dies for a while. */
   readonly losesOverlay?: boolean;
   /** Kinds of fault this run injects. */
@@ -239,6 +241,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     // Not drawn, so that the fixed seeds keep their features.
     hasPressure: seed % 17 === 4,
     hasControllers: [13, 19].includes(seed % 23),
+    hasObjects: seed % 21 === 19,
     losesOverlay: seed % 16 === 12,
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),

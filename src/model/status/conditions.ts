@@ -171,7 +171,8 @@ const NONE: readonly TaskCondition[] = [];
 /** Computes the conditions of a task. Allocates nothing for a healthy one. */
 export function taskConditions(task: Task): readonly TaskCondition[] {
   const { status } = task;
-  const main = displacementCondition(task) ?? stateCondition(status) ?? delayCondition(task);
+  const main =
+    displacementCondition(task) ?? stateCondition(status, task.spec.waitsFor) ?? delayCondition(task);
   const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;
   const isRestarting = crashingMember(status) !== undefined || status.members?.some(isBackingOff) === true;
   const isUnhealthy = (status.healthy === false || isRestarting) && !isTerminalState(status.state);
@@ -210,9 +211,14 @@ function delayCondition(task: Task): TaskCondition | null {
   return { type: 'Waiting', reason: 'BackingOff', message };
 }
 
-function stateCondition({ state, message, error, container }: Task['status']): TaskCondition | null {
+function stateCondition(
+  { state, message, error, container }: Task['status'],
+  waitsFor?: string,
+): TaskCondition | null {
   switch (state) {
     case 'pending':
+      if (waitsFor !== undefined)
+        return { type: 'Blocked', reason: 'Unschedulable', message: waitsFor, filters: [] };
       return error === ''
         ? { type: 'Waiting', reason: pendingReasonOf(message), message }
         : { type: 'Blocked', reason: 'Unschedulable', message: error, filters: filtersIn(error) };

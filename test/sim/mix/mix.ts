@@ -2,6 +2,7 @@
 import type { Machines } from '../faults/membership.ts';
 import type { Machine, World } from '../world/manager-host.ts';
 import type { Container, EngineObserver } from '../world/runtime.ts';
+import { underived } from './kubernetes-actions.ts';
 import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
 import { missingCopies, sharedImages } from './promises/images.ts';
@@ -97,6 +98,7 @@ export class Mix {
     }
     const problems = [
       ...leftOneOffs(state.store),
+      ...underived(this.ledger, state.store, clock.nowMs()),
       ...unfinishedData(state.store, clock.nowMs()),
       ...stalePins(this.ledger, state.store, machines.workers),
       ...staleRecords(this.ledger, state.store, machines.workers),

@@ -14,6 +14,7 @@ import type { Archive } from '../world/archive.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
 import { clusterSettings, nodeSettings } from './cluster-settings.ts';
 import { type ActionName, drawFeatures, type Features } from './features.ts';
+import { changeObject } from './kubernetes-actions.ts';
 import { isWanted, type Ledger } from './ledger.ts';
 import { checkRemoval } from './promises/removals.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
@@ -72,6 +73,8 @@ export class Operator {
 
   /** Performs one action. Several may be in progress. */
   async act(): Promise<void> {
+    if (this.#ledger.world.draws.hasObjects === true && this.#dice.chance(600))
+      return await changeObject(this.#ledger, (method, params, caller) => this.#call(method, params, caller));
     const name = this.#dice.oneOf(...SERVICES);
     if (this.#ledger.store?.byName('service', name) === undefined) return await this.#create(name);
     if (this.#ledger.world.draws.losesOverlay === true && this.#dice.chance(150))
