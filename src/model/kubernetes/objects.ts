@@ -11,8 +11,8 @@ import type { Meta } from '../meta.ts';
 import type { KubernetesDocument } from './document.ts';
 import { storedKinds } from './kinds.ts';
 
-/** The longest JSON text of an object, as in etcd. */
-export const KUBERNETES_OBJECT_BYTES_MAX = 1_572_864;
+/** The longest JSON text of an object. It fits a log entry, and a Secret of 1 MiB fits it. */
+export const KUBERNETES_OBJECT_BYTES_MAX = 1_450_000;
 
 /** The label of the secrets and configs that hold the keys of Secrets and ConfigMaps. They go once nothing uses them. */
 export const DERIVED_LABEL = 'swarmd.derived';

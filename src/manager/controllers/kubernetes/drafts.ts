@@ -1,4 +1,5 @@
 /** Turns the documents of a change into stored objects: checks their form and size, and gives them their keys. */
+import { Buffer } from 'node:buffer';
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
@@ -163,10 +164,11 @@ function jsonOf(draft: ObjectDraft): string {
       `${kind} ${name}: ${masked.join('.')} has ${MASK}, which a viewer gets in place of a value; read it as a deployer, or give the real value`,
     );
   const json = JSON.stringify({ ...given, metadata });
-  if (json.length <= KUBERNETES_OBJECT_BYTES_MAX) return json;
+  const bytes = Buffer.byteLength(json);
+  if (bytes <= KUBERNETES_OBJECT_BYTES_MAX) return json;
   throw new SwarmdError(
     'RESOURCE_EXHAUSTED',
-    `${kind} ${name} has ${json.length} characters, over the limit of ${KUBERNETES_OBJECT_BYTES_MAX}`,
+    `${kind} ${name} has ${bytes} bytes, over the limit of ${KUBERNETES_OBJECT_BYTES_MAX}`,
   );
 }
 

@@ -107,7 +107,7 @@ function templatesOf(
     specVersion: service?.specVersion ?? 1,
     ...(typeof changeCause === 'string' && { changeCause }),
   };
-  let room = KUBERNETES_OBJECT_BYTES_MAX - added.json.length;
+  let room = KUBERNETES_OBJECT_BYTES_MAX / 2 - object.json.length - added.json.length;
   const former = known.filter(isOther).slice(-FORMER_TEMPLATES_MAX).toReversed();
   return [...former.filter(({ json }) => (room -= json.length) > 0).toReversed(), added];
 }
