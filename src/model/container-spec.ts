@@ -21,6 +21,11 @@ export interface Mount {
     readonly selinux?: 'z' | 'Z';
   };
   readonly consistency?: string;
+  /**
+   * Before the task's first container starts, everything in the volume or directory gets this group, which may read and
+   * write it. `root-mismatch`: only if its own directory lacks that.
+   */
+  readonly group?: { readonly gid: number; readonly when: 'always' | 'root-mismatch' };
   readonly volume?: {
     readonly noCopy?: boolean;
     readonly labels?: Labels;
@@ -169,6 +174,11 @@ export interface FileReference<Id extends SecretId | ConfigId> {
   readonly variable?: boolean;
   /** `file.name` is relative to this directory, which holds only such files and hides what the image has there. */
   readonly directory?: string;
+  /**
+   * What another version does to a task. `keep` needs `keptSources`: only later tasks get it. Absent: `replace`, except
+   * in one of `liveDirectories`.
+   */
+  readonly onChange?: 'replace' | 'keep';
 }
 
 export interface ContainerSpec {
@@ -209,6 +219,13 @@ export interface ContainerSpec {
   readonly mounts: readonly Mount[];
   readonly secrets: readonly FileReference<SecretId>[];
   readonly configs: readonly FileReference<ConfigId>[];
+  /**
+   * The directories of secrets and configs whose files change in a running container, each with a text that stands for
+   * their source. Another text replaces the task.
+   */
+  readonly liveDirectories?: Labels;
+  /** The same for the secrets and configs that a task keeps: by the path of a file or directory, or `env` for variables. */
+  readonly keptSources?: Labels;
   readonly capabilityAdd?: readonly string[];
   readonly capabilityDrop?: readonly string[];
   readonly sysctls?: Labels;

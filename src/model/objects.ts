@@ -161,6 +161,8 @@ export interface NodeDescription {
   readonly emulates?: readonly string[];
   /** Whether it mounts the subpaths of plain local volumes for an engine that cannot. */
   readonly mountsSubpaths?: true;
+  /** Which files of live directories it can change in a running container. Absent: none. */
+  readonly rewritesFiles?: 'all' | 'not-executable';
   /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */
   readonly dialsConcurrently?: true;
   /** Whether it has a DNS listener for its host, which needs the names of the whole cluster. */
@@ -375,6 +377,8 @@ export interface Task {
   readonly eviction?: string;
   /** When a user removed it, by the leader's clock. Its record stays as history. */
   readonly removedAt?: number;
+  /** The ids of the secrets that its live directories had earlier, which its output may still quote. */
+  readonly formerSecrets?: readonly string[];
   /** Set on a successor that gets its place only once a ready task has stopped: the node that pulls its images first. */
   readonly prepull?: {
     readonly nodeId: NodeId;

@@ -4,6 +4,7 @@ import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, ServiceSpec, TaskSpec } from './spec.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from './routes/task-ports.ts';
 import { isBelowPartition, taskSpecOf } from './workload/identity.ts';
+import { lastingPart } from './workload/live-files.ts';
 
 /** Whether an update would keep the task, ignoring placement. Scaling, for example, leaves all tasks up to date. */
 export function isUpToDate(
@@ -26,12 +27,17 @@ export function predatesRestart(
   return task.specVersion < (dependencyStatus?.restartVersion ?? 0);
 }
 
+/** Whether the two differ at most in placement, and in the files that change under a task. */
+export function isSameProgram(a: TaskSpec, b: TaskSpec): boolean {
+  return deepEqual({ ...lastingPart(a), placement: null }, { ...lastingPart(b), placement: null });
+}
+
 type Template = Pick<ServiceSpec, 'task' | 'endpoint' | 'routes'>;
 
 /** Whether tasks of `a` serve as tasks of `b`, ignoring placement. They may have more routed ports than `b` needs. */
 export function runSameTasks(a: Template, b: Template): boolean {
   return (
-    deepEqual({ ...taskSpecOf(a), placement: null }, { ...taskSpecOf(b), placement: null }) &&
+    isSameProgram(taskSpecOf(a), taskSpecOf(b)) &&
     taskEndpoint(a.endpoint, a.task) === taskEndpoint(b.endpoint, b.task) &&
     reachesRoutedPorts(taskEndpointSpec(a), taskEndpointSpec(b))
   );

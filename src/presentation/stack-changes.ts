@@ -37,9 +37,11 @@ export function victimLines({ moves }: Forecast): string[] {
 
 /** The lines that report a deployment. Scripts read them. */
 export function appliedLines(changes: readonly ObjectChange[]): string[] {
-  return inDeployOrder(changes).map(({ kind, name, action, id }) => {
+  return inDeployOrder(changes).flatMap((change) => {
+    const { kind, name, action, id, rewrites } = change;
     if (action === 'keep') return `Service ${name} is up to date`;
-    if (action === 'update') return `Updating ${kind} ${name} (id: ${id})`;
+    if (action === 'update')
+      return [`Updating ${kind} ${name} (id: ${id})`, ...(rewrites ? [`  ${restartsText(change)}`] : [])];
     return `${action === 'create' ? 'Creating' : 'Removing'} ${kind} ${name}`;
   });
 }
@@ -145,11 +147,17 @@ export function keyText(kind: string, { path }: FieldChange): string {
   return kind === 'service' ? composePath(path) : path.join('.');
 }
 
-export function restartsText({ action, restarts = [] }: ObjectChange): string {
-  if (restarts.length === 0) return action === 'update' ? 'no task restarts' : '';
-  const names = restarts.toSorted(naturalCompare).slice(0, RESTARTS_SHOWN_MAX);
-  const more = restarts.length > names.length ? ` and ${restarts.length - names.length} more` : '';
-  return `${action === 'remove' ? 'stops' : 'restarts'} ${names.join(', ')}${more}`;
+export function restartsText({ name, action, restarts = [], rewrites }: ObjectChange): string {
+  const verb = action === 'remove' ? 'stops' : 'restarts';
+  const none = action === 'update' ? 'no task restarts' : '';
+  const text = restarts.length === 0 ? none : `${verb} ${listedTasks(restarts)}`;
+  if (rewrites === undefined) return text;
+  return `files change in place in ${listedTasks(rewrites)}; ${text}. If the program reads them only at its start: swarmd service update --force ${name}`;
+}
+
+function listedTasks(tasks: readonly string[]): string {
+  const names = tasks.toSorted(naturalCompare).slice(0, RESTARTS_SHOWN_MAX);
+  return names.join(', ') + (tasks.length > names.length ? ` and ${tasks.length - names.length} more` : '');
 }
 
 /** How the tasks of a service differ between two times. */

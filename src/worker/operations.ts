@@ -35,6 +35,8 @@ import { Semaphore } from '../base/semaphore.ts';
 import type { RequestDrain } from './tasks/draining.ts';
 import { taskDraining } from '../model/routes/task-ports.ts';
 import { stopTimeoutMs } from '../model/stack/stop-timeout.ts';
+import { LiveFiles } from './tasks/live-files.ts';
+import { groupVolumes } from './tasks/volume-groups.ts';
 
 export interface OperationDependencies {
   readonly runtimes: readonly Runtime[];
@@ -88,6 +90,7 @@ export const operationConcurrencyMax: Readonly<Record<Operation, number>> = {
 
 /** Runs operations with concurrency limits and timeouts. */
 export class OperationRunner {
+  readonly files: LiveFiles;
   readonly #dependencies: OperationDependencies;
   readonly #running = new Map<TaskId, { abort: AbortController; operation: Operation }>();
   readonly #networking = new Map<TaskId, TaskNetworking>();
@@ -99,6 +102,7 @@ export class OperationRunner {
   constructor(dependencies: OperationDependencies) {
     this.#ports = new NodePorts(dependencies.random, () => dependencies.assignments().task.values());
     this.#stopHooks = new StopHooks(dependencies);
+    this.files = new LiveFiles(dependencies);
     this.#dependencies = dependencies;
   }
 
@@ -109,6 +113,10 @@ export class OperationRunner {
     const work = this.#perform(effect, abort).then((event) => {
       this.#running.delete(effect.taskId);
       this.#settled.delete(work);
+      // Files that changed meanwhile may have found no container yet.
+      const latest = this.#dependencies.assignments().task.get(effect.taskId);
+      const mayCreate = effect.operation === 'create' || effect.operation === 'start';
+      if (mayCreate && latest !== undefined && latest.spec !== effect.task?.spec) this.files.refresh(latest);
       this.#dependencies.dispatch(event);
     });
     this.#settled.add(work);
@@ -137,7 +145,7 @@ export class OperationRunner {
     // The next worker process repeats an aborted stop.
     abortAll(['prepare', 'listen', 'stop', 'inspect']);
     using _listener = onAbort(signal, () => abortAll(['create', 'start', 'remove']));
-    await Promise.all(this.#settled);
+    await Promise.all([...this.#settled, this.files.stop()]);
   }
 
   async #perform(effect: RunEffect, abort: AbortController): Promise<WorkerEvent> {
@@ -221,6 +229,7 @@ export class OperationRunner {
         await this.#create(runtime, required(task), signal);
         break;
       case 'start':
+        await groupVolumes(this.#dependencies, runtime, required(task), signal);
         await this.#ports.start(runtime, required(task), signal);
         break;
       case 'listen':

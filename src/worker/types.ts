@@ -156,6 +156,14 @@ export interface Runtime {
   /** Creates the container or task directory, without starting it. */
   create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
   start(taskId: TaskId, signal: AbortSignal): Promise<void>;
+  /** Gives the live directories of one container the files that `task` names. Does nothing if it is absent. */
+  rewriteFiles?(
+    task: Task,
+    contents: Pick<TaskSetup, 'secrets' | 'configs'>,
+    signal: AbortSignal,
+  ): Promise<void>;
+  /** Gives the volumes of a task's containers to the groups that their mounts name, unless it has done so. */
+  groupVolumes?(taskId: TaskId, members: readonly Task[], signal: AbortSignal): Promise<void>;
   /** Connects a running task to the networks in `names`. Idempotent. */
   join?(
     taskId: TaskId,

@@ -23,7 +23,7 @@ export async function secretsOf(view: StateView, taskId: string): Promise<ValueI
     return spec;
   };
   return [
-    ...quotableSecretIdsOf(task.spec)
+    ...[...quotableSecretIdsOf(task.spec), ...(task.formerSecrets ?? [])]
       .filter((id) => !isSent(specOf(id)))
       .map((id) =>
         indexes.getOrInsertComputed(specOf(id), () =>

@@ -38,7 +38,7 @@ function bindNeeds(path: string, readOnly: boolean): Need[] {
 }
 
 /** Where the container gets files from the worker. */
-export function filePaths({ secrets, configs, dns }: ContainerSpec): string[] {
+export function filePaths({ secrets, configs, dns, liveDirectories = {} }: ContainerSpec): string[] {
   const pathsOf = (references: typeof secrets | typeof configs, base: string): string[] =>
     references.flatMap(({ file: { name }, directory, variable }) => {
       if (variable === true) return [];
@@ -49,6 +49,7 @@ export function filePaths({ secrets, configs, dns }: ContainerSpec): string[] {
   return [
     ...pathsOf(secrets, '/run/secrets'),
     ...pathsOf(configs, ''),
+    ...Object.keys(liveDirectories),
     ...(dns === undefined ? [] : ['/etc/resolv.conf']),
   ].map(cleanPath);
 }
@@ -86,7 +87,7 @@ export function lentMountNeeds(service: ServiceSpec, borrowers: readonly Contain
 
 /** Whether a task can change its volume. The worker sets an owner and creates a subpath even for a read-only mount. */
 export function writesVolume(mount: Mount): boolean {
-  return !mount.readOnly || setsOwner(mount) || mount.volume?.subpath !== undefined;
+  return !mount.readOnly || setsOwner(mount) || (mount.group ?? mount.volume?.subpath) !== undefined;
 }
 
 type VolumeOptions = NonNullable<Mount['volume']>;
@@ -162,6 +163,8 @@ const mountRules: Rules<Mount, MountContext> = {
   bindPropagation: 'safe',
   bind: (bind) => classify(bindRules, bind, null),
   consistency: 'safe',
+  // Only for what the task may write anyway.
+  group: 'safe',
   volume: volumeNeeds,
   tmpfs: (tmpfs) => classify(tmpfsRules, tmpfs, null),
 };

@@ -26,6 +26,7 @@ export type TaskPatch = Partial<
     | 'eviction'
     | 'prepull'
     | 'removedAt'
+    | 'formerSecrets'
   >
 >;
 

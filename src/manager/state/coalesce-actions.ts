@@ -28,6 +28,7 @@ const patchable = [
   'eviction',
   'prepull',
   'removedAt',
+  'formerSecrets',
 ] as const satisfies (keyof TaskPatch)[];
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;

@@ -40,6 +40,7 @@ const taskMembers = [
   'eviction',
   'prepull',
   'removedAt',
+  'formerSecrets',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

@@ -241,6 +241,20 @@ export const containerSettings = {
     access: 'reference',
     docker: true,
   },
+  liveDirectories: {
+    value: textMap,
+    key: 'x-live-directories',
+    line: { label: 'Live directories', group: 'Files and storage' },
+    since: { level: LEVEL_0_3, name: 'a directory whose files change in place' },
+    access: 'safe',
+  },
+  keptSources: {
+    value: textMap,
+    key: 'x-kept-sources',
+    line: { label: 'Read at the start', group: 'Files and storage' },
+    since: { level: LEVEL_0_3, name: 'a secret or config that a task keeps' },
+    access: 'safe',
+  },
   capabilityAdd: {
     value: textList,
     flag: flag('containers', '--cap-add <capability>', 'add a capability', 'as-is'),

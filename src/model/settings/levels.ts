@@ -148,6 +148,12 @@ export const serviceUses: readonly Use<ServiceSpec>[] = [
       ),
   }),
   ...usesAt<ServiceSpec>(LEVEL_0_3, {
+    'a group for the content of a volume': ({ task }) =>
+      containersOf(task).some(({ mounts }) => mounts.some(({ group }) => group !== undefined)),
+    'a rule for the change of a secret or config': ({ task }) =>
+      containersOf(task).some(({ secrets, configs }) =>
+        [...secrets, ...configs].some(({ onChange }) => onChange !== undefined),
+      ),
     'a certificate by DNS-01': ({ routes = [] }) => routes.some(asksForDns),
     'an option of a route': ({ routes = [] }) =>
       routes.some((route) => hasNewerOptions(route) || route.compress !== undefined),

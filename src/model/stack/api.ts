@@ -35,6 +35,8 @@ export interface ObjectChange {
   readonly fields: readonly FieldChange[];
   /** Services only: the tasks (`shop_web.2`) that the deployment replaces, stops or runs again, also after a dependency's update. */
   readonly restarts?: readonly string[];
+  /** Services only: the tasks that keep running, and whose files change in place. */
+  readonly rewrites?: readonly string[];
 }
 
 /** What a deployment changes. */

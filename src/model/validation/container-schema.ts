@@ -42,6 +42,10 @@ const mount = object<Mount>({
     selinux: z.enum(['z', 'Z']).optional(),
   }).optional(),
   consistency: text.optional(),
+  group: object<NonNullable<Mount['group']>>({
+    gid: integer(0, ID_MAX),
+    when: z.enum(['always', 'root-mismatch']).default('always'),
+  }).optional(),
   volume: object<NonNullable<Mount['volume']>>({
     noCopy: z.boolean().optional(),
     labels: labels.optional(),
@@ -85,6 +89,7 @@ function fileReference<Id extends SecretId | ConfigId>(): z.ZodType<FileReferenc
     }),
     variable: z.boolean().optional(),
     directory: nonEmptyText.optional(),
+    onChange: z.enum(['replace', 'keep']).optional(),
   });
 }
 

@@ -15,6 +15,7 @@ import {
   serviceKeys,
   updateKeys,
   volumeKeys,
+  volumeMountKeys,
   volumeOptionKeys,
 } from './service/keys.ts';
 import { allEntries } from '../../model/settings/entries.ts';
@@ -40,7 +41,8 @@ const PLACES: readonly Place[] = [
   declaredIn(updateKeys, 'deploy.update_config.'),
   [volumeOptionKeys, 'volumes[].volume.', ['x-gid', 'x-memory', 'x-mode', 'x-scope', 'x-uid']],
   [portKeys, 'ports[].', ['x-dynamic', 'x-proxy-protocol']],
-  [fileReferenceKeys, 'secrets[].', ['x-variable']],
+  [fileReferenceKeys, 'secrets[].', ['x-on-change', 'x-variable']],
+  [volumeMountKeys, 'volumes[].', ['x-group', 'x-group-when']],
   [volumeKeys, '', ['x-backup', 'x-capture', 'x-copies', 'x-single-writer']],
 ];
 

@@ -180,13 +180,16 @@ export function unusedFiles(
   tasks: readonly Task[],
 ): StackFile[] {
   if (files.length === 0) return [];
+  const live = tasks.filter(({ status }) => !isTerminalState(status.state));
   const specs = new Set([
     ...services.flatMap((one) => [...taskSpecsInUse(one), (one.previousSpec ?? one.spec).task]),
-    ...tasks.filter(({ status }) => !isTerminalState(status.state)).map(({ spec }) => spec),
+    ...live.map(({ spec }) => spec),
   ]);
   const ofRoutes = services.flatMap(({ spec, previousSpec = spec }) =>
     [spec, previousSpec].flatMap(routeFileIds),
   );
-  const needed = fileIdsOf([...specs]).union(new Set(ofRoutes));
+  // Without its former secrets, a task's output could not be shown to viewers.
+  const former = live.flatMap(({ formerSecrets = [] }) => formerSecrets);
+  const needed = fileIdsOf([...specs]).union(new Set([...ofRoutes, ...former]));
   return files.filter(({ object }) => !needed.has(object.id));
 }

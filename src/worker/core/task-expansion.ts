@@ -48,15 +48,24 @@ export function expandTask(task: Task, data: TaskTemplateData, facts?: StartFact
         : expandTemplate(text, data, {}, budget);
       return entry.slice(0, value) + filled(result, `the variable ${entry.slice(0, value - 1)}`);
     }),
-    mounts: container.mounts.map((mount) => ({
-      ...mount,
-      target: expand(mount.target, 'the target of a mount'),
-      ...(mount.source === undefined ? {} : { source: expand(mount.source, 'the source of a mount') }),
-      ...withSubpath(mount, expand),
-    })),
+    mounts: expandMounts(container.mounts, data, budget),
     ...(container.hostname === undefined ? {} : { hostname: expand(container.hostname, 'the host name') }),
   };
   return { ...task, spec: { ...task.spec, container: expanded } };
+}
+
+export function expandMounts(
+  mounts: readonly Mount[],
+  data: TaskTemplateData,
+  budget = { left: SETTINGS_BUDGET },
+): Mount[] {
+  const expand = (text: string, what: string): string => filled(expandTemplate(text, data, {}, budget), what);
+  return mounts.map((mount) => ({
+    ...mount,
+    target: expand(mount.target, 'the target of a mount'),
+    ...(mount.source === undefined ? {} : { source: expand(mount.source, 'the source of a mount') }),
+    ...withSubpath(mount, expand),
+  }));
 }
 
 /** Validation saw only the template, so the result is checked again. */

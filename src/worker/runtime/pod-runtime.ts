@@ -59,6 +59,10 @@ export class PodRuntime implements Runtime {
     task.spec.container.image === PAUSE_IMAGE ? Promise.resolve() : this.#containers.prepare(task, ...rest);
   readonly join: NonNullable<Containers['join']> = async (taskId, ...rest) =>
     await this.#containers.join?.(this.#holder(taskId), ...rest);
+  readonly rewriteFiles: NonNullable<Containers['rewriteFiles']> = async (...args) =>
+    await this.#containers.rewriteFiles?.(...args);
+  readonly groupVolumes: NonNullable<Containers['groupVolumes']> = async (...args) =>
+    await this.#containers.groupVolumes?.(...args);
   readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>
     this.#containers.addressOf(this.#holder(taskId), ...rest);
   readonly describe: Containers['describe'] = (signal) => this.#containers.describe(signal);

@@ -14,11 +14,9 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
       deviceRequests ipc pid artifacts artifactsDirectory expandVariables`,
     ),
     ...below('container.healthCheck', 'intervalMs timeoutMs startPeriodMs startIntervalMs retries'),
-    ...below('container.mounts', 'bindPropagation bind consistency tmpfs'),
+    ...below('container.mounts', 'bindPropagation bind consistency group tmpfs'),
     ...below('container.mounts.volume', 'noCopy labels subpath memory uid gid mode'),
-    ...['secrets', 'configs'].flatMap((list) =>
-      below(`container.${list}`, 'file.uid file.gid file.mode variable directory'),
-    ),
+    ...['secrets', 'configs'].flatMap((list) => below(`container.${list}`, 'file.uid file.gid file.mode')),
     ...['resources', 'initContainers', 'sidecars'].flatMap((owner) =>
       below(`service.task.${owner}.limits`, 'pids swapBytes swappiness'),
     ),

@@ -145,6 +145,17 @@ export const dataSettings = {
 
 /** Only the seeds with `hasControllers` draw these. */
 export const controllerSettings = {
+  liveFiles: (dice) => {
+    const live = { file: { name: 'live' }, directory: '/live' };
+    const kept = { file: { name: 'KEPT' }, variable: true, onChange: 'keep' } as const;
+    const isSecretLive = dice.chance(500);
+    return container({
+      liveDirectories: { '/live': 'files' },
+      keptSources: { env: 'files' },
+      secrets: [{ ...file<SecretId>(dice), ...(isSecretLive ? live : kept) }],
+      configs: [{ ...file<ConfigId>(dice), ...(isSecretLive ? kept : live) }],
+    });
+  },
   waitsFor: (dice) => task({ waitsFor: dice.chance(300) ? 'waits for ConfigMap app' : undefined }),
 } satisfies Record<string, Setting>;
 

@@ -193,6 +193,7 @@ export class WorkerHost {
       serviceRung: { virtualIps: 'direct', mesh: 'direct', missing: [] },
       runsPods: true,
       runsEarlySidecars: true,
+      ...(this.name !== 'w2' && { rewritesFiles: 'all' }),
       ...(!fake.outage && {
         runtimes: ['docker', 'process'],
         engineVersion: '28.0.0',

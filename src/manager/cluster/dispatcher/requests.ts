@@ -122,6 +122,7 @@ const description = openObject<NodeDescription>({
   runsPods: capability,
   runsEarlySidecars: capability,
   mountsSubpaths: capability,
+  rewritesFiles: ifValid(z.enum(['all', 'not-executable'])),
   dialsConcurrently: capability,
   servesHostDns: capability,
   isEnginePending: capability,

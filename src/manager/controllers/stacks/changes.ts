@@ -16,6 +16,7 @@ import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { deployedSettings, namedSpec } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 import { awaitsPromotion, isCanary } from '../../../model/canary/status.ts';
+import { getsNewFiles } from '../../planning/update/live-files.ts';
 
 /**
  * The changes of a plan, compared with the state before it.
@@ -46,13 +47,17 @@ export function describeChanges(
     const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, mayRun) } : own;
     if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [], ...all };
     const fields = serviceFields(namedSpec(view, spec), withNamesOf(named.get(name), change.spec));
+    const restarts = all?.restarts ?? restartsOf(view, change.existing, nextOf(name));
+    const rewritten = taskNames(view, change.existing, (task) => getsNewFiles(view, nextOf(name), task));
+    const rewrites = [...new Set(rewritten).difference(new Set(restarts))];
     return {
       kind: 'service',
       name,
       action: 'update',
       id,
       fields,
-      restarts: all?.restarts ?? restartsOf(view, change.existing, nextOf(name)),
+      restarts,
+      ...(rewrites.length > 0 && { rewrites }),
     };
   });
   return [

@@ -9,6 +9,7 @@ import { withRun } from '../orchestrator/schedules.ts';
 import { canonicalText } from '../../state/digest.ts';
 import type { StateView } from '../../state/view.ts';
 import { stableService } from '../../../model/canary/status.ts';
+import { lastingPart } from '../../../model/workload/live-files.ts';
 
 /** Memoized, which is safe because specs are immutable. */
 const taskDigests = new WeakMap<TaskSpec, string>();
@@ -18,7 +19,7 @@ function digestOf(service: Service): string {
   // Dependants restart after the promotion, not for canaries.
   const { id, spec, jobIteration, dependencyStatus } = stableService(service);
   const task = taskDigests.getOrInsertComputed(spec.task, () =>
-    hash('sha256', canonicalText({ ...spec.task, placement: null })),
+    hash('sha256', canonicalText({ ...lastingPart(spec.task), placement: null })),
   );
   const run = spec.schedule === undefined ? jobIteration : undefined;
   const parts = [id, task, taskEndpoint(spec.endpoint, spec.task), run, dependencyStatus?.restartVersion];

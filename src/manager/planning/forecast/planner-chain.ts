@@ -24,6 +24,7 @@ import { placeGroups } from '../sharing/place-groups.ts';
 import { planCanaries, planCanaryEnds } from '../update/canaries.ts';
 import { preemptor } from '../preemption/preempt.ts';
 import { planVolumeHolds } from '../volumes/hold.ts';
+import { planLiveFiles } from '../update/live-files.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -68,6 +69,8 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'canaries', plan: planCanaries },
   { name: 'canary-ends', plan: planCanaryEnds },
   { name: 'updates', plan: planUpdates },
+  // After the planners that create tasks, which may have an earlier template.
+  { name: 'live-files', plan: planLiveFiles },
   { name: 'sharing', plan: planFollowing },
   { name: 'delayed-starts', plan: planStarts },
   { name: 'allocator', plan: allocate },

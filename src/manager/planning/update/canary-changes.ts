@@ -1,24 +1,18 @@
 /** The changes to a service object that begin, continue and end an update with canaries. `planCanaries` does the rest. */
 import { targetPortsOf } from '../../../model/routes/route.ts';
-import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { awaitsPromotion, canaryCount, stableService } from '../../../model/canary/status.ts';
 import type { Service, UpdateStatus } from '../../../model/objects.ts';
 import { isScaling } from '../../../model/workload/service-mode.ts';
-import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { taskEndpoint } from '../../../model/task-currency.ts';
+import { isSameProgram, taskEndpoint } from '../../../model/task-currency.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { laterThan } from '../orchestrator/deadline.ts';
 import { withProvenVersions } from './proven-versions.ts';
 
 export const STARTING_MESSAGE = 'starting canaries';
-
-/** Placement is ignored: moving the same program to other nodes needs no trial. */
-function isSameProgram(a: TaskSpec, b: TaskSpec): boolean {
-  return deepEqual({ ...a, placement: null }, { ...b, placement: null });
-}
 
 /**
  * `changed`, which has another spec than `before`, with the canaries that the change begins, keeps or ends.

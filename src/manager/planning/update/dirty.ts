@@ -14,6 +14,8 @@ import type { Slot } from '../orchestrator/slots.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from '../../../model/routes/task-ports.ts';
 import { isBelowPartition, taskSpecOf } from '../../../model/workload/identity.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
+import { lastingPart } from '../../../model/workload/live-files.ts';
+import { missesNewFiles } from './live-files.ts';
 
 type SpecDifference = 'none' | 'placement' | 'more';
 
@@ -37,7 +39,7 @@ const compared = new WeakMap<TaskSpec, { readonly against: TaskSpec; readonly di
 function specDifference(task: TaskSpec, service: TaskSpec): SpecDifference {
   const known = compared.get(task);
   if (known?.against === service) return known.difference;
-  const difference = compareSpecs(task, service);
+  const difference = compareSpecs(lastingPart(task), lastingPart(service));
   compared.set(task, { against: service, difference });
   return difference;
 }
@@ -53,6 +55,7 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
     if (task.endpointSpec !== undefined && taskEndpoint(task.endpointSpec, task.spec) !== endpoint)
       return true;
     if (!reachesRoutedPorts(task.endpointSpec ?? service.spec.endpoint, routed)) return true;
+    if (missesNewFiles(view, taskSpecOf(service.spec), task)) return true;
     const difference = specDifference(task.spec, taskSpecOf(service.spec));
     if (difference !== 'placement') return difference === 'more';
     const node = task.nodeId === '' ? undefined : view.get('node', task.nodeId);

@@ -11,10 +11,11 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { canonicalText } from '../../state/digest.ts';
+import { lastingPart } from '../../../model/workload/live-files.ts';
 
 /** A stack's rollback keeps the counter of forced restarts, and creates removed secrets and configs with new ids. */
 function versionOf(task: TaskSpec): string {
-  const named = mapContainers(task, (container) => ({
+  const named = mapContainers(lastingPart(task), (container) => ({
     ...container,
     secrets: container.secrets.map(withoutId),
     configs: container.configs.map(withoutId),

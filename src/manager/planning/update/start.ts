@@ -20,11 +20,12 @@ import { laterThan } from '../orchestrator/deadline.ts';
 import { abandoned, startingStatus, withCanaries } from './canary-changes.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { rejectionText, updateFailureText } from '../../../model/status/texts.ts';
+import { lastingPart } from '../../../model/workload/live-files.ts';
 
-/** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies differ. */
+/** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies or live files differ. */
 function rerun(service: Service, spec: ServiceSpec, nowMs: number): Service {
-  if (!isJob(spec) || deepEqual({ ...service.spec, dependsOn: [] }, { ...spec, dependsOn: [] }))
-    return service;
+  const runOf = (one: ServiceSpec): ServiceSpec => ({ ...one, task: lastingPart(one.task), dependsOn: [] });
+  if (!isJob(spec) || deepEqual(runOf(service.spec), runOf(spec))) return service;
   if (service.spec.schedule === undefined && spec.schedule === undefined) return runAgain(service, nowMs);
   return { ...service, scheduleStatus: scheduled(spec.schedule, service, nowMs) };
 }
@@ -63,7 +64,7 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
 
 /** Whether `spec` leaves the tasks of a paused update as they failed, as scaling or a label does. */
 export function resumesFailure({ spec: before, updateStatus }: Service, spec: ServiceSpec): boolean {
-  const rolledOut = (one: ServiceSpec): unknown => [taskSpecOf(one), one.endpoint];
+  const rolledOut = (one: ServiceSpec): unknown => [lastingPart(taskSpecOf(one)), one.endpoint];
   return updateStatus?.state === 'paused' && deepEqual(rolledOut(before), rolledOut(spec));
 }
 

@@ -2,7 +2,13 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { podLists } from '../../pod.ts';
 import type { ContainerSpec, Mount, TaskSpec } from '../../spec.ts';
-import { isTaskVolume, setsOwner, VOLUME_SETTINGS, volumeKey } from '../../workload/volumes.ts';
+import {
+  isNamedVolume,
+  isTaskVolume,
+  setsOwner,
+  VOLUME_SETTINGS,
+  volumeKey,
+} from '../../workload/volumes.ts';
 import type { Problems } from '../schema.ts';
 
 const TASK_VOLUME_NAME = /^[A-Za-z0-9][\w.-]{0,127}$/;
@@ -22,6 +28,7 @@ export function checkStorage(spec: TaskSpec, path: string, problems: Problems): 
       checkAgreement(mount, stated, `${at}.mounts[${index}]`, problems);
     }
     checkDirectories(container, at, problems);
+    checkLiveFiles(container, spec.runtime, at, problems);
     checkArtifacts(container, spec.runtime, at, problems);
   }
 }
@@ -33,6 +40,8 @@ export function isPathBelow(path: string): boolean {
 
 function checkVolume(mount: Mount, path: string, problems: Problems): void {
   const { source = '', volume = {} } = mount;
+  if (mount.group !== undefined && !isNamedVolume(mount) && (mount.type !== 'bind' || mount.readOnly))
+    problems.push(`${path}.group: only for a named volume, or a bind mount that can be written`);
   if (!isTaskVolume(mount)) {
     if (volume.memory !== undefined) problems.push(`${path}.volume.memory: only for a task volume`);
     if (source === '' && setsOwner(mount))
@@ -85,6 +94,33 @@ function checkDirectories(spec: ContainerSpec, path: string, problems: Problems)
       for (const parent of above) parents.set(parent, name);
     }
   }
+}
+
+function checkLiveFiles(
+  { liveDirectories = {}, keptSources, mounts, secrets, configs }: ContainerSpec,
+  runtime: TaskSpec['runtime'],
+  path: string,
+  problems: Problems,
+): void {
+  for (const directory of Object.keys(liveDirectories)) {
+    const at = `${path}.liveDirectories`;
+    if (runtime === 'process') problems.push(`${at}: only for containers`);
+    if (!directory.startsWith('/') || !isPathBelow(directory.slice(1)))
+      problems.push(`${at}: '${directory}' must be an absolute path below /, without . or .. or a final /`);
+    const inside = [...secrets, ...configs].filter((one) => one.directory === directory);
+    for (const { file } of inside.filter((one) => one.file.name.startsWith('..')))
+      problems.push(`${at}: the name of the file '${file.name}' in ${directory} must not start with ..`);
+  }
+  // Such a mount stands for files that are absent, and comes and goes under a task.
+  for (const [index, mount] of mounts.entries()) {
+    const isListed = [liveDirectories, keptSources ?? {}].some((one) => Object.hasOwn(one, mount.target));
+    if (isListed && !(isTaskVolume(mount) && mount.readOnly))
+      problems.push(`${path}.mounts[${index}].target: ${mount.target} is a place of secrets and configs`);
+    if (mount.group !== undefined && runtime === 'process')
+      problems.push(`${path}.mounts[${index}].group: only for containers`);
+  }
+  if (keptSources === undefined && [...secrets, ...configs].some(({ onChange }) => onChange === 'keep'))
+    problems.push(`${path}.keptSources: it is needed for a secret or config that a task keeps`);
 }
 
 function checkArtifacts(

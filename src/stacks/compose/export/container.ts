@@ -21,7 +21,8 @@ import { ordered, plainContainerKeys } from './settings.ts';
 const KEY_ORDER = `
   image pull_policy entrypoint command environment labels hostname x-domainname user group_add working_dir
   tty stdin_open read_only init stop_signal stop_grace_period healthcheck extra_hosts dns dns_search
-  dns_opt volumes secrets configs cap_add cap_drop sysctls ulimits privileged security_opt credential_spec
+  dns_opt volumes secrets configs x-live-directories x-kept-sources
+  cap_add cap_drop sysctls ulimits privileged security_opt credential_spec
   isolation oom_score_adj shm_size devices ipc pid x-expand-variables x-hooks x-probes x-artifacts
   x-artifacts-directory`;
 
@@ -104,6 +105,8 @@ function mountEntry(mount: Mount, declared: Declarations): string | Keys | undef
   ];
   const options = section({
     consistency: mount.consistency,
+    'x-group': mount.group?.gid,
+    'x-group-when': unless(mount.group?.when, 'always'),
     bind: section({
       propagation: mount.bindPropagation,
       create_host_path: bind.createMountpoint,
@@ -132,12 +135,13 @@ function mountEntry(mount: Mount, declared: Declarations): string | Keys | undef
 }
 
 function fileEntry(
-  { file, directory, variable }: FileReference<SecretId | ConfigId>,
+  { file, directory, variable, onChange }: FileReference<SecretId | ConfigId>,
   source: string,
 ): string | Keys {
   const options = section({
     ...(variable === true ? { 'x-variable': file.name } : { target: unless(file.name, source) }),
     'x-directory': directory,
+    'x-on-change': onChange,
     uid: unless(file.uid, '0'),
     gid: unless(file.gid, '0'),
     mode: unless(`0${file.mode.toString(8)}`, '0444'),

@@ -16,6 +16,7 @@ import { readArtifacts, readHooks, readProbes } from './probes.ts';
 import {
   bool,
   checkKeys,
+  choice,
   command,
   durationMs,
   fileMode,
@@ -225,7 +226,10 @@ function readReferences<Id extends SecretId | ConfigId>(
         gid: read('gid', text) ?? '0',
         mode: mode ?? ((sourceMode ?? 0) & 0o111 ? EXECUTABLE_MODE : FILE_MODE),
       },
-      ...compact({ directory: read('x-directory', text) }),
+      ...compact({
+        directory: read('x-directory', text),
+        onChange: read('x-on-change', choice(['replace', 'keep'])),
+      }),
     };
   });
   return uses.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));

@@ -194,7 +194,7 @@ function readLong(node: MappingNode, path: string, context: LoadContext, declare
   const base = {
     target: text(targetNode, `${path}.target`),
     readOnly: optional(node, path, 'read_only', bool) ?? false,
-    ...compact({ consistency: optional(node, path, 'consistency', text) }),
+    ...compact({ consistency: optional(node, path, 'consistency', text), group: readGroup(node, path) }),
   };
   checkForeignOptions(node, path, type, context);
   switch (type) {
@@ -228,6 +228,12 @@ function readLong(node: MappingNode, path: string, context: LoadContext, declare
         `${path}: mounts of type ${type} are not supported; use bind, volume, tmpfs or image`,
       );
   }
+}
+
+function readGroup(node: MappingNode, path: string): Mount['group'] {
+  const gid = optional(node, path, 'x-group', integer(0));
+  const when = optional(node, path, 'x-group-when', choice(['always', 'root-mismatch'])) ?? 'always';
+  return gid === undefined ? undefined : { gid, when };
 }
 
 function checkForeignOptions(node: MappingNode, path: string, type: string, context: LoadContext): void {

@@ -11,7 +11,7 @@ import type { Field } from '../field.ts';
 import type { Report } from '../report.ts';
 import type { StackBuilder } from '../stack-builder.ts';
 import { idOf } from './manifests.ts';
-import { fitName } from './names.ts';
+import { digestOf, fitName } from './names.ts';
 import type { Manifest } from './objects.ts';
 
 export type PayloadKind = 'Secret' | 'ConfigMap';
@@ -56,6 +56,11 @@ export function payloadKey(owner: string, key: string, stack: StackBuilder): str
   return fitName(`${owner}.${key}`, lengthMax, `${owner}${owner.includes('.') ? '/' : '.'}${key}`);
 }
 
+/** `ConfigMap app (1x2y3z4)`: the objects that a container reads, and a digest of how it reads them. */
+export function sourceText(names: readonly string[], settings: unknown): string {
+  return `${[...new Set(names)].join(', ')} (${digestOf(JSON.stringify(settings))})`;
+}
+
 export class Payloads {
   readonly #stack: StackBuilder;
   readonly #objects = new Map<string, PayloadObject>();
@@ -83,6 +88,11 @@ export class Payloads {
 
   isInFiles(reference: PayloadReference): boolean {
     return this.#use(reference) !== undefined;
+  }
+
+  /** Whether a change of the object replaces no pod of `user`. One that `stack deploy` changes does. */
+  isKept(reference: PayloadReference, user: Manifest): boolean {
+    return !(this.#use(reference)?.manifest ?? user).isFromFiles;
   }
 
   /** The content of a key of an object in the files. It declares nothing. */

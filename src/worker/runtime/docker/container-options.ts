@@ -83,10 +83,7 @@ export function containerCreateOptions(
 ): ContainerPlan {
   const { container } = task.spec;
   const [first, ...furtherNetworks] = networkJoins(setup.networking);
-  const files = withDirectories(
-    [...resolvConfFiles(task, setup.networking), ...secretFiles(task, setup), ...configFiles(task, setup)],
-    container.mounts,
-  );
+  const files = containerFiles(task, setup, resolvConfFiles(task, setup.networking));
   const ports = portBindings(task, setup);
   // The engine refuses them for a container in another one's network namespace.
   const exposed = first?.network.startsWith('container:') === true ? [] : exposedPorts(container.labels);
@@ -366,18 +363,22 @@ function addressConfig({ address, address6 }: Attachment): Dockerode.EndpointSet
   return { IPv4Address: address, ...(address6 === undefined ? {} : { IPv6Address: address6 }) };
 }
 
-function secretFiles(task: Task, setup: TaskSetup): ArchiveFile[] {
-  const { secrets } = task.spec.container;
-  return secrets.map((use) => archiveFile(use, secretPath, setup.secrets.get(use.id)));
-}
-
-function configFiles(task: Task, setup: TaskSetup): ArchiveFile[] {
-  const { configs } = task.spec.container;
-  return configs.map((use) => archiveFile(use, configPath, setup.configs.get(use.id)));
+/** What is mounted for the container's secrets and configs, and for `others`. */
+export function containerFiles(
+  { spec: { container } }: Task,
+  contents: Pick<TaskSetup, 'secrets' | 'configs'>,
+  others: readonly ArchiveFile[] = [],
+): readonly ArchiveFile[] {
+  const files = [
+    ...others,
+    ...container.secrets.map((use) => archiveFile(use, secretPath, contents.secrets.get(use.id))),
+    ...container.configs.map((use) => archiveFile(use, configPath, contents.configs.get(use.id))),
+  ];
+  return withDirectories(files, container.mounts, Object.keys(container.liveDirectories ?? {}));
 }
 
 function archiveFile(
-  { file: { name, uid, gid, mode }, directory }: Omit<FileReference<SecretId>, 'id'>,
+  { file: { name, uid, gid, mode }, directory, onChange }: Omit<FileReference<SecretId>, 'id'>,
   pathOf: (name: string) => string,
   content: Uint8Array = new Uint8Array(),
 ): ArchiveFile {
@@ -385,5 +386,5 @@ function archiveFile(
     directory === undefined
       ? { path: pathOf(name) }
       : { path: resolve(directory, name), directory: resolve(directory) };
-  return { ...place, uid: Number(uid), gid: Number(gid), mode, content };
+  return { ...place, uid: Number(uid), gid: Number(gid), mode, content, ...(onChange && { isFixed: true }) };
 }

@@ -16,6 +16,10 @@ export interface ArchiveFile {
   readonly directory?: string;
   /** Makes it a directory with this content. */
   readonly entries?: readonly ArchiveFile[];
+  /** Of a live directory: the entries that may change. The others are mount points. */
+  readonly live?: readonly ArchiveFile[];
+  /** It does not change with the live directory that it lies in. */
+  readonly isFixed?: true;
 }
 
 export function isExecutable({ mode, entries }: ArchiveFile): boolean {

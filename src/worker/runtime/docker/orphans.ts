@@ -44,7 +44,7 @@ export async function orphanedContainers(
     if (nodeId === own.nodeId || !isTask || !isId(nodeId) || !isId(taskId)) return [];
     const remove = async (inner: AbortSignal): Promise<void> => {
       await removeContainer(engine, Id, inner);
-      await new DockerTaskFiles(engine, nodeId).remove(taskId as TaskId, inner);
+      await new DockerTaskFiles(engine, nodeId, dependencies.clock).remove(taskId as TaskId, inner);
       await new TaskStorage(engine, nodeId).remove(taskId as TaskId, inner);
     };
     const isFromOwnDirectory = Labels[DATA_DIR_LABEL] === `${hostname()}:${own.dataDir}`;

@@ -24,7 +24,13 @@ import { isOfProject } from '../../../model/stack/project.ts';
 import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { awaitsClient, containerAddress, DockerChannels } from './channels.ts';
-import { containerCreateOptions, networkJoins, NODE_LABEL, TASK_LABEL } from './container-options.ts';
+import {
+  containerCreateOptions,
+  containerFiles,
+  networkJoins,
+  NODE_LABEL,
+  TASK_LABEL,
+} from './container-options.ts';
 import { DockerContainers, PARTIAL } from './containers.ts';
 import { DockerEngine } from './engine.ts';
 import { engineOutage } from './errors.ts';
@@ -169,7 +175,7 @@ export class DockerRuntime implements Runtime {
     this.#exits = new DockerExits(this.#engine, options.dataDir && eventLogPath(options.dataDir));
     this.#fence = new DockerFence(options.engineHost, dependencies.watchdog);
     this.#clusterImages = dependencies.clusterImages;
-    this.#files = new DockerTaskFiles(this.#engine, options.nodeId);
+    this.#files = new DockerTaskFiles(this.#engine, options.nodeId, this.#clock);
     this.#hosts = new HostsFiles(this.#engine, options.dataDir);
     this.#volumes = new DockerVolumes(this.#engine);
     this.#storage = new TaskStorage(this.#engine, options.nodeId);
@@ -380,6 +386,15 @@ export class DockerRuntime implements Runtime {
     this.#pauses.forget(taskId);
   }
 
+  readonly rewriteFiles: NonNullable<Runtime['rewriteFiles']> = async (task, contents, signal) => {
+    const found = await this.#known(task.id, signal);
+    const info = found === null || found.partial ? null : await this.#containers.inspect(found.id, signal);
+    if (info !== null) await this.#files.rewrite(task.id, info, containerFiles(task, contents));
+  };
+
+  readonly groupVolumes: NonNullable<Runtime['groupVolumes']> = async (taskId, ...rest) =>
+    this.#addNotes(taskId, (await this.#storage.groups.apply(taskId, ...rest)).map(warningNote));
+
   readonly release: TaskStorage['release'] = (...args) => this.#storage.release(...args);
 
   async join(
@@ -397,6 +412,7 @@ export class DockerRuntime implements Runtime {
 
   /** After `isFailure`, any later daemon takes even an exit with code 0 for an interruption. */
   async stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf, isFailure = false): Promise<void> {
+    this.#storage.groups.forget(taskId);
     const leftMs = await graceOf?.('');
     const found = await this.#known(taskId, signal);
     if (found === null) return;
@@ -529,13 +545,14 @@ export class DockerRuntime implements Runtime {
   async describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
     const facts = await this.#engine.facts(signal);
     const volumes = facts === null ? undefined : await this.#volumes.report(signal);
-    const own =
-      facts !== null && this.#storage.mountsSubpaths ? { ...facts, mountsSubpaths: true as const } : facts;
+    const subpaths = this.#storage.mountsSubpaths && { mountsSubpaths: true as const };
+    const own = facts && { ...facts, ...subpaths, ...(await this.#files.describe()) };
     return volumes === undefined ? own : { ...own, volumes };
   }
 
   async close(): Promise<void> {
     this.#liveness.close();
+    this.#storage.groups.forget();
     await Promise.all([this.#volumes.close(), this.#engine.close()]);
   }
 

@@ -9,6 +9,7 @@ import {
   constants,
   mkdir,
   readdir,
+  readFile,
   rm,
   rmdir,
   statfs,
@@ -38,26 +39,46 @@ export interface WrittenFiles {
 /** The directories of one node, one on each tmpfs. */
 export class SecretDirectory {
   readonly #roots: readonly string[];
+  /** Those that are not mounted `noexec`. */
+  readonly #executable: readonly string[];
 
-  private constructor(roots: readonly string[]) {
+  private constructor(roots: readonly string[], executable: readonly string[]) {
     this.#roots = roots;
+    this.#executable = executable;
+  }
+
+  get canExecute(): boolean {
+    return this.#executable.length > 0;
+  }
+
+  /** Whether `path` is one of the task's files or directories. */
+  isOf(taskId: TaskId, path: string): boolean {
+    return this.#roots.some((root) => dirname(path) === join(root, taskId));
   }
 
   /** Null if this process is not root, or the host has no tmpfs. */
   static async open(nodeId: string): Promise<SecretDirectory | null> {
     if (process.getuid?.() !== 0) return null;
     const roots: string[] = [];
+    const executable: string[] = [];
+    const mounts = (await readFile('/proc/self/mounts', 'utf8').catch(() => '')).split('\n');
     for (const place of PLACES) {
       const { type } = await statfs(place).catch(() => ({ type: 0 }));
-      if (type === TMPFS_MAGIC) roots.push(join(place, DIRECTORY_NAME, nodeId));
+      if (type !== TMPFS_MAGIC) continue;
+      const root = join(place, DIRECTORY_NAME, nodeId);
+      roots.push(root);
+      const options = mounts.map((line) => line.split(' ')).findLast(([, path]) => path === place)?.[3];
+      if (options?.split(',').includes('noexec') === false) executable.push(root);
     }
-    return roots.length === 0 ? null : new SecretDirectory(roots);
+    return roots.length === 0 ? null : new SecretDirectory(roots, executable);
   }
 
   /** Writes the task's files to the first tmpfs on which the executable ones can run, or else to the last. */
   async write(taskId: TaskId, files: readonly ArchiveFile[]): Promise<WrittenFiles> {
     let written = { directory: '', canExecute: false };
-    for (const root of this.#roots) {
+    // An empty live directory does not show whether its files will be executable.
+    const mayExecute = this.canExecute && files.some(({ live }) => live?.length === 0);
+    for (const root of mayExecute ? this.#executable : this.#roots) {
       for (const other of this.#roots) await rm(join(other, taskId), { recursive: true, force: true });
       written = await writeFiles(join(root, taskId), files);
       if (written.canExecute) break;
@@ -86,11 +107,16 @@ async function writeFiles(directory: string, files: readonly ArchiveFile[]): Pro
   let canExecute = true;
   for (const file of files.flatMap((one, index) => filesBelow(`/${index}`, one))) {
     const source = join(directory, file.path);
-    if (file.entries === undefined) await writeFile(source, file.content, { mode: 0o600 });
-    else await mkdir(source);
-    await chown(source, file.uid, file.gid);
-    await chmod(source, file.mode);
+    await writeEntry(source, file);
     if (isExecutable(file)) await access(source, constants.X_OK).catch(() => (canExecute = false));
   }
   return { directory, canExecute };
+}
+
+/** Creates one file, or a directory without its entries. */
+export async function writeEntry(path: string, file: ArchiveFile): Promise<void> {
+  if (file.entries === undefined) await writeFile(path, file.content, { mode: 0o600 });
+  else await mkdir(path);
+  await chown(path, file.uid, file.gid);
+  await chmod(path, file.mode);
 }

@@ -9,6 +9,8 @@ import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type Dockerode from 'dockerode';
 import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { NodeDescription } from '../../../model/objects.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import { type ContainerPlan, NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
@@ -16,6 +18,7 @@ import { statusOf } from './errors.ts';
 import { type ArchiveFile, FILES_VOLUME_PREFIX, filesBelow, isExecutable, tarArchive } from './files.ts';
 import { mountPointSettings, withFileMounts } from './mounts.ts';
 import { isMemoryPath, SecretDirectory, type WrittenFiles } from './secrets.ts';
+import { rewriteDirectory } from './storage/live-directory.ts';
 
 /** The container whose files are being prepared. */
 interface Job {
@@ -38,13 +41,15 @@ function isNotFound(error: unknown): boolean {
 export class DockerTaskFiles {
   readonly #engine: DockerEngine;
   readonly #nodeId: string;
+  readonly #clock: Clock;
   readonly #memory: Promise<SecretDirectory | null>;
   /** Whether the engine can see each tmpfs directory; tested with the first task that uses it. */
   readonly #isSeen = new Map<string, boolean>();
   /** Tasks whose container this process created, and whether their files are in a volume. */
   readonly #created = new Map<TaskId, { readonly inVolume: boolean }>();
 
-  constructor(engine: DockerEngine, nodeId: string) {
+  constructor(engine: DockerEngine, nodeId: string, clock: Clock) {
+    this.#clock = clock;
     this.#engine = engine;
     this.#nodeId = nodeId;
     this.#memory = SecretDirectory.open(nodeId);
@@ -59,10 +64,17 @@ export class DockerTaskFiles {
     const isOnDisk = (file: ArchiveFile): boolean =>
       memory === null || (isExecutable(file) && !memory.canExecute);
     const volume = plan.files.some(isOnDisk) ? await this.#writeToVolume(job, isOnDisk) : '';
-    const mounts = plan.files.map((file, index) => ({
-      source: `${isOnDisk(file) ? volume : memory?.directory}/${index}`,
-      target: file.path,
-    }));
+    const rewritten = new Set<ArchiveFile>();
+    for (const [index, file] of plan.files.entries()) {
+      if (memory === null || file.live === undefined || file.live.some(isOnDisk)) continue;
+      await rewriteDirectory(`${memory.directory}/${index}`, file, this.#clock.nowMs());
+      for (const one of file.live) rewritten.add(one);
+    }
+    const mounts = plan.files.flatMap((file, index) =>
+      rewritten.has(file)
+        ? []
+        : { source: `${isOnDisk(file) ? volume : memory?.directory}/${index}`, target: file.path },
+    );
     const hostConfig = plan.body.HostConfig ?? {};
     const writable = mountPointSettings(hostConfig, mounts);
     if (writable !== null) {
@@ -74,6 +86,33 @@ export class DockerTaskFiles {
       );
     }
     return { ...plan, body: { ...plan.body, HostConfig: withFileMounts(hostConfig, mounts) } };
+  }
+
+  /** What {@link rewrite} can do. Until a task has shown otherwise, a local engine is taken to see the tmpfs. */
+  async describe(): Promise<Pick<NodeDescription, 'rewritesFiles'>> {
+    const memory = await this.#memory;
+    const { host, remapsUsers } = this.#engine;
+    const tested = [...this.#isSeen.values()];
+    const isSeen = tested.length === 0 ? host.startsWith('unix:') : tested.every(Boolean);
+    if (memory === null || remapsUsers || !isSeen) return {};
+    return { rewritesFiles: memory.canExecute ? 'all' : 'not-executable' };
+  }
+
+  /** Switches the container's live directories among `files` to their new content. */
+  async rewrite(
+    taskId: TaskId,
+    { Mounts }: Dockerode.ContainerInspectInfo,
+    files: readonly ArchiveFile[],
+  ): Promise<void> {
+    const memory = await this.#memory;
+    for (const directory of files) {
+      const place = Mounts.find(({ Destination }) => Destination === directory.path)?.Source ?? '';
+      if (directory.live === undefined || memory?.isOf(taskId, place) !== true) continue;
+      if (!memory.canExecute && directory.live.some(isExecutable)) continue;
+      // A reboot has emptied the tmpfs, and ended the container.
+      if ((await stat(place).catch(() => null)) === null) continue;
+      await rewriteDirectory(place, directory, this.#clock.nowMs());
+    }
   }
 
   /** Throws if the files of a container that has not started are gone: the engine would mount empty directories. */

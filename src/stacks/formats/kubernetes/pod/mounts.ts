@@ -17,6 +17,8 @@ interface MountedFile {
   /** Absolute. */
   readonly path: string;
   readonly directory?: string;
+  /** Set if it is mounted by a subPath. */
+  readonly onChange?: 'replace' | 'keep';
 }
 
 const TOKEN_DIRECTORY = /^(?:\/var)?\/run\/secrets\/kubernetes\.io\/serviceaccount$/;
@@ -27,10 +29,12 @@ export function readMounts(
   volumes: PodVolumes,
   variables: Variables,
   fsGroup: number | undefined,
-): Pick<ContainerSpec, 'mounts' | 'secrets' | 'configs'> {
+): Pick<ContainerSpec, 'mounts' | 'secrets' | 'configs' | 'liveDirectories' | 'keptSources'> {
   const mounts: Mount[] = [];
   const files: MountedFile[] = [];
   const targets = new Set<string>();
+  const live = new Map<string, string>();
+  const kept = new Map<string, string>();
   const read = (field: Field): void => {
     const target = absolutePath(field.required('mountPath').text());
     if (TOKEN_DIRECTORY.test(target)) return field.notApplicable('there is no Kubernetes API server');
@@ -46,7 +50,12 @@ export function readMounts(
     for (const key of ['readOnly', 'recursiveReadOnly', 'mountPropagation']) field.get(key)?.accept();
     const all = volume.files(subpath === '' ? undefined : subpath);
     const mounted = filesBelow(all, subpath, target);
-    files.push(...mounted);
+    const source = template([target]) === target ? volume.source : undefined;
+    const isKept = subpath !== '' && volume.isKept && source !== undefined;
+    if (isKept) kept.set(target, `${subpath} of ${source}`);
+    else if (subpath === '' && source !== undefined) live.set(target, source);
+    const onChange = isKept ? 'keep' : 'replace';
+    files.push(...(subpath === '' ? mounted : mounted.map((file) => ({ ...file, onChange }) as const)));
     if (mounted.length > 0) return;
     if (subpath !== '' && all.size > 0 && !all.has(subpath))
       field.warn(`the volume has no file "${subpath}", so ${target} is an empty directory`);
@@ -57,9 +66,17 @@ export function readMounts(
     });
   };
   for (const field of container.list('volumeMounts')) field.report.attempt(() => read(field));
-  const visible = withoutHidden(files, targets);
+  // Outside a live directory, that is what a file does by itself.
+  const visible = withoutHidden(files, targets).map(({ onChange, ...file }) =>
+    onChange === undefined || (onChange === 'replace' && !live.has(file.directory ?? ''))
+      ? file
+      : { ...file, onChange },
+  );
+  if (variables.keptSource !== undefined) kept.set('env', variables.keptSource);
   return {
     mounts,
+    ...(live.size > 0 && { liveDirectories: Object.fromEntries(live) }),
+    ...(kept.size > 0 && { keptSources: Object.fromEntries(kept) }),
     secrets: referencesOf<SecretId>('Secret', visible, variables, fsGroup),
     configs: referencesOf<ConfigId>('ConfigMap', visible, variables, fsGroup),
   };
@@ -84,8 +101,10 @@ function readMount(field: Field, storage: Storage, path: string, subpath: string
   const isRecursive =
     field.get('recursiveReadOnly')?.choiceIfSet(['Disabled', 'IfPossible', 'Enabled']) === 'Enabled';
   if (storage.type === 'bind') {
+    // The grant of a read-only path allows no change of it.
+    const { group: _group, ...ungrouped } = mount;
     return {
-      ...mount,
+      ...(readOnly ? ungrouped : mount),
       source: absolutePath(`${template([storage.source ?? ''])}/${subpath}`),
       ...(bindPropagation !== undefined && { bindPropagation }),
       ...(subpath !== '' && { bind: { createMountpoint: true } }),
@@ -137,7 +156,7 @@ function referencesOf<Id extends SecretId | ConfigId>(
   fsGroup: number | undefined,
 ): FileReference<Id>[] {
   const id = '' as Id;
-  const ofFile = ({ name, mode, path, directory }: MountedFile): FileReference<Id> => ({
+  const ofFile = ({ name, mode, path, directory, onChange }: MountedFile): FileReference<Id> => ({
     id,
     name,
     file: {
@@ -147,14 +166,16 @@ function referencesOf<Id extends SecretId | ConfigId>(
       mode: fsGroup === undefined ? mode : mode | 0o440,
     },
     ...(directory !== undefined && { directory }),
+    ...(onChange !== undefined && { onChange }),
   });
   const ofVariables = variables.stored
     .filter((one) => one.kind === kind)
-    .map(({ name, variable }) => ({
+    .map(({ name, variable, isKept }) => ({
       id,
       name,
       file: { name: variable, uid: '0', gid: '0', mode: 0o444 },
       variable: true,
+      ...(isKept && { onChange: 'keep' as const }),
     }));
   return [...files.filter((file) => file.kind === kind).map(ofFile), ...ofVariables].sort((a, b) =>
     a.name < b.name ? -1 : Number(a.name > b.name),

@@ -1,6 +1,6 @@
 /** Security contexts. A container's settings go before the pod's. */
 import { effectiveCapabilities } from '../../../compose/service/capabilities.ts';
-import type { ContainerSpec, Labels, Privileges } from '../../../../model/spec.ts';
+import type { ContainerSpec, Labels, Mount, Privileges } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { compact } from '../../../../base/compact.ts';
 
@@ -29,7 +29,6 @@ export function readPodSecurity(context: Field | undefined): PodSecurity {
   const sysctls = context
     .list('sysctls')
     .map((one) => [one.required('name').text(), one.required('value').text()] as const);
-  context.get('fsGroupChangePolicy')?.notApplicable("only a volume's own directory gets the group");
   context.get('seLinuxChangePolicy')?.notApplicable('volumes are not relabelled');
   const policy = context.get('supplementalGroupsPolicy');
   if (policy?.choiceIfSet(['Merge', 'Strict']) === 'Strict')
@@ -39,6 +38,14 @@ export function readPodSecurity(context: Field | undefined): PodSecurity {
     groups: fsGroup === undefined ? groups : [fsGroup, ...groups],
     ...compact({ fsGroup, sysctls: sysctls.length === 0 ? undefined : Object.fromEntries(sysctls) }),
   };
+}
+
+/** What `fsGroup` does to the content of claims. */
+export function readVolumeGroup(context: Field | undefined, gid: number | undefined): Mount['group'] {
+  const policy = context?.get('fsGroupChangePolicy')?.choiceIfSet(['Always', 'OnRootMismatch']);
+  return gid === undefined
+    ? undefined
+    : { gid, when: policy === 'OnRootMismatch' ? 'root-mismatch' : 'always' };
 }
 
 function readShared(context: Field): Security {

@@ -8,7 +8,7 @@ import { Buffer } from 'node:buffer';
 import { isCommonWord } from '../../../../model/access/masks.ts';
 import { SEARCHED_LENGTH_MIN } from '../../../../model/access/value-search.ts';
 import type { Field } from '../../field.ts';
-import type { PayloadKind, PayloadReference } from '../payloads.ts';
+import { type PayloadKind, type PayloadReference, sourceText } from '../payloads.ts';
 import type { PodContext } from './context.ts';
 import { readFieldRef, readResourceFieldRef } from './downward.ts';
 import { expand, hasVariable, ORDINAL, type Text, written } from './text.ts';
@@ -18,6 +18,10 @@ export interface StoredVariable {
   readonly variable: string;
   readonly kind: PayloadKind;
   readonly name: string;
+  /** A change of it replaces no task. */
+  readonly isKept: boolean;
+  /** The value, if it is a ConfigMap's text. */
+  readonly text?: string;
 }
 
 const DISCOVERY_VARIABLE = /_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_(?:TCP|UDP|SCTP)|$)/;
@@ -40,6 +44,8 @@ export class Variables {
   readonly #referenced = new Set<string>();
   /** The variables that describe the pod, which is no secret. */
   readonly #downward = new Set<string>();
+  /** How the container reads the objects whose change replaces no task. */
+  readonly #keptUses: [object: string, ...settings: unknown[]][] = [];
   #expandedLength = 0;
 
   constructor(container: Field, pod: PodContext) {
@@ -53,6 +59,17 @@ export class Variables {
 
   get stored(): StoredVariable[] {
     return [...this.#stored.values()];
+  }
+
+  /** Stands for the sources of the variables that a task keeps; undefined if there are none. */
+  get keptSource(): string | undefined {
+    const uses = this.#keptUses;
+    return uses.length === 0
+      ? undefined
+      : sourceText(
+          uses.map(([object]) => object),
+          uses,
+        );
   }
 
   /** `env`, `command`, `args` and `expandVariables` of the container's spec. */
@@ -90,7 +107,9 @@ export class Variables {
    * a second variable keeps the copy hidden when the first is changed or removed. Call it before {@link settings}.
    */
   copyOf(name: string): Text | undefined {
-    const text = this.valueOf(name);
+    const text = this.valueOf(name)?.map((part) =>
+      typeof part !== 'string' && 'variable' in part ? (this.#stored.get(part.variable)?.text ?? part) : part,
+    );
     if (text === undefined || hasVariable(text) || this.#downward.has(name)) return text;
     const plain = text.filter((part) => typeof part === 'string').join('');
     if (plain.length >= SEARCHED_LENGTH_MIN && !isCommonWord(plain))
@@ -141,7 +160,7 @@ export class Variables {
     const secret = source.get('secretRef');
     const field = secret ?? source.get('configMapRef');
     if (field === undefined) throw source.error('needs configMapRef or secretRef');
-    const reference = this.#referenceTo(secret === undefined ? 'ConfigMap' : 'Secret', field);
+    const reference = this.#referenceTo(secret === undefined ? 'ConfigMap' : 'Secret', field, prefix);
     for (const key of this.#pod.payloads.keys(reference)) this.#readKey(prefix + key, reference, key);
   }
 
@@ -163,8 +182,12 @@ export class Variables {
     const resource = from.get('resourceFieldRef');
     if (keyed === undefined) this.#downward.add(name);
     if (keyed !== undefined) {
-      const reference = this.#referenceTo(secret === undefined ? 'ConfigMap' : 'Secret', keyed);
-      this.#readKey(name, reference, keyed.required('key').text());
+      const key = keyed.required('key').text();
+      this.#readKey(
+        name,
+        this.#referenceTo(secret === undefined ? 'ConfigMap' : 'Secret', keyed, name, key),
+        key,
+      );
     } else if (field !== undefined) this.#set(name, readFieldRef(field, this.#pod, 'variable'));
     else if (resource !== undefined) {
       const text = readResourceFieldRef(resource, this.#pod, this.#container);
@@ -177,22 +200,35 @@ export class Variables {
   }
 
   #readKey(variable: string, reference: PayloadReference, key: string): void {
-    const { payloads } = this.#pod;
+    const { payloads, manifest } = this.#pod;
+    const isKept = payloads.isKept(reference, manifest);
     const content = reference.kind === 'ConfigMap' ? payloads.content(reference, key) : undefined;
-    if (content !== undefined && isText(content)) {
-      this.#set(variable, [content.toString()]);
+    const text = content !== undefined && isText(content) ? content.toString() : undefined;
+    if (text !== undefined && !isKept) {
+      this.#set(variable, [text]);
       return;
     }
     const name = payloads.declare(reference, key);
     if (name === undefined) return;
     this.#texts.delete(variable);
     this.#retire(variable);
-    this.#stored.set(variable, { variable, kind: reference.kind, name });
+    this.#stored.set(variable, {
+      variable,
+      kind: reference.kind,
+      name,
+      isKept,
+      ...(text !== undefined && { text }),
+    });
   }
 
-  #referenceTo(kind: PayloadKind, origin: Field): PayloadReference {
+  /** @param settings what else the container says of this use. */
+  #referenceTo(kind: PayloadKind, origin: Field, ...settings: readonly string[]): PayloadReference {
+    const { payloads, manifest } = this.#pod;
     const isOptional = origin.get('optional')?.boolean() ?? false;
     const name = origin.required('name').text();
-    return { kind, namespace: this.#pod.manifest.namespace, name, isOptional, origin };
+    const reference = { kind, namespace: manifest.namespace, name, isOptional, origin };
+    if (payloads.isKept(reference, manifest))
+      this.#keptUses.push([`${kind} ${name}`, isOptional, ...settings]);
+    return reference;
   }
 }

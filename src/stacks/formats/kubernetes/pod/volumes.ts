@@ -1,14 +1,16 @@
 /** The volumes of a pod. Each is read when a container first mounts it, so that an unused one asks for nothing. */
 import { Buffer } from 'node:buffer';
 import { didYouMean } from '../../../../base/nearest-name.ts';
+import type { Mount } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { fitName } from '../names.ts';
-import { type PayloadKind, payloadKey } from '../payloads.ts';
+import { type PayloadKind, payloadKey, sourceText } from '../payloads.ts';
 import { readQuantity } from '../quantities.ts';
 import { type Claim, localVolume, readClaimTemplate } from '../storage/claims.ts';
 import { readStorage, type Storage } from '../storage/volume-source.ts';
 import type { PodContext } from './context.ts';
 import { readFieldRef, readResourceFieldRef } from './downward.ts';
+import { readVolumeGroup } from './security.ts';
 import { ORDINAL, plainText, template } from './text.ts';
 
 /** A file of a ConfigMap, a Secret or the downward API. */
@@ -22,7 +24,25 @@ export interface VolumeFile {
 /** Files by their relative paths. With `only`, the keys of an object outside the files need not be known. */
 type Files = (only?: string) => ReadonlyMap<string, VolumeFile>;
 
-export type Volume = { readonly storage: Storage } | { readonly files: Files };
+/** One source of a volume of files. */
+interface FileSource {
+  readonly files: Files;
+  /** `ConfigMap app`; absent if it never has files. */
+  readonly name?: string;
+  /** What the pod says of it. A change of that is one of the pod, unlike a change of the object. */
+  readonly settings?: unknown;
+  readonly isKept?: boolean;
+}
+
+export interface FileVolume {
+  readonly files: Files;
+  /** Stands for its sources and their settings; absent if it never has files. */
+  readonly source: string | undefined;
+  /** A change of the files that are mounted by a subPath replaces no task. */
+  readonly isKept: boolean;
+}
+
+export type Volume = { readonly storage: Storage } | FileVolume;
 
 const FILE_MODE = 0o644;
 /** The permissions of a claim's directory without `fsGroup`, as the provisioners of local volumes set them. */
@@ -34,19 +54,21 @@ export class PodVolumes {
   readonly claims = new Set<Claim>();
   readonly #pod: PodContext;
   readonly #fsGroup: number | undefined;
+  readonly #group: Mount['group'];
   readonly #declared = new Map<string, Field>();
   readonly #read = new Map<string, Volume | undefined>();
 
   constructor(pod: PodContext, fsGroup: number | undefined) {
     this.#pod = pod;
     this.#fsGroup = fsGroup;
+    this.#group = readVolumeGroup(pod.spec.get('securityContext'), fsGroup);
     for (const field of pod.spec.list('volumes')) this.#declared.set(field.required('name').text(), field);
     if (pod.manifest.kind !== 'StatefulSet') return;
     for (const field of pod.manifest.field.required('spec').list('volumeClaimTemplates')) {
       const name = field.required('metadata').required('name').text();
       readClaimTemplate(field);
       const storage = localVolume(`${name}-${pod.manifest.key}-${template([ORDINAL])}`, pod.stack);
-      this.#read.set(name, { storage: this.#owned(storage) });
+      this.#read.set(name, { storage: this.#grouped(this.#owned(storage)) });
     }
   }
 
@@ -74,16 +96,20 @@ export class PodVolumes {
   #readVolume(name: string, field: Field): Volume {
     const { stack, manifest } = this.#pod;
     const files = this.#readFiles(name, field);
-    if (files !== undefined) return { files };
+    if (files !== undefined) return files;
     const claimed = field.get('persistentVolumeClaim');
     if (claimed !== undefined) {
       const claimName = claimed.required('claimName');
       const claim = this.#pod.claims.use(manifest, claimName.text(), claimName);
       this.claims.add(claim);
       const readOnly = (claimed.get('readOnly')?.boolean() ?? false) || claim.storage.readOnly;
-      return {
-        storage: { ...(claim.local === undefined ? claim.storage : this.#owned(claim.storage)), readOnly },
+      const storage = {
+        ...(claim.local === undefined ? claim.storage : this.#owned(claim.storage)),
+        readOnly,
       };
+      const isLocal =
+        claim.isLocalVolume === true || (claim.local !== undefined && storage.type === 'volume');
+      return { storage: isLocal && !readOnly ? this.#grouped(storage) : storage };
     }
     const image = field.get('image');
     if (image !== undefined) {
@@ -109,6 +135,10 @@ export class PodVolumes {
     return { ...storage, volume: { ...storage.volume, ...owner } };
   }
 
+  #grouped(storage: Storage): Storage {
+    return this.#group === undefined ? storage : { ...storage, group: this.#group };
+  }
+
   #taskVolume(name: string, emptyDir: Field | undefined): Storage {
     const limit = emptyDir?.get('sizeLimit');
     const isInMemory = (emptyDir?.get('medium')?.text() ?? '') !== '';
@@ -124,7 +154,7 @@ export class PodVolumes {
     return { ...storage, volume };
   }
 
-  #readFiles(name: string, field: Field): Files | undefined {
+  #readFiles(name: string, field: Field): FileVolume | undefined {
     const projected = field.get('projected');
     const owner = projected ?? field.get('configMap') ?? field.get('secret') ?? field.get('downwardAPI');
     if (owner === undefined) return undefined;
@@ -132,10 +162,23 @@ export class PodVolumes {
     const parts = (projected?.list('sources') ?? [field]).map((source) =>
       this.#readSource(name, source, mode),
     );
-    return (only) => new Map(parts.flatMap((files) => [...files(parts.length === 1 ? only : undefined)]));
+    const named = parts.filter((part) => part.name !== undefined);
+    const settings = [mode, this.#fsGroup, named.map((part) => part.settings)];
+    return {
+      files: (only) =>
+        new Map(parts.flatMap(({ files }) => [...files(parts.length === 1 ? only : undefined)])),
+      source:
+        named.length === 0
+          ? undefined
+          : sourceText(
+              named.flatMap((part) => part.name ?? []),
+              settings,
+            ),
+      isKept: named.length > 0 && named.every(({ isKept }) => isKept !== false),
+    };
   }
 
-  #readSource(volume: string, source: Field, mode: number): Files {
+  #readSource(volume: string, source: Field, mode: number): FileSource {
     const secret = source.get('secret');
     const object = secret ?? source.get('configMap');
     if (object !== undefined)
@@ -143,17 +186,22 @@ export class PodVolumes {
     for (const key of ['serviceAccountToken', 'clusterTrustBundle', 'podCertificate'])
       source.get(key)?.ignore('there is no Kubernetes API server to issue it, so the file is missing');
     const items = source.get('downwardAPI')?.list('items') ?? [];
-    const files = new Map(items.flatMap((item) => this.#readDownward(volume, item, mode)));
-    return () => files;
+    const read = items.flatMap((item) => this.#readDownward(volume, item, mode));
+    const files = new Map(read.map(({ path, file }) => [path, file]));
+    if (files.size === 0) return { files: () => files };
+    // The labels and annotations of a workload's pods are part of its template.
+    const isBare = this.#pod.manifest.kind === 'Pod';
+    const settings = read.map(({ path, file, text }) => [path, file.mode, isBare ? '' : text]);
+    return { files: () => files, name: 'the downward API', settings, isKept: false };
   }
 
-  #readObject(kind: PayloadKind, origin: Field, mode: number): Files {
+  #readObject(kind: PayloadKind, origin: Field, mode: number): FileSource {
     const { payloads, manifest } = this.#pod;
     const name = (origin.get('secretName') ?? origin.required('name')).text();
     const isOptional = origin.get('optional')?.boolean() ?? false;
     if (name === 'kube-root-ca.crt') {
       origin.notApplicable('there is no Kubernetes API server');
-      return () => new Map();
+      return { files: () => new Map() };
     }
     const reference = { kind, namespace: manifest.namespace, name, isOptional, origin };
     const fileOf = (key: string, item?: Field): VolumeFile => ({
@@ -165,15 +213,22 @@ export class PodVolumes {
       origin.list('items').map((item) => [readPath(item), fileOf(item.required('key').text(), item)]),
     );
     let all: Map<string, VolumeFile> | undefined;
-    return (only) => {
+    const files: Files = (only) => {
       if (items.size > 0) return items;
       if (only !== undefined && !payloads.isInFiles(reference)) return new Map([[only, fileOf(only)]]);
       all ??= new Map(payloads.keys(reference).map((key) => [key, fileOf(key)]));
       return all;
     };
+    const keys = origin.list('items').map((item) => item.required('key').text());
+    const settings = [name, isOptional, keys, Array.from(items, ([path, file]) => [path, file.mode])];
+    return { files, name: `${kind} ${name}`, settings, isKept: payloads.isKept(reference, manifest) };
   }
 
-  #readDownward(volume: string, item: Field, mode: number): [path: string, file: VolumeFile][] {
+  #readDownward(
+    volume: string,
+    item: Field,
+    mode: number,
+  ): { path: string; file: VolumeFile; text: string }[] {
     const { stack, key } = this.#pod;
     const resource = item.get('resourceFieldRef');
     const text =
@@ -194,7 +249,8 @@ export class PodVolumes {
         item,
         plain === undefined,
       );
-    return [[path, { kind: 'ConfigMap', mode: readMode(item.get('mode')) ?? mode, declare }]];
+    const file: VolumeFile = { kind: 'ConfigMap', mode: readMode(item.get('mode')) ?? mode, declare };
+    return [{ path, file, text: template(text) }];
   }
 }
 
@@ -230,5 +286,6 @@ export function relativePath(path: string, field: Field): string {
 
 function readPath(item: Field): string {
   const field = item.required('path');
+  if (field.text().startsWith('..')) throw field.error('must be a relative path that does not start with ..');
   return relativePath(field.text(), field);
 }

@@ -12,6 +12,8 @@ import { readNodePath, readStorage, type Storage } from './volume-source.ts';
 
 export interface Claim {
   readonly storage: Storage;
+  /** Its PersistentVolume is `local`, which unlike a `hostPath` gets a pod's `fsGroup`. */
+  readonly isLocalVolume?: boolean;
   /** The nodes that have its PersistentVolume. */
   readonly nodes?: NodeTerms;
   /** Set if its data is in a volume or directory of one name on whichever node uses it. */
@@ -225,6 +227,7 @@ function readPersistentVolume(manifest: Manifest, stack: StackBuilder): Persiste
   return {
     manifest,
     storage,
+    isLocalVolume: local !== undefined,
     ...(required !== undefined && { nodes: readNodeTerms(required) }),
     bytes: capacity === undefined ? Number.MAX_SAFE_INTEGER : readQuantity(capacity),
     className: classOf(manifest.field, spec),

@@ -13,10 +13,18 @@ const EMPTY = { uid: 0, gid: 0, content: new Uint8Array() };
 export function withDirectories(
   files: readonly ArchiveFile[],
   mounts: readonly Mount[],
+  livePaths: readonly string[] = [],
 ): readonly ArchiveFile[] {
-  const paths = new Set(files.flatMap(({ directory }) => directory ?? []));
+  const paths = new Set([...files.flatMap(({ directory }) => directory ?? []), ...livePaths]);
   if (paths.size === 0) return files;
-  const single = files.filter((file) => file.directory === undefined || isExecutable(file));
+  const isLive = ({ directory = '', isFixed }: ArchiveFile): boolean =>
+    livePaths.includes(directory) && isFixed !== true;
+  const single = files.filter(
+    (file) =>
+      file.directory === undefined ||
+      isExecutable(file) ||
+      (livePaths.includes(file.directory) && !isLive(file)),
+  );
   const nested = [
     ...single.map(({ path }) => ({ ...EMPTY, path, mode: 0o444 })),
     ...Array.from(paths, (path) => emptyDirectory(path)),
@@ -29,7 +37,11 @@ export function withDirectories(
     const own = files.filter(({ directory }) => directory === path);
     const inside = nested.filter((one) => one.path.startsWith(`${path}/`));
     const entries = new Map([...own, ...inside].map((one) => [one.path, one]));
-    return { ...emptyDirectory(path), entries: [...entries.values()] };
+    const covered = [...mounts.map(({ target }) => resolve('/', target)), ...paths];
+    const isHidden = (file: ArchiveFile): boolean =>
+      covered.some((one) => one.startsWith(`${path}/`) && `${file.path}/`.startsWith(`${one}/`));
+    const live = livePaths.includes(path) && { live: own.filter((file) => isLive(file) && !isHidden(file)) };
+    return { ...emptyDirectory(path), entries: [...entries.values()], ...live };
   });
   return [...directories, ...single];
 }

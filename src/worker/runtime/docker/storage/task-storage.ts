@@ -52,6 +52,7 @@ import {
   withBoundSubpaths,
 } from './plan.ts';
 import { canKeepReplaced, keepingReplaced } from './replaced-files.ts';
+import { isPlain, VolumeGroups } from './volume-groups.ts';
 
 /** On a task volume over whose directory the daemon mounts a tmpfs. */
 const MEMORY_LABEL = 'swarmd.memory';
@@ -76,13 +77,10 @@ export interface StoragePlan {
   readonly fill: (() => Promise<string[]>) | null;
 }
 
-function isPlain({ Driver, Options }: Volume): boolean {
-  return Driver === 'local' && Object.keys(Options ?? {}).every((key) => key === 'size');
-}
-
 const hasSubpath = ({ volume }: Mount): boolean => volume?.subpath !== undefined;
 
 export class TaskStorage {
+  readonly groups: VolumeGroups;
   readonly #engine: DockerEngine;
   readonly #containers: DockerContainers;
   readonly #nodeId: string;
@@ -99,6 +97,7 @@ export class TaskStorage {
   readonly #starting = new Set<string>();
 
   constructor(engine: DockerEngine, nodeId: string) {
+    this.groups = new VolumeGroups(engine);
     this.#engine = engine;
     this.#containers = new DockerContainers(engine);
     this.#nodeId = nodeId;
@@ -201,6 +200,7 @@ export class TaskStorage {
 
   /** Removes what a container that is gone has left. */
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    this.groups.forget(taskId);
     if (this.#created.get(taskId) !== false) {
       await removeHelper(this.#engine, taskId, signal);
       await removePlaces(this.#placesOf(taskId));
@@ -372,7 +372,11 @@ export class TaskStorage {
     for (const [name, mount] of new Map(mounts.filter(setsOwner).map((one) => [one.source ?? '', one]))) {
       // A tmpfs has its owner from its options.
       if (mount.volume?.memory !== undefined) continue;
-      if (isTaskVolume(mount) || isPlain(await this.#inspect(name, job.signal))) owned.set(name, mount);
+      const found = isTaskVolume(mount) ? null : await this.#inspect(name, job.signal);
+      // The directory must show whether its content has the group.
+      const isGrouped = mount.group?.gid === mount.volume?.gid && mount.volume?.uid === undefined;
+      if (found && mount.group && isGrouped && (await this.groups.reaches(found.Mountpoint))) continue;
+      if (found === null || isPlain(found)) owned.set(name, mount);
       else warnings.push(`volume ${name} has a driver or options, so it keeps its owner and mode`);
     }
     const names = [...owned.keys(), ...(artifacts === undefined ? [] : [artifacts.sandbox.source ?? ''])];
