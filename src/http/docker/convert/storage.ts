@@ -19,9 +19,11 @@ export function withStoredStorage(spec: ContainerSpec, stored: ContainerSpec | u
   };
 }
 
-function restoredMount(mount: Mount, stored: readonly Mount[]): Mount {
-  const same = stored.filter(({ type, source }) => type === mount.type && source === mount.source);
-  const before = same.find(({ target }) => target === mount.target) ?? same[0];
+function restoredMount(sent: Mount, stored: readonly Mount[]): Mount {
+  const same = stored.filter(({ type, source }) => type === sent.type && source === sent.source);
+  const before = same.find(({ target }) => target === sent.target) ?? same[0];
+  const group = sent.type === 'bind' && sent.readOnly ? undefined : before?.group;
+  const mount = group === undefined ? sent : { ...sent, group };
   const { bind, tmpfs } = before?.target === mount.target ? before : mount;
   if (bind?.selinux !== undefined) return { ...mount, bind: { ...mount.bind, selinux: bind.selinux } };
   if (tmpfs?.options !== undefined) return { ...mount, tmpfs: { ...mount.tmpfs, options: tmpfs.options } };
