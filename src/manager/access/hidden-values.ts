@@ -60,7 +60,7 @@ function phraseWords(value: string): string[] {
   return value.split(/\s+/).filter((word) => !ERROR_WORD.test(word));
 }
 
-function indexesOf(view: StateView, spec: TaskSpec): Index[] {
+function indexesOf(view: StateView, spec: TaskSpec, formerSecrets: readonly string[]): Index[] {
   const cached = (owner: object, values: () => string[], phrases = values): Index =>
     indexes.getOrInsertComputed(owner, () => {
       const all = values();
@@ -68,7 +68,7 @@ function indexesOf(view: StateView, spec: TaskSpec): Index[] {
     });
   const networks = spec.networks.flatMap(({ target }) => view.get('network', target)?.spec ?? []);
   const payloads = [
-    ...quotableSecretIdsOf(spec).flatMap((id) => view.get('secret', id)?.spec ?? []),
+    ...[...quotableSecretIdsOf(spec), ...formerSecrets].flatMap((id) => view.get('secret', id)?.spec ?? []),
     ...configIdsOf(spec).flatMap((id) => view.get('config', id)?.spec ?? []),
   ];
   return [
@@ -89,8 +89,13 @@ function leavesOf(value: unknown): unknown[] {
 type Cleaner = (message: string) => string;
 
 /** A word that viewers read in the specs or `names` stays: a gap in an image's name would tell the value. */
-function cleanerOf(view: StateView, specs: readonly TaskSpec[], names: readonly string[]): Cleaner {
-  const all = [...new Set(specs.flatMap((spec) => indexesOf(view, spec)))];
+function cleanerOf(
+  view: StateView,
+  specs: readonly TaskSpec[],
+  names: readonly string[],
+  formerSecrets: readonly string[] = [],
+): Cleaner {
+  const all = [...new Set(specs.flatMap((spec) => indexesOf(view, spec, formerSecrets)))];
   const shownText = (spec: TaskSpec): string =>
     shownTexts.getOrInsertComputed(spec, () => leavesOf(maskTaskSpec(spec)).join('\n'));
   const isKnown = (words: string): boolean =>
@@ -110,7 +115,7 @@ function cleanerOf(view: StateView, specs: readonly TaskSpec[], names: readonly 
 export function cleanStatus(view: StateView, task: Task, status: TaskStatus): TaskStatus {
   // Most statuses are one word.
   if (status.error === '' && !status.message.includes(' ')) return status;
-  const clean = cleanerOf(view, [task.spec], [task.serviceAnnotations.name]);
+  const clean = cleanerOf(view, [task.spec], [task.serviceAnnotations.name], task.formerSecrets);
   const shown = (text: string): string => {
     const output = checkOutputIn(text);
     const mask = output === '' ? null : sentWordsMask(view, task);

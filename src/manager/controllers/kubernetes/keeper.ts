@@ -76,6 +76,9 @@ export class KubernetesKeeper {
         if (view.count('stack') > 0) this.#collections.runWithin(COLLECT_AFTER_MS);
       }
       if (!hasObjects) continue;
+      // Files that change in place begin no update.
+      if (table === 'service' && after?.specVersion !== before?.specVersion)
+        this.#collections.runWithin(COLLECT_AFTER_MS);
       if (table === 'service' && after?.pendingDelete === true && before?.pendingDelete === false)
         this.#rounds.runWithin(0);
       const isLoose =
