@@ -1,11 +1,14 @@
 /**
  * Decides when the CLI stops waiting for a service that is not making progress.
  *
- * - An update in progress handles its own failed tasks; failures end the wait only after it has ended.
+ * - An update in progress handles its own failed tasks; failures end the wait only after it has ended. Under
+ *   `spec.rollout` it never gives up, so they end the wait at once.
  * - Tasks that had failed before the wait began are ignored.
  */
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
+import { runFailure } from '../model/status/job-status.ts';
+import { rolloutStall } from '../model/status/rollout-status.ts';
 import { isUpdating } from '../model/status/service-status.ts';
 import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
@@ -56,7 +59,12 @@ export class ProgressDeadline {
     }
     const own = tasks.filter((task) => isCurrent(service, task) && task.desiredState !== 'remove');
     const failing = this.#countFailures(service, own);
-    if (!isUpdating(service.updateStatus)) {
+    const limit = runFailure(service) ?? rolloutStall(service);
+    if (limit !== null) {
+      const cause = own.findLast(hasFailed) ?? own.findLast(({ status }) => status.error !== '');
+      return cause === undefined ? { message: limit } : taskProblem(cause, `${limit}: ${cause.status.error}`);
+    }
+    if (!isUpdating(service.updateStatus) || service.spec.rollout !== undefined) {
       const alive = new Set(own.filter((task) => !hasEnded(task)).map((task) => slotOf(service, task)));
       const abandoned = own.find(
         (task) => task.finished === true && isFailedOrLost(task) && !alive.has(slotOf(service, task)),

@@ -43,6 +43,8 @@ import type { NodeState, NodeStatus } from './status/node-status.ts';
 import type {
   AutoscaleStatus,
   AutoUpdateStatus,
+  JobRecord,
+  RolloutStatus,
   ScheduleStatus,
   UpdateStatus,
 } from './status/service-status.ts';
@@ -258,6 +260,9 @@ export interface Service {
   readonly jobIteration?: number;
   /** Jobs that have, or had, a schedule: their tasks belong to the last run, if there was one. */
   readonly scheduleStatus?: ScheduleStatus;
+  /** Jobs with `spec.job`, oldest first. Read them with `jobResults`. */
+  readonly jobRuns?: readonly JobRecord[];
+  readonly rolloutStatus?: RolloutStatus;
   readonly autoscaleStatus?: AutoscaleStatus;
   readonly dependencyStatus?: DependencyStatus;
   readonly autoUpdateStatus?: AutoUpdateStatus;
@@ -379,6 +384,8 @@ export interface Task {
   readonly removedAt?: number;
   /** The ids of the secrets that its live directories had earlier, which its output may still quote. */
   readonly formerSecrets?: readonly string[];
+  /** When its `taskDeadlineMs` began, by the leader's clock. */
+  readonly activeSince?: number;
   /** Set on a successor that gets its place only once a ready task has stopped: the node that pulls its images first. */
   readonly prepull?: {
     readonly nodeId: NodeId;

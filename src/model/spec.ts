@@ -13,7 +13,14 @@ import type { AcmeConfig, RouterConfig } from './routes/settings.ts';
 import type { Share } from './placement/sharing.ts';
 import type { CanaryConfig } from './canary/config.ts';
 import type { NetworkPolicy } from './network/network-policy.ts';
-import type { DisruptionBudget, IdentityConfig, RestartBackoff, TaskCount } from './workload/rollout.ts';
+import type {
+  DisruptionBudget,
+  IdentityConfig,
+  RestartBackoff,
+  RolloutConfig,
+  TaskCount,
+} from './workload/rollout.ts';
+import type { JobConfig } from './workload/job-config.ts';
 import type { ExposedPort, Selector } from './network/selector.ts';
 import type { ReplicaLimit, SpreadLimit } from './placement/spread.ts';
 import type { Taint, Toleration } from './placement/taints.ts';
@@ -333,6 +340,12 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly networkPolicy?: NetworkPolicy;
   /** Changing them restarts no task. `service.update` keeps them if it is absent, and removes them if it is empty. */
   readonly volumePolicies?: readonly VolumePolicy[];
+  /** Replicated and global services only. */
+  readonly rollout?: RolloutConfig;
+  /** Replicated jobs only. */
+  readonly job?: JobConfig;
+  /** A task fails once it has been on its node for this long. Only a job replaces it. */
+  readonly taskDeadlineMs?: number;
 }
 
 export type NodeRole = 'manager' | 'worker';

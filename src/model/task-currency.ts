@@ -3,15 +3,15 @@ import { deepEqual } from '../base/deep-equal.ts';
 import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, ServiceSpec, TaskSpec } from './spec.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from './routes/task-ports.ts';
-import { isBelowPartition, taskSpecOf } from './workload/identity.ts';
 import { lastingPart } from './workload/live-files.ts';
+import { isSpared, taskSpecOf } from './workload/identity.ts';
 
 /** Whether an update would keep the task, ignoring placement. Scaling, for example, leaves all tasks up to date. */
 export function isUpToDate(
   service: Pick<Service, 'spec' | 'specVersion' | 'dependencyStatus'>,
   task: Task,
 ): boolean {
-  if (service.specVersion === task.specVersion || isBelowPartition(service.spec, task)) return true;
+  if (service.specVersion === task.specVersion || isSpared(service.spec, task)) return true;
   if (predatesRestart(service, task)) return false;
   return runSameTasks(
     { task: task.spec, endpoint: task.endpointSpec ?? service.spec.endpoint },

@@ -48,7 +48,8 @@ export function zonedTime(atMs: number, timeZone: string): string {
  * When a job that has or had a schedule runs next. Null for any other service, which starts as soon as it is changed.
  */
 export function dueText({ spec, scheduleStatus }: Scheduled): string | null {
-  const { schedule } = spec;
+  const { schedule, job } = spec;
+  if (schedule === undefined && job?.suspended === true) return 'is suspended';
   if (schedule === undefined) return scheduleStatus === undefined ? null : 'runs at its next update';
   const { nextAt } = scheduleStatus ?? {};
   return nextAt === undefined ? 'is suspended' : `runs next at ${zonedTime(nextAt, schedule.timeZone)}`;
@@ -62,7 +63,9 @@ export function scheduleFacts(service: Counted, nowMs: number): readonly (readon
   const { lastRun, leftOut, nextAt } = scheduleStatus;
   const at = (ms: number): string => zonedTime(ms, schedule.timeZone);
   const last =
-    lastRun === undefined ? 'none yet' : `${lastRunText(service, nowMs)}, ${startText(lastRun, at)}`;
+    lastRun === undefined
+      ? 'none yet'
+      : `${lastRunText(service, nowMs)}, ${startText(lastRun, at, spec.job === undefined)}`;
   const next = nextAt === undefined ? '' : `, at ${at(nextAt)}`;
   return [
     ['Schedule:', scheduleText(schedule)],
@@ -90,10 +93,10 @@ function skippedText(
   return `the run due at ${at(dueAt)}, because ${why}`;
 }
 
-function startText({ dueAt, startedAt }: JobRun, at: (ms: number) => string): string {
+function startText({ dueAt, startedAt }: JobRun, at: (ms: number) => string, isPunctual: boolean): string {
   if (dueAt === undefined) return `started manually at ${at(startedAt)}`;
   const lateMs = startedAt - dueAt;
-  const late =
-    lateMs < PROMPT_MS ? '' : `; it began ${humanDuration(lateMs)} late, because there was no leader`;
+  const why = isPunctual ? ', because there was no leader' : '';
+  const late = lateMs < PROMPT_MS ? '' : `; it began ${humanDuration(lateMs)} late${why}`;
   return `due at ${at(dueAt)}${late}`;
 }

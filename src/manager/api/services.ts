@@ -11,7 +11,7 @@ import { scalingConditions } from '../../model/status/service-conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { shownService, shownTask } from '../access/shown.ts';
 import { inScope, listOf, own, ownService, ownTask } from '../access/visibility.ts';
-import { isRunning, withRun } from '../planning/orchestrator/schedules.ts';
+import { hasOpenRun, withRun } from '../planning/orchestrator/schedules.ts';
 import { withHolds } from '../planning/replacement/holds.ts';
 import { startRollback, startUpdate } from '../planning/update/start.ts';
 import type { Action } from '../state/actions.ts';
@@ -173,7 +173,7 @@ export async function runService(
 }
 
 function isRunInProgress(view: StateView, service: Service): boolean {
-  if (service.scheduleStatus !== undefined) return isRunning(service.scheduleStatus);
+  if (service.scheduleStatus !== undefined) return hasOpenRun(service);
   return [...view.tasksOfService(service.id)].some(
     (task) =>
       task.jobIteration === service.jobIteration && task.desiredState !== 'shutdown' && !hasEnded(task),

@@ -27,6 +27,7 @@ export type TaskPatch = Partial<
     | 'prepull'
     | 'removedAt'
     | 'formerSecrets'
+    | 'activeSince'
   >
 >;
 

@@ -29,6 +29,7 @@ const patchable = [
   'prepull',
   'removedAt',
   'formerSecrets',
+  'activeSince',
 ] as const satisfies (keyof TaskPatch)[];
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;

@@ -3,16 +3,16 @@ import type { Task } from '../../model/objects.ts';
 import { drainingOf } from '../../model/routes/task-ports.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
 import { isUpToDate, runSameTasks } from '../../model/task-currency.ts';
-import { isBelowPartition } from '../../model/workload/identity.ts';
+import { isSpared } from '../../model/workload/identity.ts';
 import { resolveTarget, selectorPortOf } from '../../model/network/selection.ts';
 import type { ExposedPort } from '../../model/network/selector.ts';
 import { selectorsOfTask } from './selector-index.ts';
 import type { StateView } from './view.ts';
 
-/** A task below a partition is up to date whatever it runs. */
+/** A task that updates spare is up to date whatever it runs. */
 function runs(task: Task, service: Parameters<typeof isUpToDate>[0]): boolean {
   const { spec } = service;
-  return isBelowPartition(spec, task)
+  return isSpared(spec, task)
     ? runSameTasks({ task: task.spec, endpoint: task.endpointSpec ?? spec.endpoint }, spec)
     : isUpToDate(service, task);
 }

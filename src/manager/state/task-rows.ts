@@ -41,6 +41,7 @@ const taskMembers = [
   'prepull',
   'removedAt',
   'formerSecrets',
+  'activeSince',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

@@ -27,6 +27,7 @@ import {
   TRAFFIC_TARGET_MAX,
   TRAFFIC_TARGET_MIN,
 } from './limits.ts';
+import { controllerSettings } from './controllers.ts';
 import { taskSettings } from './task.ts';
 import { rollbackSettings, updateSettings } from './update.ts';
 import { flag, type Settings } from './setting.ts';
@@ -378,4 +379,5 @@ export const serviceSettings = {
     keptIfAbsent: true,
     access: 'reference',
   },
+  ...controllerSettings,
 } satisfies Settings<ServiceSpec>;

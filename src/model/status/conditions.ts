@@ -104,6 +104,7 @@ export type ProblemReason =
   | 'Unhealthy'
   | 'UpdatePaused'
   | 'RollbackPaused'
+  | 'RolloutStalled'
   | 'LastRunFailed'
   | 'SelectsNothing'
   | 'PortNotExposed'

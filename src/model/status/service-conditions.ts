@@ -27,7 +27,9 @@ import { dependencyHealth } from './dependency-conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
 import { stableService } from '../canary/status.ts';
-import { isBelowPartition } from '../workload/identity.ts';
+import { isSpared } from '../workload/identity.ts';
+import { runFailure } from './job-status.ts';
+import { rolloutStall } from './rollout-status.ts';
 import { pendingCause } from './task-origin.ts';
 import { isJob } from '../workload/service-mode.ts';
 
@@ -143,7 +145,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
   const versions = [service.specVersion, stableService(service).specVersion];
   for (const task of tasks) {
     const { state, healthy, at } = task.status;
-    const isWanted = versions.includes(task.specVersion) || isBelowPartition(service.spec, task);
+    const isWanted = versions.includes(task.specVersion) || isSpared(service.spec, task);
     const isCurrent = isWanted && task.jobIteration === service.jobIteration;
     const hasEnded = state !== 'running' && isTerminalState(state);
     const hasFailed = hasEnded && findCondition(task, 'Failed') !== undefined;
@@ -228,6 +230,7 @@ function blockedFirst(evidence: Evidence): Evidence {
 /** What is wrong with a replicated or global service; null if nothing is. */
 function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCondition | null {
   const pause = state === 'paused' || state === 'rollback-paused' ? PAUSES[state] : null;
+  const stall = rolloutStall(all.service);
   const evidence = pause === null ? blockedFirst(all) : all;
   const { service, recentFailures, unschedulable, abandoned, done, slow, unhealthy, crashing, nowMs } =
     evidence;
@@ -252,10 +255,11 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
       `has ${tasksText(unhealthy.length)} that ${unhealthy.length === 1 ? 'is' : 'are'} not healthy`,
     );
   if (pause !== null) parts.push(pause.message);
+  if (stall !== null) parts.push(stall);
   if (parts.length === 0) return null;
   return {
     type: isDown ? 'Unavailable' : 'Degraded',
-    reason: pause?.reason ?? (isCrashLoop ? 'CrashLoop' : problemReason(evidence)),
+    reason: pause?.reason ?? (isCrashLoop ? 'CrashLoop' : stall ? 'RolloutStalled' : problemReason(evidence)),
     message: parts.length === 1 ? parts.join('') : `${parts.slice(0, -1).join(', ')}, and ${parts.at(-1)}`,
     ...causeOf(evidence),
     ...(pause === null ? hintOf(evidence) : { hint: pause.hint }),
@@ -347,6 +351,8 @@ function jobHealth(evidence: Evidence): HealthCondition {
     ...(hint === undefined ? {} : { hint }),
   });
   if (lastRun?.outcome === 'failed') return degraded('LastRunFailed', 'failed in its last run');
+  const failure = runFailure(service);
+  if (failure !== null) return degraded('TaskFailed', `failed: ${failure}`, 'fix the cause and run it again');
   if (scheduleStatus === undefined && abandoned.length > 0)
     return degraded('TaskFailed', 'failed, and is not started again', 'fix the cause and run it again');
   const isOver =
@@ -363,7 +369,7 @@ function jobHealth(evidence: Evidence): HealthCondition {
     const hint = 'limit its restarts to end such a run: --restart-max-attempts';
     return degraded('CrashLoop', 'keeps failing, and scheduled runs are skipped meanwhile', hint);
   }
-  if (spec.schedule?.suspended === true)
+  if (spec.schedule?.suspended === true || (spec.job?.suspended === true && !isOver))
     return { type: 'Available', reason: 'Suspended', message: 'is suspended' };
   if (spec.schedule !== undefined && (lastRun === undefined || isOver))
     return { type: 'Available', reason: 'AwaitingSchedule', message: 'is waiting for its next run' };

@@ -1,4 +1,6 @@
 /** What the managers record about a service's updates, schedule and scaling. */
+import type { ServiceMode } from '../spec.ts';
+import type { JobConfig } from '../workload/job-config.ts';
 
 export type UpdateState =
   | 'updating'
@@ -37,6 +39,37 @@ export interface JobRun {
   /** Absent, like `outcome`, while the run is in progress. The outcome is `complete` if every task completed. */
   readonly endedAt?: number;
   readonly outcome?: 'complete' | 'failed';
+}
+
+/** Why a run failed, in Kubernetes' words. */
+export type JobFailure = 'BackoffLimitExceeded' | 'DeadlineExceeded' | 'FailedIndexes';
+
+/** A run of a job with `spec.job`. Times are the leader's, in wall-clock milliseconds. */
+export interface JobRecord extends Omit<JobRun, 'startedAt'> {
+  /** The `jobIteration` of its tasks, where an absent one is 0. */
+  readonly iteration: number;
+  /** When it began or was last resumed. Absent while it is suspended, or waits for its dependencies. */
+  readonly startedAt?: number;
+  /** The counts when it ended. */
+  readonly succeeded?: number;
+  readonly failed?: number;
+  readonly reason?: JobFailure;
+  /** A scheduled run keeps the settings that it began with. */
+  readonly settings?: {
+    readonly mode: Extract<ServiceMode, { readonly kind: 'replicated-job' }>;
+    readonly job: JobConfig;
+  };
+}
+
+/** The progress of a rollout that has a deadline. Absent while it is paused or waits for dependencies. */
+export interface RolloutStatus {
+  readonly specVersion: number;
+  /** `stalled` ends with the next progress, and `complete` only with the next spec. */
+  readonly state: 'progressing' | 'stalled' | 'complete';
+  /** The most slots that have had an available, up-to-date task at once. */
+  readonly available: number;
+  /** When the rollout began or last made progress, by the leader's clock. */
+  readonly progressAt: number;
 }
 
 /** The state of a scheduled job. Times are the leader's, in wall-clock milliseconds. */

@@ -30,8 +30,12 @@ export interface UpdateLimits {
 }
 
 /** Whether an update goes by {@link UpdateLimits} instead of `parallelism` and `order`. */
-export function hasLimits({ identity }: ServiceSpec, { maxSurge, maxUnavailable }: UpdateConfig): boolean {
-  return (identity ?? maxSurge ?? maxUnavailable) !== undefined;
+export function hasLimits(
+  { identity, rollout }: ServiceSpec,
+  { maxSurge, maxUnavailable }: UpdateConfig,
+): boolean {
+  if (rollout?.strategy === 'recreate') return false;
+  return (identity ?? rollout ?? maxSurge ?? maxUnavailable) !== undefined;
 }
 
 /** The limits for `total` slots. They round as those of Kubernetes' Deployments and DaemonSets. */
@@ -44,6 +48,7 @@ export function updateLimits(spec: ServiceSpec, config: UpdateConfig, total: num
 
 /** Whether the settings of an update or a rollback ask to start a new task beside the old one. */
 export function asksToOverlap(spec: ServiceSpec, config: UpdateConfig): boolean {
+  if (spec.rollout?.strategy === 'recreate') return false;
   return hasLimits(spec, config) ? !isZero(config.maxSurge) : config.order === 'start-first';
 }
 

@@ -16,6 +16,19 @@ export interface IdentityConfig {
   readonly partition?: number;
 }
 
+/** Makes updates go by availability alone: a failing task holds one within its limits, but never pauses it (ADR 120). */
+export interface RolloutConfig {
+  /** `recreate`: no new task starts until all old ones have ended. `on-delete`: a task is updated when it is removed. */
+  readonly strategy: 'rolling' | 'recreate' | 'on-delete';
+  /** No task is updated, and replacements run what their slot ran. */
+  readonly paused?: boolean;
+  /** After this long without progress, the rollout is reported as stalled. It goes on all the same. */
+  readonly progressDeadlineMs?: number;
+}
+
+/** A container label that changes with the annotations of a pod's template, so that they replace its tasks. */
+export const ANNOTATIONS_LABEL = 'swarmd.annotations';
+
 /** Limits the tasks that drains and rebalancing stop. Exactly one of the counts is set; percentages round up. */
 export interface DisruptionBudget {
   readonly minAvailable?: TaskCount;

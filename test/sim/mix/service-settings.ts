@@ -157,6 +157,26 @@ export const controllerSettings = {
     });
   },
   waitsFor: (dice) => task({ waitsFor: dice.chance(300) ? 'waits for ConfigMap app' : undefined }),
+  rolloutStrategy: (dice) => ({
+    rollout: {
+      strategy: dice.oneOf('rolling', 'rolling', 'recreate', 'on-delete'),
+      paused: dice.chance(150) || undefined,
+      progressDeadlineMs: maybe(dice, 20_000),
+    },
+  }),
+  jobLimits: (dice) => ({
+    job: {
+      failureLimit: maybe(dice, dice.below(3)),
+      deadlineMs: maybe(dice, dice.oneOf(6_000, 90_000)),
+      suspended: dice.chance(150) || undefined,
+      ttlMs: dice.chance(200) ? 30_000 : undefined,
+      overlap: dice.chance(300) || undefined,
+      keepCompleted: maybe(dice, dice.below(2)),
+      keepFailed: maybe(dice, dice.below(2)),
+      templateDigest: maybe(dice, dice.oneOf('one', 'two')),
+    },
+  }),
+  taskDeadline: (dice) => ({ taskDeadlineMs: dice.chance(200) ? dice.oneOf(3_000, 40_000) : undefined }),
 } satisfies Record<string, Setting>;
 
 export const serviceSettings = {

@@ -11,6 +11,8 @@ import {
   rolloutVerdict,
   fillsSlot,
 } from '../../../model/status/rollout-verdict.ts';
+import { runFailure } from '../../../model/status/job-status.ts';
+import { rolloutStall } from '../../../model/status/rollout-status.ts';
 import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
@@ -141,6 +143,9 @@ function failureOf(
 ): string | null {
   // A scheduled job has nothing to start until its next run.
   if (service.spec.schedule !== undefined) return null;
+  const limit = runFailure(service) ?? rolloutStall(service);
+  if (limit !== null)
+    return `${limit}${reasonOf(all.findLast(hasFailed) ?? all.findLast((one) => !isUp(one)))}`;
   const { message, startedAt = 0 } = service.updateStatus ?? {};
   if (state === 'paused') {
     const cause = all.findLast((task) => hasFailed(task) || task.update?.failedAt !== undefined);
@@ -166,7 +171,7 @@ function failureOf(
 
 /** Whether every slot has a task that is up, or that has completed for good. */
 function isReady(view: StateView, service: Service, rollout: RolloutVerdict, nowMs: number): boolean {
-  if (service.spec.schedule !== undefined) return true;
+  if (service.spec.schedule !== undefined || service.spec.job?.suspended === true) return true;
   // A promotion may take days, and is not part of the deployment.
   if (awaitsPromotion(service)) return service.canaryStatus?.state === 'ready';
   if (owesRestart(view, service)) return false;

@@ -1,6 +1,7 @@
 /** Decides whether one service, by its own tasks and update, meets the condition of a dependency. */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
+import { runFailure } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
@@ -47,6 +48,8 @@ export function readinessOf(
   if (service.canaryStatus?.state === 'ready')
     return readinessOfTasks(view, stableService(service), condition, nowMs);
   const own = readinessOfTasks(view, service, condition, nowMs);
+  const failure = scheduleStatus === undefined && own.state !== 'ready' ? runFailure(service) : null;
+  if (failure !== null) return { state: 'failed', cause: 'cause' in own ? own.cause : failure };
   if (updateStatus === undefined || updateStatus.completedAt !== undefined || isJob(service.spec)) return own;
   // Tasks that have completed cannot fail any more, so there is nothing left to monitor.
   const mayBeOver = own.state === 'ready' && updateStatus.state !== 'rollback_started';

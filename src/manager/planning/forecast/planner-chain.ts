@@ -12,6 +12,8 @@ import { planRebalancing } from '../orchestrator/rebalance.ts';
 import { planRejoined } from '../orchestrator/rejoined.ts';
 import { planReplicated } from '../orchestrator/replicated.ts';
 import { planSchedules } from '../orchestrator/schedules.ts';
+import { planTaskDeadlines } from '../orchestrator/task-deadlines.ts';
+import { planRolloutProgress } from '../update/availability.ts';
 import { planRecovery } from '../replacement/recovery.ts';
 import { planStarts } from '../replacement/starts.ts';
 import { planScheduling } from '../scheduler/scheduler.ts';
@@ -59,6 +61,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'networks', plan: planNetworkRemoval },
   { name: 'enforcer', plan: planEnforcement },
   { name: 'volume-holds', plan: planVolumeHolds },
+  { name: 'task-deadlines', plan: planTaskDeadlines },
   { name: 'dependencies', plan: planDependencies },
   // Before the orchestrators, which would replace a moved task that failed while the original still runs.
   { name: 'rebalance', plan: planRebalancing },
@@ -71,6 +74,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'updates', plan: planUpdates },
   // After the planners that create tasks, which may have an earlier template.
   { name: 'live-files', plan: planLiveFiles },
+  { name: 'rollout-progress', plan: planRolloutProgress },
   { name: 'sharing', plan: planFollowing },
   { name: 'delayed-starts', plan: planStarts },
   { name: 'allocator', plan: allocate },

@@ -1,23 +1,13 @@
 /**
- * Stable identity: which slots exist, when their tasks may start, and what a replacement inherits.
+ * Stable identity: which slots exist, and when their tasks may start.
  * Invariants:
  * 1. Every task is created with desired state READY, and starts only once the slot's other tasks are gone.
  * 2. Only a slot's first start waits for the lower slots. Restarts do not, so members that need each other to become
  *    ready come back together.
  */
-import type { Service, Task } from '../../../model/objects.ts';
-import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
-import { isBelowPartition } from '../../../model/workload/identity.ts';
-import { missingReference } from '../../state/missing-references.ts';
+import type { Service } from '../../../model/objects.ts';
 import type { StateView } from '../../state/view.ts';
 import { isAvailable, mayBeRunning } from './slots.ts';
-
-/** The service as it applies to the replacement of `task`: below the partition, that runs the same spec again. */
-export function asPartitioned(view: StateView, service: Service, task: Task): Service {
-  if (!isBelowPartition(service.spec, task) || missingReference(view, task.spec) !== null) return service;
-  const { specVersion, endpointSpec: endpoint = service.spec.endpoint } = task;
-  return withDependencyStatus(service, { hold: { released: { specVersion, task: task.spec, endpoint } } });
-}
 
 /** The highest slot whose first task may start: the lowest one without a ready task. */
 export function slotInTurn(view: StateView, service: Service): number {

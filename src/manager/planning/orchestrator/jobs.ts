@@ -1,7 +1,8 @@
 /**
  * The orchestrator for jobs: tasks that run to completion, a number of times (replicated) or once per node (global).
  * Invariants:
- * - Only tasks of the current iteration count. Older ones are shut down and kept as history.
+ * - Only tasks of the current iteration count. Older ones are shut down and kept as history, unless runs overlap
+ *   (job-runs.ts).
  * - A slot or node that completed is not run again in the same iteration.
  * - At most `maxConcurrent` slots of a replicated job are active at a time.
  * - Restarts follow the policy, including its attempt limit; `any` acts as `on-failure`. Tasks on lost nodes are
@@ -9,6 +10,7 @@
  * - A scheduled job gets no tasks between runs.
  */
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { hasEnded, isDesired } from '../../../model/task-state.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask } from '../replacement/task-factory.ts';
@@ -20,6 +22,7 @@ import { removeAllTasks } from './replicated.ts';
 import { superviseSlot } from './restart.ts';
 import { isRunning, withRunEnded } from './schedules.ts';
 import { byCreation, slotKey } from './slots.ts';
+import { planJobRuns } from './job-runs.ts';
 import { planGang, type Run } from './gangs.ts';
 import type { ReplicatedJob } from '../../../model/workload/jobs.ts';
 
@@ -32,7 +35,14 @@ export function planJobs(view: StateView, context: PlanContext): Plan {
       removeAllTasks(builder, view, service);
       continue;
     }
-    const runs = runsOf(builder, view, service);
+    const { job } = service.spec;
+    if (job !== undefined && mode.kind === 'replicated-job') {
+      planJobRuns(builder, view, service, { mode, job }, (own, tasks, ownMode) =>
+        planReplicatedJob(builder, view, own, runsOf(builder, view, own, tasks), ownMode),
+      );
+      continue;
+    }
+    const runs = runsOf(builder, view, service, view.tasksOfService(service.id));
     const { scheduleStatus } = service;
     if (scheduleStatus !== undefined && !isRunning(scheduleStatus)) continue;
     const isInProgress =
@@ -56,11 +66,19 @@ function isIncomplete(task: Task): boolean {
 }
 
 /** The runs of the current iteration, by slot or node. Also shuts down the tasks of older iterations. */
-function runsOf(builder: PlanBuilder, view: StateView, service: Service): Map<string, Run> {
+function runsOf(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  all: Iterable<Task>,
+): Map<string, Run> {
   const iteration = service.jobIteration ?? 0;
   const groups = new Map<string, Task[]>();
-  for (const task of view.tasksOfService(service.id)) {
+  for (const task of all) {
     if ((task.jobIteration ?? 0) !== iteration) stopTask(builder, view, task, 'surplus');
+    // No update replaces the task of a job, so one that waits is created again from the new spec.
+    else if (task.spec.waitsFor !== undefined && task.specVersion !== releasedTemplate(service).specVersion)
+      stopTask(builder, view, task, 'removal');
     else if (task.desiredState !== 'remove') {
       const key = slotKey(service, task);
       groups.set(key, [...(groups.get(key) ?? []), task]);

@@ -4,7 +4,7 @@
  * These are never deleted:
  * - an active task, or one that a worker may still be running while its node exists;
  * - a task that holds a claim;
- * - a task that an update in progress counts;
+ * - a task that an update in progress or the run of a job counts;
  * - the task that records that its slot is finished.
  */
 import { defaultClusterSpec } from '../../../model/defaults.ts';
@@ -13,6 +13,7 @@ import { type ClusterNode, type Service, stateSince, type Task } from '../../../
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
+import { isFailedAttempt } from '../../../model/status/job-status.ts';
 import { isUpdating } from '../../../model/status/service-status.ts';
 import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isStopped } from '../../../model/task-state.ts';
@@ -167,6 +168,7 @@ function trimHistory(
     let excess = (counts.get(key) ?? 0) - limit;
     for (const task of tasks.sort(byAge)) {
       if (excess <= 0) break;
+      if (isOfKeptRun(service, task)) continue;
       if (isCounted(service, task) || (task.finished === true && newest.get(key) === task)) continue;
       drop(builder, task);
       excess--;
@@ -177,6 +179,17 @@ function trimHistory(
 /** Oldest first. A job's iterations stay in order even if two leaders' clocks differed. */
 function byAge(a: Task, b: Task): number {
   return (a.jobIteration ?? 0) - (b.jobIteration ?? 0) || byCreation(a, b);
+}
+
+/** Above this limit of failures, a job's restart policy alone ends it, and its tasks are trimmed as usual. */
+const COUNTED_FAILURES_MAX = 100;
+
+/** Whether the task shows the result of a run that its job still has, or counts against that run's limit. */
+function isOfKeptRun({ jobRuns = [], spec }: Service, task: Task): boolean {
+  const run = jobRuns.find(({ iteration }) => iteration === (task.jobIteration ?? 0));
+  if (run === undefined) return false;
+  const { failureLimit = Infinity } = run.settings?.job ?? spec.job ?? {};
+  return task.status.state === 'complete' || (isFailedAttempt(task) && failureLimit <= COUNTED_FAILURES_MAX);
 }
 
 /** Whether an update in progress derives its progress from the task. */

@@ -29,7 +29,7 @@ import { isDue } from './deadline.ts';
 import { eachService, finishPlan, newPlanBuilder, wakeBy, type PlanBuilder } from './plan-builder.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
-import { isBelowPartition, taskSpecOf } from '../../../model/workload/identity.ts';
+import { isSpared, taskSpecOf } from '../../../model/workload/identity.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 
 /** Completes the moves in progress, and starts new ones. */
@@ -130,7 +130,7 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgr
   const { usage, service, config } = work;
   const movable = slots.flatMap((slot) => {
     const task = slot.active.length === 1 ? slot.active[0] : undefined;
-    if (task === undefined || isBelowPartition(service.spec, task)) return [];
+    if (task === undefined || isSpared(service.spec, task)) return [];
     return isUp(task) && !hasHome(view, task) ? [task] : [];
   });
   const sample = movable[0];

@@ -6,13 +6,14 @@
 import type { Service, Task } from '../../../model/objects.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask, addTaskLike } from '../replacement/task-factory.ts';
+import { withSpecOf } from '../replacement/template.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
 import { superviseOrDrain } from './drain.ts';
 import { awaitsDependants } from './removal-order.ts';
 import { keepOrder } from './scale-down.ts';
-import { isOccupied, type Slot, slotsOf } from './slots.ts';
+import { byCreation, isOccupied, type Slot, slotsOf } from './slots.ts';
 import { lowestRemovable } from './identity.ts';
 
 /** Tasks created or removed per service and iteration, so that the leader can serve heartbeats in between. */
@@ -52,7 +53,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
     if (used.has(number)) continue;
     used.add(number);
     if (created === undefined)
-      created = addTask(builder, view, service, { slot: number, nodeId: '', ...turn });
+      created = addTask(builder, view, asScaled(view, service, kept), { slot: number, nodeId: '', ...turn });
     else addTaskLike(builder, created, number);
   }
   // The new tasks dirty the service, so the next iteration creates more.
@@ -63,6 +64,16 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
     if (used.has(slot.number) || slot.number < lowest) continue;
     for (const task of slot.tasks) stopTask(builder, view, task, 'removal');
   }
+}
+
+/** While a rollout is paused, a new slot runs what the latest of the others does. */
+function asScaled(view: StateView, service: Service, slots: readonly Slot[]): Service {
+  if (service.spec.rollout?.paused !== true) return service;
+  const latest = slots
+    .flatMap(({ active }) => active)
+    .sort(byCreation)
+    .at(-1);
+  return latest === undefined ? service : withSpecOf(view, service, latest);
 }
 
 function keptSlots(view: StateView, service: Service, occupied: Slot[], replicas: number): Slot[] {

@@ -7,7 +7,10 @@
  */
 import { assertDefined } from '../../../base/assert.ts';
 import { type Cron, lastTime, nextTime, parseCron } from '../../../model/cron.ts';
-import type { JobRun, ScheduleStatus, Service } from '../../../model/objects.ts';
+import { matchesPattern } from '../../../model/access/caller.ts';
+import { type JobRun, type ScheduleStatus, type Service, STACK_LABEL } from '../../../model/objects.ts';
+import { holdsNewTasks } from '../../../model/status/dependency-status.ts';
+import { JOB_RUNS_MAX } from '../../../model/workload/job-config.ts';
 import type { ScheduleConfig } from '../../../model/spec.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -27,13 +30,14 @@ export function planSchedules(view: StateView, context: PlanContext): Plan {
   for (const service of eachService(builder, view)) {
     const { spec, scheduleStatus: status } = service;
     if (spec.schedule === undefined || status === undefined || service.pendingDelete) continue;
-    planSchedule(builder, service, spec.schedule, status);
+    planSchedule(builder, view, service, spec.schedule, status);
   }
   return finishPlan(builder);
 }
 
 function planSchedule(
   builder: PlanBuilder,
+  view: StateView,
   service: Service,
   schedule: ScheduleConfig,
   status: ScheduleStatus,
@@ -42,7 +46,12 @@ function planSchedule(
   const { nextAt } = status;
   if (nextAt === undefined) return;
   if (nowMs < nextAt) {
-    if (isOfClockAhead(schedule, status, nextAt, nowMs)) {
+    const missedAt = postponedRun(service, status);
+    if (missedAt !== null && skipReason(view, service, schedule, missedAt, nowMs) === null) {
+      const { leftOut: _made, ...scheduleStatus } = status;
+      updateService(builder, withRun({ ...service, scheduleStatus }, nowMs, missedAt));
+      wakeBy(builder, nextAt);
+    } else if (isOfClockAhead(schedule, status, nextAt, nowMs)) {
       updateService(builder, { ...service, scheduleStatus: plannedFrom(schedule, status, nowMs) });
     } else wakeBy(builder, nextAt);
     return;
@@ -51,7 +60,7 @@ function planSchedule(
   const planned = { ...service, scheduleStatus: plannedFrom(schedule, status, nowMs) };
   // A clock that went back and returned passes the last run's time again.
   if (dueAt === status.lastRun?.dueAt) return updateService(builder, planned);
-  const reason = skipReason(schedule, status, dueAt, nowMs);
+  const reason = skipReason(view, service, schedule, dueAt, nowMs);
   if (reason === null) {
     updateService(builder, withRun(planned, nowMs, dueAt));
     return;
@@ -66,13 +75,38 @@ function planSchedule(
 
 /** Why the run due at `dueAt` is skipped, or null if it starts. */
 function skipReason(
+  view: StateView,
+  service: Service,
   { startDeadlineMs, whenRunning }: ScheduleConfig,
-  status: ScheduleStatus,
   dueAt: number,
   nowMs: number,
 ): 'late' | 'running' | null {
   if (startDeadlineMs !== undefined && nowMs - dueAt > startDeadlineMs) return 'late';
-  return whenRunning === 'forbid' && isRunning(status) ? 'running' : null;
+  if (!hasOpenRun(service)) return null;
+  const mayStart = service.spec.job?.overlap === true ? mayOverlap(view, service) : whenRunning === 'replace';
+  return mayStart ? null : 'running';
+}
+
+/** A quota counts one run of a job, and a run that waits for dependencies has not begun. */
+function mayOverlap(view: StateView, service: Service): boolean {
+  const open = service.jobRuns?.filter(({ endedAt }) => endedAt === undefined) ?? [];
+  if (open.length >= JOB_RUNS_MAX || holdsNewTasks(service)) return false;
+  const stack = service.spec.labels[STACK_LABEL];
+  return stack === undefined || ![...view.all('quota')].some(({ id }) => matchesPattern(id, stack));
+}
+
+/** With `spec.job`, the time of the run that had to wait for the last one; otherwise null. */
+function postponedRun({ spec }: Service, { leftOut, lastRun }: ScheduleStatus): number | null {
+  if (spec.job === undefined || leftOut?.reason !== 'running') return null;
+  return leftOut.dueAt > (lastRun?.startedAt ?? 0) ? leftOut.dueAt : null;
+}
+
+/** Whether any run of a scheduled job is in progress. */
+export function hasOpenRun({ scheduleStatus, jobRuns = [] }: Service): boolean {
+  return (
+    (scheduleStatus !== undefined && isRunning(scheduleStatus)) ||
+    jobRuns.some(({ endedAt }) => endedAt === undefined)
+  );
 }
 
 /**
@@ -117,10 +151,12 @@ export function scheduled(
   // The job's unscheduled execution counts as its last run.
   if (scheduleStatus === undefined)
     return plannedFrom(schedule, { lastRun: { startedAt: meta.updatedAt } }, nowMs);
-  const isSame = (['cron', 'timeZone', 'suspended'] as const).every(
-    (key) => spec.schedule?.[key] === schedule?.[key],
-  );
-  return isSame ? scheduleStatus : plannedFrom(schedule, scheduleStatus, nowMs);
+  const isSame = (key: keyof ScheduleConfig): boolean => spec.schedule?.[key] === schedule?.[key];
+  if (!isSame('cron') || !isSame('timeZone')) return plannedFrom(schedule, scheduleStatus, nowMs);
+  if (isSame('suspended')) return scheduleStatus;
+  // With `spec.job`, what was due during a suspension counts as missed.
+  const makesUp = spec.job !== undefined && spec.schedule?.suspended === true;
+  return plannedFrom(schedule, scheduleStatus, makesUp ? Math.min(scheduleStatus.plannedAt, nowMs) : nowMs);
 }
 
 /** Whether the last run is still in progress. */
@@ -128,12 +164,15 @@ export function isRunning({ lastRun }: ScheduleStatus): boolean {
   return lastRun !== undefined && lastRun.endedAt === undefined;
 }
 
-/** The job with a new run, scheduled for `dueAt` or started manually. The previous run's tasks become history. */
+/** The job with a new run, scheduled for `dueAt` or started manually. The previous run's tasks become history, unless runs overlap. */
 export function withRun(service: Service, startedAt: number, dueAt?: number): Service {
   const { scheduleStatus: status, ...rest } = service;
   const lastRun: JobRun = { ...(dueAt === undefined ? {} : { dueAt }), startedAt };
+  const overlaps = service.spec.job?.overlap === true && dueAt !== undefined;
+  const jobRuns = service.jobRuns?.filter(({ endedAt }) => overlaps || endedAt !== undefined);
   return holdStart({
     ...rest,
+    ...(jobRuns && { jobRuns }),
     jobIteration: (service.jobIteration ?? 0) + 1,
     ...(status === undefined ? {} : { scheduleStatus: { ...status, lastRun } }),
   });

@@ -11,7 +11,6 @@ import { compareTaskStates, hasEnded, isDesired } from '../../../model/task-stat
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isFailedOneShot } from '../../../model/workload/one-shot.ts';
 import { startsFirst } from '../../../model/workload/rollout-limits.ts';
-import { asPartitioned } from '../orchestrator/identity.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, slotKey } from '../orchestrator/slots.ts';
 import { passesOnAnonymous } from '../../state/anonymous-volumes.ts';
@@ -24,6 +23,7 @@ import { mayRestart } from './restart-policy.ts';
 import { rules, type StopCause } from './rules.ts';
 import { delayAfter, inheritance } from './successor.ts';
 import { addTask, type TaskRequest } from './task-factory.ts';
+import { asOfSlot } from './template.ts';
 
 /** What a stopped task records about its cause. */
 export type StopMarks = Pick<TaskPatch, 'finished' | 'preemptedBy' | 'eviction'>;
@@ -104,7 +104,7 @@ export function replaceTasks(
     request.order === 'start-first' && tasks.every((task) => mayOverlap(view, service, task, cause));
   const stopping = isBeside || request.order === 'place-first' ? tasks.filter(hasEnded) : tasks;
   if (stopping.some((task) => isHeld(builder, view, task, cause))) return 'held';
-  const template = asPartitioned(view, service, last);
+  const template = asOfSlot(view, service, last, cause);
   const successor = addTask(builder, view, template, {
     ...inheritance(builder, view, template, last, cause, request.reason),
     ...(!isBeside && delayAfter(builder.context, view, template, tasks, cause)),

@@ -48,6 +48,8 @@ export const rules = {
   sharing: { ...PLAIN, delay: 'inherited', keepsUpdate: true },
   /** It was about to start in the state from which the cluster was recovered. */
   recovery: { ...PLAIN, keepsUpdate: true },
+  /** It has run for longer than its service allows. */
+  deadline: { ...PLAIN, policy: 'attempt' },
   /** A user removed it. */
   request: { ...PLAIN, keepsUpdate: true },
   /** Another task of its gang needs a successor. */

@@ -7,7 +7,8 @@ import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import { sharesLocalVolume } from '../../../model/placement/local-volumes.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { drainingOf, taskDraining } from '../../../model/routes/task-ports.ts';
-import { isHeldBack, isReleased, mayHaveStarted } from '../../../model/task-state.ts';
+import { isUpToDate } from '../../../model/task-currency.ts';
+import { isDesired, isHeldBack, isReleased, mayHaveStarted } from '../../../model/task-state.ts';
 import { hasLimits } from '../../../model/workload/rollout-limits.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { slotInTurn } from '../orchestrator/identity.ts';
@@ -19,7 +20,7 @@ import {
   type PlanBuilder,
   wakeBy,
 } from '../orchestrator/plan-builder.ts';
-import { slotKey } from '../orchestrator/slots.ts';
+import { mayBeRunning, slotKey } from '../orchestrator/slots.ts';
 import { claimIndex, ClaimIndex } from '../../state/claim-index.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import { withSelectorDraining } from '../../state/selected-ports.ts';
@@ -35,10 +36,12 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
   for (const service of eachService(builder, view)) {
     if (service.pendingDelete) continue;
     const released = new Set<string>();
+    const awaitsOldTasks = recreationCheck(view, service);
     let turn: number | undefined;
     let started: ReadonlyMap<string, readonly Task[]> | undefined;
     for (const task of view.tasksOfService(service.id)) {
       if (!isHeldBack(task)) continue;
+      if (awaitsOldTasks(task)) continue;
       if (task.awaitsTurn === true && task.slot > (turn ??= slotInTurn(view, service))) continue;
       // The next plan sees the task that this one released in its slot.
       if (released.has(placeOf(service, task)) && isExclusive(view, task)) continue;
@@ -59,6 +62,18 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
     }
   }
   return finishPlan(builder);
+}
+
+/** Returns a predicate for the new tasks that the strategy `recreate` holds, because an outdated one may still run. */
+function recreationCheck(view: StateView, service: Service): (task: Task) => boolean {
+  if (service.spec.rollout?.strategy !== 'recreate') return () => false;
+  // One that stops for a new placement is up to date otherwise.
+  const isDirty = (task: Task): boolean =>
+    !isUpToDate(service, task) || (!isDesired(task) && task.specVersion !== service.specVersion);
+  const hasOld = [...view.tasksOfService(service.id)].some(
+    (task) => mayBeRunning(view, task) && isDirty(task),
+  );
+  return (task) => hasOld && !isDirty(task);
 }
 
 /** Whether the task waits for the earlier tasks of its slot, however long they take to stop. */

@@ -41,7 +41,10 @@ export function addTask(builder: PlanBuilder, view: StateView, service: Service,
 export function newTask(view: StateView, service: Service, request: TaskRequest, context: PlanContext): Task {
   const { spec } = service;
   const template = releasedTemplate(service);
-  const waits = request.delayedStart !== undefined || mayMeetClaim(view, service, template.task);
+  const waits =
+    request.delayedStart !== undefined ||
+    spec.rollout?.strategy === 'recreate' ||
+    mayMeetClaim(view, service, template.task);
   return {
     id: newId<TaskId>(context.random),
     meta: { version: 0, createdAt: context.nowMs, updatedAt: context.nowMs },

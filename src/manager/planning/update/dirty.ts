@@ -10,9 +10,10 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import { isPinnedTo } from '../../../model/stack/project.ts';
 import { predatesRestart, taskEndpoint } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
-import type { Slot } from '../orchestrator/slots.ts';
+import { nodeVerdict } from '../orchestrator/global.ts';
+import { isOccupied, type Slot, slotsOf } from '../orchestrator/slots.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from '../../../model/routes/task-ports.ts';
-import { isBelowPartition, taskSpecOf } from '../../../model/workload/identity.ts';
+import { isSpared, taskSpecOf } from '../../../model/workload/identity.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
 import { missesNewFiles } from './live-files.ts';
@@ -50,7 +51,7 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
   const routed = taskEndpointSpec(service.spec);
   const endpoint = taskEndpoint(service.spec.endpoint, service.spec.task);
   return (task) => {
-    if (task.specVersion === service.specVersion || isBelowPartition(service.spec, task)) return false;
+    if (task.specVersion === service.specVersion || isSpared(service.spec, task)) return false;
     if (predatesRestart(service, task)) return true;
     if (task.endpointSpec !== undefined && taskEndpoint(task.endpointSpec, task.spec) !== endpoint)
       return true;
@@ -68,4 +69,19 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
 export function isDirtySlot(slot: Slot, isDirty: (task: Task) => boolean): boolean {
   if (slot.finished !== null) return isDirty(slot.finished);
   return slot.active.some(isDirty);
+}
+
+/** The slots that the updater may change. A global service's slots count only on nodes where it should run. */
+export function updatableSlots(view: StateView, service: Service): Slot[] {
+  const slots = slotsOf(view, service).filter(isOccupied);
+  const { mode, identity } = service.spec;
+  // Ordered removal keeps the slots above the replica count for a while.
+  if (identity !== undefined && mode.kind === 'replicated')
+    return slots.filter(({ number }) => number <= mode.replicas);
+  if (mode.kind !== 'global') return slots;
+  const verdictOf = nodeVerdict(view, service);
+  return slots.filter((slot) => {
+    const node = view.get('node', slot.nodeId);
+    return node !== undefined && verdictOf(node) === 'run';
+  });
 }

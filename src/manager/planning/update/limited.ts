@@ -16,6 +16,7 @@ import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../or
 import { reasonToKeep } from '../orchestrator/handover.ts';
 import { mayOverlap, stopTask } from '../replacement/replace.ts';
 import type { StateView } from '../../state/view.ts';
+import { hasSettled } from './availability.ts';
 import { awaitedTask, blockingTask, replaceSlot } from './slot-step.ts';
 
 export interface LimitedWork {
@@ -57,7 +58,8 @@ export function stepWithinLimits(
     maySurge ? config : { ...config, maxSurge: 0 },
     total,
   );
-  const isReady = ({ active }: Slot): boolean => active.some((task) => isAvailable(view, task));
+  const isReady = ({ active }: Slot): boolean =>
+    active.some((task) => isAvailable(view, task) && (isDirty(task) || hasSettled(builder, service, task)));
   let missing =
     total - slots.filter((slot) => isReady(slot) || slot.finished?.status.state === 'complete').length;
   const broken = remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty));

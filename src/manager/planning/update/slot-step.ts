@@ -16,6 +16,7 @@ import { awaitedPuller, needsPlace, reasonToKeep, requestPrepull } from '../orch
 import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../../state/view.ts';
+import { hasSettled } from './availability.ts';
 
 /** Creates the new task for a slot that has none yet. */
 export function replaceSlot(
@@ -131,7 +132,8 @@ export function clearSlot(
     order === 'stop-first' || (order !== 'limits' && awaitedTask(view, service, slot, keep) === old);
   // After a return to an earlier spec. A sharing group places only a slot's newest task.
   const isWithdrawn = keep.nodeId === '' && !isUp(old) && byCreation(keep, old) < 0;
-  if (isUp(keep) || hasEnded(old) || isWithdrawn) stopTask(builder, view, old, 'update');
+  if (hasSettled(builder, service, keep) || hasEnded(old) || isWithdrawn)
+    stopTask(builder, view, old, 'update');
   else if (isInTheWay) {
     if (reasonToKeep(builder, view, service, old, keep) === null) stopTask(builder, view, old, 'update');
   } else if (order === 'start-first' && mayDisplace(builder, view, old, keep)) {

@@ -23,11 +23,20 @@ import { rejectionText, updateFailureText } from '../../../model/status/texts.ts
 import { lastingPart } from '../../../model/workload/live-files.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies or live files differ. */
-function rerun(service: Service, spec: ServiceSpec, nowMs: number): Service {
+function rerun({ jobRuns, ...plain }: Service, spec: ServiceSpec, nowMs: number): Service {
+  const service = spec.job === undefined || jobRuns === undefined ? plain : { ...plain, jobRuns };
   const runOf = (one: ServiceSpec): ServiceSpec => ({ ...one, task: lastingPart(one.task), dependsOn: [] });
   if (!isJob(spec) || deepEqual(runOf(service.spec), runOf(spec))) return service;
-  if (service.spec.schedule === undefined && spec.schedule === undefined) return runAgain(service, nowMs);
+  if (service.spec.schedule === undefined && spec.schedule === undefined)
+    return hasSameTemplate(runOf(service.spec), runOf(spec)) ? service : runAgain(service, nowMs);
   return { ...service, scheduleStatus: scheduled(spec.schedule, service, nowMs) };
+}
+
+/** Whether a job with `spec.job` is still the same work. The content of a config, or a limit, may differ. */
+function hasSameTemplate(before: ServiceSpec, { job, task }: ServiceSpec): boolean {
+  if (job === undefined || task.forceUpdate !== before.task.forceUpdate) return false;
+  if (job.templateDigest !== undefined && job.templateDigest === before.job?.templateDigest) return true;
+  return deepEqual({ ...before.task, restart: null }, { ...task, restart: null });
 }
 
 /** Reruns a job without a schedule, dropping any former schedule status. */

@@ -10,10 +10,11 @@
  * 4. The current spec is the only target: a newer update supersedes this one by replacing the service.
  * 5. No update begins or continues while dependencies hold the service.
  * 6. No slot is updated while the update has canaries (canaries.ts).
+ * 7. Under `spec.rollout` an update lasts until every slot has an available task (availability.ts).
  */
 import { isRollback, type Service, type Task, type UpdateStatus } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
-import type { UpdateConfig } from '../../../model/spec.ts';
+import type { ServiceSpec, UpdateConfig } from '../../../model/spec.ts';
 import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { GRACE_PERIOD_MS } from '../../../model/status/service-conditions.ts';
@@ -27,13 +28,13 @@ import {
   wakeBy,
   type PlanBuilder,
 } from '../orchestrator/plan-builder.ts';
-import { nodeVerdict } from '../orchestrator/global.ts';
-import { isCreatedByUpdate, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
+import { isCreatedByUpdate, type Slot } from '../orchestrator/slots.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { dirtyCheck, isDirtySlot } from './dirty.ts';
+import { countAvailable } from './availability.ts';
+import { dirtyCheck, isDirtySlot, updatableSlots } from './dirty.ts';
 import { readProgress, type UpdateProgress } from './progress.ts';
 import { prepullSlot, replaceSlot } from './slot-step.ts';
 import { failureAction } from './failure-action.ts';
@@ -52,21 +53,6 @@ export function planUpdates(view: StateView, context: PlanContext): Plan {
     if (service.canaryStatus === undefined) planService(builder, view, service);
   }
   return finishPlan(builder);
-}
-
-/** The slots that the updater may change. A global service's slots count only on nodes where it should run. */
-function updatableSlots(view: StateView, service: Service): Slot[] {
-  const slots = slotsOf(view, service).filter(isOccupied);
-  const { mode, identity } = service.spec;
-  // Ordered removal keeps the slots above the replica count for a while.
-  if (identity !== undefined && mode.kind === 'replicated')
-    return slots.filter(({ number }) => number <= mode.replicas);
-  if (mode.kind !== 'global') return slots;
-  const verdictOf = nodeVerdict(view, service);
-  return slots.filter((slot) => {
-    const node = view.get('node', slot.nodeId);
-    return node !== undefined && verdictOf(node) === 'run';
-  });
 }
 
 /** Fast path for the usual case: all tasks have the current spec, and no slot has two active tasks. */
@@ -128,6 +114,18 @@ interface Work {
   readonly isDirty: ReturnType<typeof dirtyCheck>;
 }
 
+/** Under `spec.rollout` no failure pauses an update, and the delay is part of becoming available. */
+function configOf({ update, rollback, rollout }: ServiceSpec, status: UpdateStatus): UpdateConfig {
+  const config = isRollback(status) ? rollback : update;
+  if (rollout === undefined) return config;
+  return {
+    ...config,
+    delayMs: 0,
+    failureAction: config.failureAction === 'pause' ? 'continue' : config.failureAction,
+    ...(rollout.strategy === 'recreate' && { parallelism: 0, order: 'stop-first' }),
+  };
+}
+
 function runUpdate(
   builder: PlanBuilder,
   view: StateView,
@@ -135,7 +133,7 @@ function runUpdate(
   status: UpdateStatus,
   work: Work,
 ): void {
-  const config = isRollback(status) ? service.spec.rollback : service.spec.update;
+  const config = configOf(service.spec, status);
   const isLimited = hasLimits(service.spec, config);
   // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
   const clearing: PlanBuilder = { ...builder, actions: [], notes: [] };
@@ -145,7 +143,8 @@ function runUpdate(
   );
   const tasks = view.tasksOfService(service.id);
   // A member that crashes soon after its start must stop the update before it costs a second one.
-  const isWatched = service.spec.identity !== undefined && config.monitorMs > config.delayMs;
+  const isWatched =
+    service.spec.identity !== undefined && !service.spec.rollout && config.monitorMs > config.delayMs;
   const paced = isWatched ? { ...config, delayMs: config.monitorMs } : config;
   const isOneShot = mayComplete(view, service, status, work);
   const progress = readProgress(builder, service, status, paced, tasks, ending, isOneShot);
@@ -181,6 +180,10 @@ function runUpdate(
     if (message !== status.message) next = { ...status, message };
     isOpen = step.isOpen;
   } else isOpen = startSlots(builder, view, service, status, config, progress, work) > 0;
+  if (service.spec.rollout !== undefined && !isOpen) {
+    const { available, total } = countAvailable(builder, view, service, work.slots, work.isDirty);
+    isOpen = available < total;
+  }
   if (progress.busy === 0 && !isOpen) {
     const kept = work.dirty.filter(({ active }) =>
       active.some((task) => work.isDirty(task) && !ending.has(task.id)),

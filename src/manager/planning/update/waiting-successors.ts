@@ -58,7 +58,7 @@ export function clearSlots(
   order: Parameters<typeof clearSlot>[5],
 ): void {
   const config = isRollback(service.updateStatus) ? service.spec.rollback : service.spec.update;
-  const { parallelism } = config;
+  const parallelism = service.spec.rollout?.strategy === 'recreate' ? 0 : config.parallelism;
   // A start-first update that continued past a failed pull leaves a task that still needs the old one's place.
   const lateOrder = config.order === 'start-first' && !hasLimits(service.spec, config) ? config.order : null;
   const isWatched = ({ update }: Task): boolean =>

@@ -12,6 +12,18 @@ export function checkRollout(spec: ServiceSpec, problems: Problems): void {
   checkOverlap(spec, problems);
   checkBudget(spec, problems);
   checkBackoff(spec, problems);
+  checkControllers(spec, problems);
+}
+
+function checkControllers({ rollout, job, mode, canary, schedule }: ServiceSpec, problems: Problems): void {
+  if (rollout !== undefined && mode.kind !== 'replicated' && mode.kind !== 'global')
+    problems.push('rollout: jobs have no rolling updates; omit it');
+  if (rollout !== undefined && canary !== undefined)
+    problems.push('rollout: an update with canaries goes by their promotion; omit one of them');
+  if (job !== undefined && (mode.kind !== 'replicated-job' || mode.gang === true))
+    problems.push('job: only a replicated job that is no gang has these settings; omit it');
+  if (job?.overlap === true && schedule === undefined)
+    problems.push('job.overlap: only scheduled runs can overlap; add a schedule');
 }
 
 function checkShare(count: TaskCount | undefined, path: string, problems: Problems): void {
@@ -25,6 +37,8 @@ function checkLimits(spec: ServiceSpec, name: 'update' | 'rollback', problems: P
   const at = `${name}.${maxSurge === undefined ? 'maxUnavailable' : 'maxSurge'}`;
   if (spec.mode.kind !== 'replicated' && spec.mode.kind !== 'global')
     problems.push(`${at}: jobs have no rolling updates; omit it`);
+  if (spec.rollout?.strategy === 'recreate')
+    problems.push(`${at}: the strategy recreate replaces all tasks at once; omit one of them`);
   checkShare(maxUnavailable, `${name}.maxUnavailable`, problems);
   if (isZero(maxSurge) && isZero(maxUnavailable))
     problems.push(`${at}: with no surge and no unavailable task, none could be replaced; raise one of them`);

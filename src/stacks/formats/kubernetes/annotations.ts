@@ -5,7 +5,7 @@ import type { Field } from '../field.ts';
 export const ISSUER_ANNOTATION =
   /^(?:(?:acme\.)?cert-manager\.io\/|certmanager\.k8s\.io\/|kubernetes\.io\/tls-acme$)/;
 
-/** Notes that tools keep for themselves. A checksum restarts pods when a file changes, as swarmd does by itself. */
+/** Notes that tools keep for themselves. */
 const BOOKKEEPING =
   /^(?:(?:kubectl|deployment|pv|volume)\.kubernetes\.io\/|(?:meta\.)?helm\.sh\/|kompose\.|argocd\.argoproj\.io\/|checksum\/|(?:kubernetes\.io\/)?(?:description|change-cause)$)/;
 

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ClusterNode, Service, Task } from '../../../../src/model/objects.ts';
+import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/job-status.ts';
 import { isWanted } from '../ledger.ts';
 import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
 
@@ -30,7 +31,7 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
   const service = store.get('service', task.serviceId);
   const node = store.get('node', task.nodeId);
   if (service === undefined || service.pendingDelete || task.desiredState === 'remove') return 'forced';
-  if (task.removedAt !== undefined) return 'forced';
+  if (task.removedAt !== undefined || task.eviction === TASK_DEADLINE_ERROR) return 'forced';
   if (node === undefined || node.status.state === 'down' || !suits(node, task)) return 'forced';
   if (task.status.healthy === false || !['running', 'rejected'].includes(task.status.state)) return 'forced';
   if (task.preemptedBy !== undefined) return 'preemption';

@@ -141,7 +141,6 @@ function reportInapplicable({ spec, payloads, manifest, stack }: PodContext): vo
   unless('automountServiceAccountToken', 'false')?.notApplicable('there is no Kubernetes API server');
   unless('schedulerName', 'default-scheduler')?.notApplicable("swarmd's scheduler places all tasks");
   unless('hostUsers', 'true')?.ignore("user namespaces are a setting of the node's engine");
-  unless('activeDeadlineSeconds', '')?.ignore('tasks have no time limit; run the command under `timeout`');
   unless('hostnameOverride', '')?.ignore('use `hostname`');
   for (const key of ['workloadRef', 'schedulingGroup']) spec.get(key)?.ignore('tasks are placed one by one');
   spec.get('os')?.notApplicable("tasks run where their image's platform fits");

@@ -3,9 +3,11 @@ import { parseCron } from '../../../../model/cron.ts';
 import { defaultScheduleConfig } from '../../../../model/defaults.ts';
 import type { RestartPolicy, ScheduleConfig, ServiceMode } from '../../../../model/spec.ts';
 import { START_DEADLINE_MIN_MS } from '../../../../model/validation/schedule.ts';
+import { JOB_RUNS_MAX, type JobConfig } from '../../../../model/workload/job-config.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
 import { readSeconds } from '../quantities.ts';
+import { contentDigest } from './template.ts';
 import { compact } from '../../../../base/compact.ts';
 
 const BACKOFF_LIMIT = 6;
@@ -21,32 +23,42 @@ const CRON_RANGES = [
 
 /** @param restart the policy of the pod, which the job's limit of retries changes. */
 export function readJob(
-  { labels }: Manifest,
+  { labels, kind, field }: Manifest,
   spec: Field,
   restart: RestartPolicy,
-): { mode: ServiceMode; restart: RestartPolicy } {
+): { mode: ServiceMode; restart: RestartPolicy; job: JobConfig } {
   const parallelism = spec.get('parallelism')?.integer() ?? 1;
   // Without a number of completions, the pods work on a queue until each has ended.
-  const completions = spec.get('completions')?.integer() ?? parallelism;
+  const completions = spec.get('completions')?.integer() ?? Math.max(1, parallelism);
   const suspend = spec.get('suspend');
   const isQueued = Object.hasOwn(labels, 'kueue.x-k8s.io/queue-name');
   if (suspend?.boolean() === true && isQueued)
     suspend.ignore('there is no Kueue to admit the job, so it starts at once');
   const isHeld = parallelism === 0 || (suspend?.boolean() === true && !isQueued);
-  spec.get('activeDeadlineSeconds')?.ignore('a job has no time limit; run the command under `timeout`');
-  spec.get('ttlSecondsAfterFinished')?.notApplicable('a job that has ended stays in its stack');
   for (const key of ['podFailurePolicy', 'successPolicy', 'maxFailedIndexes'])
     spec.get(key)?.ignore('each task is retried until it succeeds or reaches backoffLimit');
   spec.get('podReplacementPolicy')?.notApplicable('a task is replaced once it has stopped');
   spec.get('managedBy')?.notApplicable('swarmd runs the job');
   spec.get('manualSelector')?.accept();
   const limit = spec.get('backoffLimit')?.integer();
-  const maxAttempts = spec.get('backoffLimitPerIndex')?.integer() ?? limit ?? BACKOFF_LIMIT;
+  const limitPerIndex = spec.get('backoffLimitPerIndex')?.integer();
+  const maxAttempts = limitPerIndex ?? limit ?? BACKOFF_LIMIT;
   return {
+    job: {
+      ...compact({
+        failureLimit: limitPerIndex === undefined ? maxAttempts : limit,
+        deadlineMs: readSeconds(spec.get('activeDeadlineSeconds')),
+        suspended: isHeld || undefined,
+        ttlMs: readSeconds(spec.get('ttlSecondsAfterFinished')),
+      }),
+      ...(kind === 'CronJob'
+        ? readRuns(field.required('spec'))
+        : { templateDigest: contentDigest(spec.required('template')) }),
+    },
     mode: {
       kind: 'replicated-job',
       maxConcurrent: Math.max(1, Math.min(parallelism, completions)),
-      totalCompletions: isHeld ? 0 : completions,
+      totalCompletions: completions,
       ...(spec.get('completionMode')?.text() === 'Indexed' && { indexed: true }),
     },
     restart:
@@ -56,22 +68,35 @@ export function readJob(
   };
 }
 
+function readRuns(spec: Field): JobConfig {
+  const kept = (key: string): number | undefined => {
+    const field = spec.get(key);
+    const count = field?.integer();
+    if (count === undefined || count <= JOB_RUNS_MAX) return count;
+    field?.warn(`at most ${JOB_RUNS_MAX} runs are kept`);
+    return JOB_RUNS_MAX;
+  };
+  return compact({
+    overlap: readConcurrency(spec) === 'Allow' || undefined,
+    keepCompleted: kept('successfulJobsHistoryLimit'),
+    keepFailed: kept('failedJobsHistoryLimit'),
+  });
+}
+
+function readConcurrency(spec: Field): string {
+  return spec.get('concurrencyPolicy')?.choiceIfSet(['Allow', 'Forbid', 'Replace']) ?? 'Allow';
+}
+
 export function readSchedule(spec: Field): ScheduleConfig {
   const field = spec.required('schedule');
   const [, zone, expression = ''] = /^(?:(?:CRON_)?TZ=(\S+)\s+)?(.*)$/s.exec(field.text().trim()) ?? [];
   const cron = plainCron(expression);
   field.parsed(parseCron(cron));
-  const policy = spec.get('concurrencyPolicy');
-  const whenRunning = policy?.choiceIfSet(['Allow', 'Forbid', 'Replace']);
-  if (whenRunning === 'Allow')
-    policy?.warn('runs never overlap: one that is due while another is active is skipped');
-  for (const key of ['successfulJobsHistoryLimit', 'failedJobsHistoryLimit'])
-    spec.get(key)?.notApplicable("the cluster's task history limit applies");
   const deadlineMs = readSeconds(spec.get('startingDeadlineSeconds'));
   return {
     cron,
     timeZone: spec.get('timeZone')?.text() ?? zone ?? defaultScheduleConfig.timeZone,
-    whenRunning: whenRunning === 'Replace' ? 'replace' : 'forbid',
+    whenRunning: readConcurrency(spec) === 'Replace' ? 'replace' : 'forbid',
     suspended: spec.get('suspend')?.boolean() ?? false,
     ...compact({
       startDeadlineMs: deadlineMs === undefined ? undefined : Math.max(deadlineMs, START_DEADLINE_MIN_MS),

@@ -17,6 +17,7 @@ import { ORDINAL, TASK_ID, type Text } from '../pod/text.ts';
 import type { Claim } from '../storage/claims.ts';
 import { readController } from './controllers.ts';
 import { readJob, readSchedule } from './jobs.ts';
+import { readPodDeadline, withAnnotations } from './template.ts';
 import { compact } from '../../../../base/compact.ts';
 
 export interface PodWorkload extends Workload {
@@ -48,11 +49,20 @@ export function readWorkload(manifest: Manifest, key: string, sources: Sources):
     ...defaultServiceSpec,
     name: sources.stack.fullName(key),
     labels: manifest.labels,
-    task: { ...pod.task, restart: job?.restart ?? restart, placement: placementOf(context, pod) },
+    task: {
+      ...withAnnotations(pod.task, context),
+      restart: job?.restart ?? restart,
+      placement: placementOf(context, pod),
+    },
     // Clients reach pods through Services, so the workload needs no virtual IP.
     endpoint: { mode: 'dnsrr', ports: pod.hostPorts },
-    ...(job === undefined ? readController(manifest, controller, hasOwnDisk) : { mode: job.mode }),
-    ...compact({ schedule: kind === 'CronJob' ? readSchedule(outer) : undefined }),
+    ...(job === undefined
+      ? readController(manifest, controller, hasOwnDisk)
+      : { mode: job.mode, job: job.job }),
+    ...compact({
+      schedule: kind === 'CronJob' ? readSchedule(outer) : undefined,
+      taskDeadlineMs: readPodDeadline(podSpec, isJob || kind === 'Pod'),
+    }),
   };
   return { manifest, podLabels, ports: pod.ports, spec, podSpec, claims: pod.claims };
 }

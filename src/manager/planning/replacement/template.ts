@@ -1,0 +1,42 @@
+/** The spec that a new task gets where that is not the service's latest. */
+import type { Service, Task } from '../../../model/objects.ts';
+import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
+import { awaitsDependency } from '../../../model/status/texts.ts';
+import { keepsTemplate } from '../../../model/workload/identity.ts';
+import { missingReference } from '../../state/missing-references.ts';
+import type { StateView } from '../../state/view.ts';
+import type { StopCause } from './rules.ts';
+
+/** The service as it applies to the replacement of `task`. A restart is no deletion, so it updates nothing. */
+export function asOfSlot(view: StateView, service: Service, task: Task, cause: StopCause): Service {
+  const { spec, jobRuns = [] } = service;
+  const iteration = task.jobIteration ?? 0;
+  if (jobRuns.some((run) => run.iteration === iteration && run.endedAt === undefined))
+    return asOfRun(view, service, iteration, task);
+  const isRestart = cause === 'ended' && spec.rollout?.strategy === 'on-delete';
+  return isRestart || keepsTemplate(spec, task) ? withSpecOf(view, service, task) : service;
+}
+
+/** The service as it applies to one run of a job. A scheduled run keeps the spec of its tasks, of which `task` is one. */
+export function asOfRun(
+  view: StateView,
+  service: Service,
+  iteration: number,
+  task: Task | undefined,
+): Service {
+  if (service.scheduleStatus === undefined) return service;
+  // A hold is for the latest run.
+  const own =
+    iteration === (service.jobIteration ?? 0)
+      ? service
+      : withDependencyStatus({ ...service, jobIteration: iteration }, { hold: undefined });
+  return task === undefined ? own : withSpecOf(view, own, task);
+}
+
+/** The service with new tasks like `task`, unless those could not start. */
+export function withSpecOf(view: StateView, service: Service, task: Task): Service {
+  const { spec, specVersion, endpointSpec: endpoint = service.spec.endpoint } = task;
+  if (spec.waitsFor !== undefined || awaitsDependency(task.status) || missingReference(view, spec) !== null)
+    return service;
+  return withDependencyStatus(service, { hold: { released: { specVersion, task: spec, endpoint } } });
+}

@@ -1,0 +1,81 @@
+/**
+ * What `spec.rollout` adds to updates: when a new task counts as available, and the progress deadline (ADR 120).
+ * Invariant: a task's `meta.updatedAt` is no earlier than its last change of readiness, so it never counts too soon.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { isRollback, type RolloutStatus, type Service, type Task } from '../../../model/objects.ts';
+import { currentRollout } from '../../../model/status/rollout-status.ts';
+import { isUp } from '../../../model/task-state.ts';
+import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
+import {
+  eachService,
+  finishPlan,
+  newPlanBuilder,
+  type PlanBuilder,
+  updateService,
+  wakeBy,
+} from '../orchestrator/plan-builder.ts';
+import { isAvailable, type Slot } from '../orchestrator/slots.ts';
+import type { Plan, PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { dirtyCheck, updatableSlots } from './dirty.ts';
+
+/** Whether a new task is up and, under `spec.rollout`, has been for the update's delay. */
+export function hasSettled(builder: PlanBuilder, { spec, updateStatus }: Service, task: Task): boolean {
+  if (!isUp(task) || spec.rollout === undefined) return isUp(task);
+  const { delayMs, monitorMs } = isRollback(updateStatus) ? spec.rollback : spec.update;
+  // A member that crashes soon after its start must hold the update before it costs a second one.
+  const readyMs = spec.identity === undefined ? delayMs : Math.max(delayMs, monitorMs);
+  if (isDue(task.meta.updatedAt, readyMs, builder.context.nowMs)) return true;
+  wakeBy(builder, task.meta.updatedAt + readyMs);
+  return false;
+}
+
+/** The slots that are as the rollout wants them, and how many have to be. */
+export function countAvailable(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  slots: readonly Slot[],
+  isDirty: (task: Task) => boolean,
+): { readonly available: number; readonly total: number } {
+  const isDone = ({ active, finished }: Slot): boolean =>
+    finished === null
+      ? active.some((task) => !isDirty(task) && isAvailable(view, task) && hasSettled(builder, service, task))
+      : !isDirty(finished);
+  const { mode } = service.spec;
+  return {
+    available: slots.filter(isDone).length,
+    total: mode.kind === 'replicated' ? mode.replicas : slots.length,
+  };
+}
+
+/** Records the progress of first starts and updates. It only reports: no other planner reads it. */
+export function planRolloutProgress(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
+    const { rolloutStatus: before, ...rest } = service;
+    if (service.pendingDelete || (before ?? service.spec.rollout) === undefined) continue;
+    const rolloutStatus = nextStatus(builder, view, service);
+    if (!deepEqual(before, rolloutStatus))
+      updateService(builder, rolloutStatus === undefined ? rest : { ...rest, rolloutStatus });
+  }
+  return finishPlan(builder);
+}
+
+function nextStatus(builder: PlanBuilder, view: StateView, service: Service): RolloutStatus | undefined {
+  const { spec, specVersion, dependencyStatus } = service;
+  const { paused, progressDeadlineMs } = spec.rollout ?? {};
+  if (progressDeadlineMs === undefined || paused === true || dependencyStatus?.hold !== undefined)
+    return undefined;
+  const known = currentRollout(service);
+  if (known?.state === 'complete') return known;
+  const { nowMs } = builder.context;
+  const slots = updatableSlots(view, service);
+  const { available, total } = countAvailable(builder, view, service, slots, dirtyCheck(view, service));
+  if (available >= total) return { specVersion, state: 'complete', available, progressAt: nowMs };
+  const last = known !== null && known.available >= available ? known : { available, progressAt: nowMs };
+  const dueMs = surelyDueAt(last.progressAt, progressDeadlineMs, builder.context);
+  if (nowMs < dueMs) wakeBy(builder, dueMs);
+  return { ...last, specVersion, state: nowMs < dueMs ? 'progressing' : 'stalled' };
+}

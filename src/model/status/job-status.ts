@@ -1,0 +1,73 @@
+/** The runs of a job that has `spec.job`, and their results (ADR 120). */
+import type { JobFailure, JobRecord, Service, Task } from '../objects.ts';
+import { hasFailed, isLive } from '../task-state.ts';
+
+export interface JobResult extends Omit<JobRecord, 'settings'> {
+  readonly active: number;
+  readonly succeeded: number;
+  readonly failed: number;
+}
+
+export const JOB_FAILURE_MESSAGES: Readonly<Record<JobFailure, string>> = {
+  BackoffLimitExceeded: 'it has reached its limit of failures',
+  DeadlineExceeded: 'it was active for longer than its deadline',
+  FailedIndexes: 'some of its indexes have no attempt left',
+};
+
+/** The `eviction` of a task that has run for longer than `taskDeadlineMs`. */
+export const TASK_DEADLINE_ERROR = 'the task was active for longer than its deadline';
+
+/** Whether the task counts as a failed attempt. One that was removed or displaced while it ran does not. */
+export function isFailedAttempt(task: Task): boolean {
+  return hasFailed(task) || task.eviction === TASK_DEADLINE_ERROR;
+}
+
+export function tasksOfRun(tasks: Iterable<Task>, iteration: number): Task[] {
+  return [...tasks].filter(
+    (task) => (task.jobIteration ?? 0) === iteration && task.desiredState !== 'remove',
+  );
+}
+
+/** The counts of one run's tasks. A lost node may complete a slot that has run again elsewhere. */
+export function runCounts(tasks: readonly Task[]): Pick<JobResult, 'active' | 'succeeded' | 'failed'> {
+  const completed = tasks.filter(({ status }) => status.state === 'complete');
+  return {
+    active: tasks.filter(isLive).length,
+    succeeded: new Set(completed.map(({ slot }) => slot)).size,
+    failed: tasks.filter(isFailedAttempt).length,
+  };
+}
+
+/**
+ * The runs of a replicated job that are in progress or kept as history, oldest first. Without a schedule, that is the
+ * current one. For a job without `spec.job`, the result follows from its tasks.
+ */
+export function jobResults(service: Service, all: Iterable<Task>): JobResult[] {
+  const { spec, jobRuns, jobIteration: current = 0, scheduleStatus } = service;
+  const tasks = [...all];
+  if (jobRuns !== undefined && (scheduleStatus !== undefined || jobRuns.at(-1)?.iteration === current))
+    return jobRuns.map(({ settings: _settings, ...run }) => ({
+      ...runCounts(tasksOfRun(tasks, run.iteration)),
+      ...run,
+    }));
+  if (spec.mode.kind !== 'replicated-job' || (scheduleStatus && !scheduleStatus.lastRun)) return [];
+  const own = tasksOfRun(tasks, current);
+  const run = { iteration: current, ...runCounts(own), ...scheduleStatus?.lastRun };
+  if (spec.job !== undefined) return [run];
+  const startedAt = own.reduce((first, { meta }) => Math.min(first, meta.createdAt), service.meta.updatedAt);
+  const endedAt = own.reduce((last, { meta }) => Math.max(last, meta.updatedAt), startedAt);
+  if (run.succeeded >= spec.mode.totalCompletions)
+    return [{ startedAt, endedAt, ...run, outcome: 'complete' }];
+  const isGivenUp = run.active === 0 && own.some(({ finished }) => finished === true);
+  return [
+    isGivenUp
+      ? { startedAt, endedAt, ...run, outcome: 'failed', reason: 'BackoffLimitExceeded' }
+      : { startedAt, ...run },
+  ];
+}
+
+/** Why the current run of a job with `spec.job` has failed; null if it has not. */
+export function runFailure({ jobRuns, jobIteration = 0 }: Service): string | null {
+  const reason = jobRuns?.find(({ iteration }) => iteration === jobIteration)?.reason;
+  return reason === undefined ? null : JOB_FAILURE_MESSAGES[reason];
+}

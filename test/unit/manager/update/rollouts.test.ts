@@ -1,0 +1,178 @@
+/** Updates under `spec.rollout`: what Kubernetes' documentation says of Deployments, StatefulSets and DaemonSets. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
+import type { Task } from '../../../../src/model/objects.ts';
+import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';
+import { rolloutStall } from '../../../../src/model/status/rollout-status.ts';
+import { isUp } from '../../../../src/model/task-state.ts';
+import type { RolloutConfig } from '../../../../src/model/workload/rollout.ts';
+import { type FakeCluster, withImage } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
+import { currentCluster, images, live, ready, replicated } from '../../../support/fixtures/rollout.ts';
+
+const MINUTE = 60_000;
+const imageOf = ({ spec }: Task): string => spec.container.image;
+const ordered = { identity: { start: 'ordered' } } as const;
+
+function running(
+  update: Partial<UpdateConfig> = {},
+  rollout: Partial<RolloutConfig> = {},
+  spec: Partial<ServiceSpec> = {},
+): FakeCluster {
+  const cluster = currentCluster(3);
+  cluster.create({
+    mode: replicated(3),
+    task: makeTaskSpec({ container: { image: 'v1' } }),
+    update: { ...defaultUpdateConfig, ...update },
+    rollout: { strategy: 'rolling', progressDeadlineMs: 10 * MINUTE, ...rollout },
+    ...spec,
+  });
+  cluster.advance(MINUTE);
+  assert.deepEqual(images(cluster), ['v1', 'v1', 'v1']);
+  return cluster;
+}
+
+function keepReady(cluster: FakeCluster, least: number): void {
+  cluster.afterApply = () => assert.ok(ready(cluster).length >= least, `fewer than ${least} tasks are ready`);
+}
+
+function remove(cluster: FakeCluster, task: Task | undefined): void {
+  const patch = { removedAt: cluster.nowMs };
+  cluster.apply([{ kind: 'patch-task', id: (task as Task).id, patch, expect: null }]);
+  cluster.advance(MINUTE);
+}
+
+const kinds: Record<string, readonly [Partial<UpdateConfig>, Partial<ServiceSpec>, least: number]> = {
+  surge: [{ maxSurge: 1, maxUnavailable: 0 }, {}, 3],
+  'one at a time': [{}, {}, 2],
+  identity: [{}, ordered, 2],
+  global: [{}, { mode: { kind: 'global' } }, 2],
+};
+
+for (const [name, [update, spec, least]] of Object.entries(kinds)) {
+  for (const fate of ['unhealthy', 'failed', 'rejected'] as const)
+    test(`${name}: a new task that is ${fate} holds the rollout, is reported, and then lets it go on`, () => {
+      const cluster = running({ ...update, delayMs: 1_000 }, {}, spec);
+      keepReady(cluster, least);
+      cluster.fate = (task) => (imageOf(task) === 'v2' ? fate : 'run');
+      cluster.updateImage('v2');
+      cluster.advance(9 * MINUTE);
+      assert.equal(rolloutStall(cluster.service()), null);
+      cluster.failOver();
+      cluster.advance(2 * MINUTE);
+      assert.match(rolloutStall(cluster.service()) ?? '', /no progress for 10m/);
+      assert.equal(cluster.service().updateStatus?.state, 'updating');
+      cluster.fate = () => 'run';
+      for (const task of cluster.active())
+        if (task.status.healthy === false) cluster.report(task, 'running', true);
+      cluster.advance(MINUTE);
+      assert.deepEqual(images(cluster), ['v2', 'v2', 'v2']);
+      const { updateStatus, rolloutStatus } = cluster.service();
+      assert.deepEqual([updateStatus?.state, rolloutStatus?.state], ['completed', 'complete']);
+    });
+
+  test(`${name}: a rollover replaces a stuck rollout within the same limits`, () => {
+    const cluster = running(update, {}, spec);
+    keepReady(cluster, least);
+    cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
+    cluster.updateImage('v2');
+    cluster.advance(MINUTE);
+    cluster.updateImage('v3');
+    cluster.advance(MINUTE);
+    assert.deepEqual(live(cluster).map(imageOf), ['v3', 'v3', 'v3']);
+  });
+}
+
+test('an old task stays until the new one has been ready for the whole delay', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0, delayMs: 30_000 });
+  const old = (): number => images(cluster).filter((image) => image === 'v1').length;
+  cluster.updateImage('v2');
+  cluster.advance(20_000);
+  const fresh = ready(cluster).find((task) => imageOf(task) === 'v2') as Task;
+  cluster.report(fresh, 'running', false);
+  cluster.advance(1_000);
+  cluster.report(fresh, 'running', true);
+  cluster.advance(29_000);
+  assert.equal(old(), 3);
+  cluster.advance(1_000);
+  assert.equal(old(), 2);
+});
+
+test('a first start that makes no progress is reported too', () => {
+  const cluster = currentCluster();
+  cluster.fate = () => 'unhealthy';
+  cluster.create({ rollout: { strategy: 'rolling', progressDeadlineMs: MINUTE } });
+  cluster.advance(MINUTE);
+  assert.equal(cluster.service().rolloutStatus?.state, 'stalled');
+});
+
+test('a paused rollout replaces and scales with the old template, and goes on when it is resumed', () => {
+  const cluster = running({ maxSurge: 1 });
+  const pause = (paused: boolean): void =>
+    cluster.update((spec) => ({ ...spec, rollout: { strategy: 'rolling', progressDeadlineMs: 1, paused } }));
+  pause(true);
+  cluster.updateImage('v2');
+  remove(cluster, ready(cluster)[0]);
+  cluster.scale(4);
+  cluster.advance(MINUTE);
+  assert.deepEqual(images(cluster), ['v1', 'v1', 'v1', 'v1']);
+  assert.equal(rolloutStall(cluster.service()), null);
+  pause(false);
+  cluster.advance(MINUTE);
+  assert.deepEqual(images(cluster), ['v2', 'v2', 'v2', 'v2']);
+});
+
+test('recreate starts no task, not even of a new slot, until all old ones have ended', () => {
+  const cluster = running({}, { strategy: 'recreate' });
+  cluster.afterApply = () => assert.ok(new Set(live(cluster).map(imageOf)).size <= 1);
+  cluster.stopsAtOnce = false;
+  cluster.update((spec) => ({ ...withImage(spec, 'v2'), mode: replicated(4) }));
+  cluster.settle();
+  for (const task of cluster.tasks().filter(isUp).slice(1)) cluster.report(task, 'shutdown');
+  cluster.advance(5 * MINUTE);
+  assert.deepEqual(live(cluster).map(imageOf), ['v1']);
+  cluster.finishStopping();
+  cluster.advance(MINUTE);
+  assert.deepEqual(images(cluster), ['v2', 'v2', 'v2', 'v2']);
+  assert.equal(cluster.service().updateStatus?.state, 'completed');
+});
+
+for (const spec of [ordered, { mode: { kind: 'global' } }] as const)
+  test(`on-delete updates a task that is removed, but not one that crashes: ${JSON.stringify(spec)}`, () => {
+    const cluster = running({}, { strategy: 'on-delete' }, spec);
+    const before = ready(cluster);
+    cluster.updateImage('v2');
+    cluster.advance(MINUTE);
+    assert.deepEqual(ready(cluster), before);
+    cluster.report(before[0] as Task, 'failed');
+    remove(cluster, before[1]);
+    assert.deepEqual(images(cluster).sort(), ['v1', 'v1', 'v2']);
+  });
+
+test('on-delete gives a new slot the new template, and replaces tasks that wait for an object', () => {
+  const cluster = running({}, { strategy: 'on-delete' }, ordered);
+  cluster.update((spec) => ({ ...spec, mode: replicated(4), task: { ...spec.task, waitsFor: 'waits' } }));
+  cluster.advance(MINUTE);
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec({ container: { image: 'v2' } }) }));
+  cluster.advance(MINUTE);
+  assert.deepEqual(images(cluster), ['v1', 'v1', 'v1', 'v2']);
+});
+
+test('members are updated from the highest down to the partition, below which a removed one keeps its template', () => {
+  const cluster = running({}, {}, { identity: { start: 'ordered', partition: 1 } });
+  const order = new Set<number>();
+  cluster.afterApply = () => {
+    for (const task of ready(cluster)) if (imageOf(task) === 'v2') order.add(task.slot);
+  };
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  remove(cluster, ready(cluster)[0]);
+  assert.deepEqual(
+    [[...order], images(cluster)],
+    [
+      [3, 2],
+      ['v1', 'v2', 'v2'],
+    ],
+  );
+});
