@@ -41,9 +41,13 @@ export function reachRules(networks: readonly AssignedNetwork[], features: Kerne
   return {
     prerouting: [`meta mark ${ALLOWED} meta l4proto { tcp, udp, sctp } ip daddr vmap @host`],
     forward: [`${routed} accept`],
-    // Translating the source to itself forestalls the masquerading of its subnet. Without bridge netfilter that is needed.
+    // Translating the source to itself forestalls the masquerading of its subnet, also where the callee's node bridges the
+    // request. Without bridge netfilter, only masquerading brings the reply back through this node's rules.
     postrouting: features.bridgeNetfilter
-      ? [`${routed} snat to ip saddr map @reach_sources`, `${routed} snat to ip saddr`]
+      ? [
+          `${routed} snat to ip saddr map @reach_sources`,
+          `meta mark and ${REACH_MASK} == ${REACH_MARK} ip daddr @reach_networks snat to ip saddr`,
+        ]
       : [],
   };
 }

@@ -104,6 +104,7 @@ test('pods reach the Services and pods of other stacks under their own addresses
   await isRefused(web, `${db.address}:8080`);
   await isRefused(web, `${job.address}:8080`);
   await reaches(db, 'web.front');
+  await reaches(job, 'web.front');
   assert.deepEqual(
     (await all()).map(({ id }) => id),
     [db.id, web.id, job.id],
