@@ -50,6 +50,7 @@ const LABELS: Readonly<Record<HealthCondition['reason'], string>> = {
   Unhealthy: 'unhealthy',
   UpdatePaused: 'update paused',
   RollbackPaused: 'rollback paused',
+  RolloutStalled: 'rollout stalled',
   LastRunFailed: 'last run failed',
   SelectsNothing: 'selects nothing',
   PortNotExposed: 'port not exposed',

@@ -134,6 +134,7 @@ export function planServices(
   definition: StackDefinition,
   existing: readonly Service[],
   ids: IdsByName,
+  rescaled?: ReadonlySet<string>,
 ): { readonly changes: readonly ServiceChange[]; readonly problems: readonly string[] } {
   const changes: ServiceChange[] = [];
   const problems: string[] = [];
@@ -171,10 +172,8 @@ export function planServices(
     // Keep the fields stored for Docker clients, so that they do not count as a change.
     const { dockerEcho } = found.spec;
     const echo = dockerEcho === undefined ? {} : { dockerEcho };
-    const spec = keepScaledReplicas(
-      keepEquivalent({ ...resolved.value, task, ...echo }, found.spec),
-      found.spec,
-    );
+    const stated = keepEquivalent({ ...resolved.value, task, ...echo }, found.spec);
+    const spec = rescaled?.has(named.name) === true ? stated : keepScaledReplicas(stated, found.spec);
     changes.push({ kind: deepEqual(spec, found.spec) ? 'unchanged' : 'update', spec, existing: found });
   }
   return { changes, problems };

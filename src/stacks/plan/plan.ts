@@ -21,6 +21,8 @@ import { isSentTo } from '../../model/stack/sent-files.ts';
 import { keepUnreadPolicies } from '../../compat/stacks/volume-policies.ts';
 
 export interface PlanOptions {
+  /** The services whose stated replica count replaces what autoscaling has chosen. */
+  readonly rescaled?: ReadonlySet<string> | undefined;
   readonly prune: boolean;
   /** The definition is an earlier revision: it is restored exactly, even if a service must be replaced for that. */
   readonly isRevision: boolean;
@@ -55,7 +57,7 @@ export interface DeploymentPlan {
 export function planDeployment(
   requested: StackDefinition,
   existing: ExistingObjects,
-  { prune, isRevision, newId }: PlanOptions,
+  { prune, isRevision, newId, rescaled }: PlanOptions,
 ): Result<DeploymentPlan, readonly string[]> {
   const guarded = keepUnreadPolicies(requested, isRevision ? [] : existing.services);
   if (guarded.problems.length > 0) return refuse(guarded.problems);
@@ -96,7 +98,7 @@ export function planDeployment(
   const staying = existing.services.filter((one) => !leaving.has(one));
   const stranded = isRevision ? [] : strandedServices(definition, staying, removed);
   if (stranded.length > 0) return refuse(stranded);
-  const services = planServices(definition, staying, ids);
+  const services = planServices(definition, staying, ids, rescaled);
   if (services.problems.length > 0) return refuse(services.problems);
   const kept = isRevision ? { changes: services.changes, warnings: [] } : keepAutoUpdates(services.changes);
   // Only along with new files: a removal alone would make a revision of an unchanged project.

@@ -184,11 +184,24 @@ function prepareChange(
     definition: { ...definitionFor(whole, services), disabledServices: staying },
     prune: true,
     registryAuth: { ...registryAuth, ...request.registryAuth },
-    with: { objectActions, stack: formerKeysAfter(view.get('stack', stack), removals) },
+    with: {
+      objectActions,
+      rescaled: rescaledServices(change),
+      stack: formerKeysAfter(view.get('stack', stack), removals),
+    },
   });
   const ofWritten = new Set(next.filter(({ id }) => written.has(id)).map(({ service }) => service));
   const derived = { services: services.filter(({ name }) => ofWritten.has(name)), warnings };
   return { deployment: { ...deployment, derived }, next };
+}
+
+/** As in Kubernetes, a write through the API sets the count of an autoscaled workload. Files keep it. */
+function rescaledServices({ view, stack, writes }: Change): Set<string> {
+  return new Set(
+    writes.flatMap((one) =>
+      one.fromFiles === undefined ? (view.get('kubernetesObject', objectId(stack, one))?.service ?? []) : [],
+    ),
+  );
 }
 
 /** Only files may adopt a service: those of a stack that an earlier release deployed. */

@@ -85,6 +85,7 @@ export interface DeploymentRequest extends StackTarget {
   /** What changes together with the definition. `written` are the services that the deployment writes, by name. */
   readonly with?: {
     readonly stack: Pick<Stack, 'formerKeys'>;
+    readonly rescaled: ReadonlySet<string>;
     objectActions(written: ReadonlyMap<string, Service>): Action[];
   };
 }
@@ -113,6 +114,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     prune: request.prune,
     isRevision: request.definition === null,
     newId: () => newId(random),
+    rescaled: request.with?.rescaled,
   });
   if (!planned.ok) throw undeployable(stack, planned.reason);
   const plan = planned.value;

@@ -70,7 +70,8 @@ function shortfall(service: ServiceView, wanted: readonly TaskView[], runs: read
     return `is ${updateStatus.state} (${updateStatus.message})`;
   const isOutdated = ({ record: { task } }: Run): boolean =>
     task.slot > (spec.identity?.partition ?? -1) && task.spec.container.env[0] !== spec.task.container.env[0];
-  return runs.some(isOutdated) ? 'runs an old version' : null;
+  const isHeld = spec.rollout?.paused === true || spec.rollout?.strategy === 'on-delete';
+  return !isHeld && runs.some(isOutdated) ? 'runs an old version' : null;
 }
 
 /** Whether the task's program exits at once or cannot be pulled, or that of a task that it shares with. */
@@ -107,6 +108,7 @@ function explanation(
 ): string | undefined {
   const [health] = service.conditions ?? [];
   if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
+  if (wanted.some(({ spec }) => spec.waitsFor !== undefined) && service.spec.task.waitsFor) return 'Waits';
   if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
   const repeats = ({ spec, jobIteration }: TaskView): boolean =>
     jobIteration === undefined && spec.restart.condition === 'any' && spec.container.command?.[0] === 'work';

@@ -282,3 +282,50 @@ test("a pod's containers restart in place by its policy, unless its runtime cann
   assert.equal(sandboxed, undefined);
   assert.match(warnings as string, /do not restart in place/);
 });
+
+test('each controller has its rollout', () => {
+  const rolloutOf = (kind: string, spec: object) => {
+    const { service, warnings } = deploy([workload(kind, 'web', spec)]);
+    assert.deepEqual([warnings, service('web').identity?.partition], ['', undefined]);
+    return service('web').rollout;
+  };
+  assert.deepEqual(
+    rolloutOf('Deployment', { paused: true, progressDeadlineSeconds: 30, strategy: { type: 'Recreate' } }),
+    { strategy: 'recreate', paused: true, progressDeadlineMs: 30_000 },
+  );
+  for (const kind of ['StatefulSet', 'DaemonSet']) {
+    assert.equal(rolloutOf(kind, {})?.strategy, 'rolling');
+    assert.equal(rolloutOf(kind, { updateStrategy: { type: 'OnDelete' } })?.strategy, 'on-delete');
+  }
+});
+
+test("a template's annotations change its task, whatever their order, but a Pod's do not", () => {
+  const taskWith = (annotations: object) =>
+    deploy([
+      workload('Deployment', 'web', { template: { metadata: { annotations }, spec: podSpec() } }),
+    ]).service('web').task;
+  assert.deepEqual(taskWith({ a: '1', b: '2' }), taskWith({ b: '2', a: '1' }));
+  assert.notDeepEqual(taskWith({ a: '1' }), taskWith({ a: '2' }));
+  assert.equal(taskWith({}).container.labels['swarmd.annotations'], undefined);
+  const podWith = (annotations: object) =>
+    deploy([object('Pod', 'web', { spec: podSpec() }, { annotations })]).service('web').task;
+  assert.deepEqual(podWith({ a: '1' }), podWith({}));
+});
+
+test('the limits of a CronJob are for its runs, and a deadline of its pods for its tasks', () => {
+  const job = {
+    activeDeadlineSeconds: 60,
+    ttlSecondsAfterFinished: 0,
+    template: { spec: podSpec({}, { restartPolicy: 'Never', activeDeadlineSeconds: 5 }) },
+  };
+  const serviceOf = (spec: object) =>
+    deploy([
+      object('CronJob', 'report', { spec: { schedule: '@daily', jobTemplate: { spec: job }, ...spec } }),
+    ]).service('report');
+  const limits = { failureLimit: 6, deadlineMs: 60_000, ttlMs: 0 };
+  assert.deepEqual([serviceOf({}).job, serviceOf({}).taskDeadlineMs], [{ ...limits, overlap: true }, 5_000]);
+  assert.deepEqual(serviceOf({ concurrencyPolicy: 'Forbid', failedJobsHistoryLimit: 0 }).job, {
+    ...limits,
+    keepFailed: 0,
+  });
+});
