@@ -7,8 +7,8 @@
  * - Every step can be repeated, so the next call completes one that a crash has ended.
  * - A mount point stays a real file or directory, as do the directories that lead to it.
  */
-import { createHash } from 'node:crypto';
-import { lstat, readdir, readlink, rename, rm, symlink } from 'node:fs/promises';
+import { randomInt } from 'node:crypto';
+import { lstat, readdir, readFile, readlink, rename, rm, symlink } from 'node:fs/promises';
 import { join, relative } from 'node:path/posix';
 import { type ArchiveFile, filesBelow } from '../files.ts';
 import { writeEntry } from '../secrets.ts';
@@ -20,13 +20,12 @@ const NEXT_LINK = '..data_tmp';
 export async function rewriteDirectory(place: string, directory: ArchiveFile, nowMs: number): Promise<void> {
   const { entries = [], live: files = [] } = directory;
   const nameOf = ({ path }: ArchiveFile): string => relative(directory.path, path);
-  const digest = digestOf(files);
-  let version = await readlink(join(place, DATA)).catch(() => '');
-  if (!version.endsWith(digest)) {
-    version = `..${new Date(nowMs).toISOString().slice(0, 19).replaceAll(/\D/g, '_')}.${digest}`;
-    await rm(join(place, version), { recursive: true, force: true });
-    for (const file of filesBelow(`/${version}`, { ...directory, entries: files }))
-      await writeEntry(join(place, file.path), file);
+  const content = filesBelow('', { ...directory, entries: files });
+  let version = await readlink(join(place, DATA)).catch(() => null);
+  if (version === null || !(await holds(join(place, version), content))) {
+    const time = new Date(nowMs).toISOString().slice(0, 19).replaceAll(/\D/g, '_');
+    version = `..${time}.${randomInt(1e9, 1e10)}`;
+    for (const file of content) await writeEntry(join(place, version, file.path), file);
     await link(place, DATA, version);
   }
   const own = new Set(files.map(nameOf));
@@ -66,10 +65,15 @@ async function link(place: string, name: string, target: string): Promise<void> 
   await rename(join(place, NEXT_LINK), join(place, name));
 }
 
-/** In decimal digits, like the fraction of a second in Kubernetes' names. */
-function digestOf(files: readonly ArchiveFile[]): string {
-  const digest = createHash('sha256');
-  for (const { path, uid, gid, mode, content } of files.toSorted((a, b) => (a.path < b.path ? -1 : 1)))
-    digest.update(JSON.stringify([path, uid, gid, mode, content.length])).update(content);
-  return String(digest.digest().readBigUInt64BE()).padStart(20, '0');
+/** Whether the directory has just these entries, of which it is the first. */
+async function holds(path: string, entries: readonly ArchiveFile[]): Promise<boolean> {
+  if ((await readdir(path, { recursive: true })).length !== entries.length - 1) return false;
+  for (const file of entries) {
+    const found = await lstat(join(path, file.path)).catch(() => null);
+    if (found?.uid !== file.uid || found.gid !== file.gid || (found.mode & 0o7777) !== file.mode)
+      return false;
+    if (found.isDirectory() !== (file.entries !== undefined)) return false;
+    if (found.isFile() && !(await readFile(join(path, file.path))).equals(file.content)) return false;
+  }
+  return true;
 }
