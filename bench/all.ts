@@ -38,6 +38,7 @@ const benchmarks: readonly string[] = [
   'dns',
   'data-plane',
   'api',
+  'kubernetes/run',
   'logs',
   'images',
   'raft/run',

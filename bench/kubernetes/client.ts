@@ -1,0 +1,52 @@
+/** A client of an API server on loopback: kubectl for what is measured, and plain requests for the rest. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+
+export class ApiClient {
+  readonly #flags: readonly string[];
+  readonly #port: number;
+  readonly #token: string;
+
+  /** Writes its kubeconfig to `path`. */
+  constructor(path: string, port: number, token: string) {
+    const cluster = { server: `https://127.0.0.1:${port}`, 'insecure-skip-tls-verify': true };
+    const config = {
+      'current-context': 'bench',
+      contexts: [{ name: 'bench', context: { cluster: 'bench', user: 'bench' } }],
+      clusters: [{ name: 'bench', cluster }],
+      users: [{ name: 'bench', user: { token } }],
+    };
+    writeFileSync(path, JSON.stringify(config));
+    this.#flags = ['--kubeconfig', path, '--cache-dir', `${path}.cache`];
+    this.#port = port;
+    this.#token = token;
+  }
+
+  async send(method: string, path: string, body?: object): Promise<unknown> {
+    const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
+    const headers = { authorization: `Bearer ${this.#token}`, 'content-type': type };
+    const sent = request({ host: '127.0.0.1', port: this.#port, method, path, headers, rejectUnauthorized: false });
+    sent.end(body && JSON.stringify(body));
+    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    const answer = await text(response);
+    if ((response.statusCode ?? 0) >= 300) throw new Error(`${method} ${path}: ${answer}`);
+    return JSON.parse(answer);
+  }
+
+  /** The lines that kubectl prints. Leaving the loop ends it. */
+  async *kubectl(...args: readonly string[]): AsyncGenerator<string> {
+    const child = spawn('kubectl', [...this.#flags, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const exited = once(child, 'exit');
+    try {
+      yield* createInterface({ input: child.stdout });
+      if ((await exited)[0] !== 0) throw new Error(`kubectl ${args.join(' ')} failed`);
+    } finally {
+      child.kill();
+    }
+  }
+}
