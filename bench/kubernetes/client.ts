@@ -30,7 +30,14 @@ export class ApiClient {
   async send(method: string, path: string, body?: object): Promise<unknown> {
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
     const headers = { authorization: `Bearer ${this.#token}`, 'content-type': type };
-    const sent = request({ host: '127.0.0.1', port: this.#port, method, path, headers, rejectUnauthorized: false });
+    const sent = request({
+      host: '127.0.0.1',
+      port: this.#port,
+      method,
+      path,
+      headers,
+      rejectUnauthorized: false,
+    });
     sent.end(body && JSON.stringify(body));
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
     const answer = await text(response);

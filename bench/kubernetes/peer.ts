@@ -22,7 +22,11 @@ export async function startPeer(directory: string): Promise<Peer> {
   writeFileSync(key, privateKey.export({ type: 'pkcs1', format: 'pem' }));
   writeFileSync(tokens, `${token},admin,admin,system:masters\n`);
   const run = (program: string, flags: Readonly<Record<string, string | number>>) =>
-    spawn(program, Object.entries(flags).map(([name, value]) => `--${name}=${value}`), { stdio: 'ignore' });
+    spawn(
+      program,
+      Object.entries(flags).map(([name, value]) => `--${name}=${value}`),
+      { stdio: 'ignore' },
+    );
   const children = [
     run('etcd', {
       'data-dir': join(directory, 'etcd'),
@@ -50,7 +54,8 @@ export async function startPeer(directory: string): Promise<Peer> {
   };
   process.on('exit', stop);
   const client = new ApiClient(join(directory, 'peer.kubeconfig'), port, token);
-  const isUp = (): Promise<boolean> => client.send('GET', '/api/v1/namespaces/default').then(Boolean, () => false);
+  const isUp = (): Promise<boolean> =>
+    client.send('GET', '/api/v1/namespaces/default').then(Boolean, () => false);
   await waitFor('kube-apiserver to be ready', isUp, { timeoutMs: 120_000 });
   return { client, pids: children.map(({ pid = 0 }) => pid), [Symbol.dispose]: stop };
 }

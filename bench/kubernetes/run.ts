@@ -26,7 +26,16 @@ const { values } = parseArgs({
 const [pods, nodes, runs] = [Number(values.pods), Number(values.nodes), Number(values.runs)];
 const PODS = '/api/v1/namespaces/default/pods';
 const DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments';
-const podSpec = { containers: [{ name: 'web', image: 'nginx:1.27', ports: [{ containerPort: 80 }], env: [{ name: 'MODE', value: 'bench' }] }] };
+const podSpec = {
+  containers: [
+    {
+      name: 'web',
+      image: 'nginx:1.27',
+      ports: [{ containerPort: 80 }],
+      env: [{ name: 'MODE', value: 'bench' }],
+    },
+  ],
+};
 
 async function timed(times: number, run: (round: number) => Promise<unknown>): Promise<string> {
   const samples: number[] = [];
@@ -56,8 +65,17 @@ async function watchDelay(client: ApiClient, add: (round: number) => Promise<unk
 
 async function measure(client: ApiClient): Promise<string[]> {
   const create = (round: number): Promise<unknown> =>
-    client.send('POST', PODS, { apiVersion: 'v1', kind: 'Pod', metadata: { name: `one-${round}` }, spec: podSpec });
-  return [await timed(1, () => listPods(client)), await timed(runs, () => listPods(client)), await watchDelay(client, create)];
+    client.send('POST', PODS, {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: `one-${round}` },
+      spec: podSpec,
+    });
+  return [
+    await timed(1, () => listPods(client)),
+    await timed(runs, () => listPods(client)),
+    await watchDelay(client, create),
+  ];
 }
 
 async function serveApi(daemon: Daemon): Promise<ApiClient> {
@@ -107,19 +125,29 @@ async function ofPeer(items: readonly KubernetesDocument[]): Promise<string[]> {
 }
 
 async function ofSwarmd(): Promise<{ readonly cells: string[]; readonly items: KubernetesDocument[] }> {
-  const { cluster, leader, followers } = await startManagers();
+  const { cluster, leader, followers } = await startManagers('--default-addr-pool-mask-length', '16');
   const links = await startWorkers(leader, nodes, { pretends: true, describe: () => ({ runsPods: true }) });
   let client = await serveApi(followers[0]);
   const labels = { app: 'web' };
-  const spec = { replicas: pods, selector: { matchLabels: labels }, template: { metadata: { labels }, spec: podSpec } };
-  await client.send('POST', DEPLOYMENTS, { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'web' }, spec });
+  const spec = {
+    replicas: pods,
+    selector: { matchLabels: labels },
+    template: { metadata: { labels }, spec: podSpec },
+  };
+  await client.send('POST', DEPLOYMENTS, {
+    apiVersion: 'apps/v1',
+    kind: 'Deployment',
+    metadata: { name: 'web' },
+    spec,
+  });
   await Array.fromAsync(client.kubectl('rollout', 'status', 'deployment/web', '--timeout=5m'));
   const { items } = (await client.send('GET', PODS)) as { items: KubernetesDocument[] };
   // Its first list builds the views.
   client = await serveApi(followers[0]);
   await Array.fromAsync(client.kubectl('api-resources'));
   const times = await measure(client);
-  const scale = (round: number): Promise<unknown> => client.send('PATCH', `${DEPLOYMENTS}/web/scale`, { spec: { replicas: pods + round + 1 } });
+  const scale = (round: number): Promise<unknown> =>
+    client.send('PATCH', `${DEPLOYMENTS}/web/scale`, { spec: { replicas: pods + round + 1 } });
   const memory = followers.map(({ pid }) => mebibytes(memoryOf(pid).rss));
   const cells = [...times, await watchDelay(client, scale), `${memory[0]} (API off: ${memory[1]})`];
   await Promise.all(links.map((link) => link.stop()));
@@ -132,7 +160,16 @@ if (isInstalled('kubectl')) {
   await costOfApi();
   const { cells, items } = await ofSwarmd();
   const peer = ['kube-apiserver', 'etcd'].every(isInstalled) ? await ofPeer(items) : [];
-  const titles = ['first kubectl get pods', 'kubectl get pods', 'create a Pod, until a watch prints it', 'scale by one, until a watch prints it', 'memory'];
-  printTable([['', 'swarmd', 'kube-apiserver and etcd'], ...titles.map((title, i) => [title, cells[i] ?? '', peer[i] ?? ''])]);
+  const titles = [
+    'first kubectl get pods',
+    'kubectl get pods',
+    'create a Pod, until a watch prints it',
+    'scale by one, until a watch prints it',
+    'memory',
+  ];
+  printTable([
+    ['', 'swarmd', 'kube-apiserver and etcd'],
+    ...titles.map((title, i) => [title, cells[i] ?? '', peer[i] ?? '']),
+  ]);
 } else print('NEEDS kubectl in PATH.');
 process.exit(0);

@@ -43,6 +43,7 @@ function lasting(pod: KubernetesDocument): { readonly total: number; readonly st
 function podStatus(pod: KubernetesDocument): string {
   const phase = textAt(pod, 'status', 'phase');
   if (pod.metadata['deletionTimestamp'] !== undefined) return 'Terminating';
+  if (textAt(pod, 'status', 'reason') !== '') return textAt(pod, 'status', 'reason');
   const inits = listAt(pod, 'status', 'initContainerStatuses');
   if (inits.length > 0 && !hasCondition(pod, 'Initialized')) {
     const done = Math.max(

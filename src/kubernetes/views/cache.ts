@@ -20,7 +20,7 @@ import { objectEvents, podEvents } from './events.ts';
 import { objectViews, type Surroundings } from './objects.ts';
 import { type Pod, PodSet } from './pod-set.ts';
 import { podView } from './pods.ts';
-import { Sources } from './sources.ts';
+import { type OnFailure, Sources } from './sources.ts';
 import { templateClaimViews } from './storage.ts';
 
 /** What one log entry makes due. */
@@ -48,9 +48,9 @@ export class ViewCache {
   #endpoints: EndpointIndex | null = null;
   #hasEvents = false;
 
-  constructor(view: StateView, nowMs: number) {
+  constructor(view: StateView, nowMs: number, onFailure: OnFailure) {
     this.#view = view;
-    this.#sources = new Sources(view.index);
+    this.#sources = new Sources(view.index, onFailure);
     const tables = ['node', 'kubernetesObject'] as const;
     const created = tables.flatMap((table) =>
       [...view.all(table)].map((after) => ({ table, id: after.id, before: null, after }) as Change),

@@ -4,6 +4,7 @@ import { timestampOf } from '../../model/kubernetes/objects.ts';
 import type { Task } from '../../model/objects.ts';
 import { type MemberRun, type MemberStatus, podContainers } from '../../model/pod.ts';
 import { findCondition } from '../../model/status/conditions.ts';
+import { lastExitOf } from '../../model/status/restarts.ts';
 import { exitIn, failedMemberIn, isPullError } from '../../model/status/texts.ts';
 import { compareTaskStates, hasEnded, isHeldBack } from '../../model/task-state.ts';
 import { listAt, type Members, textAt } from './fields.ts';
@@ -89,7 +90,7 @@ export function containersOfPod({ task, template: { template }, state, isReady }
     const member = task.status.members?.find((one) => one.name === own) ?? memberOfTask(task, own, runsToEnd);
     const isDone = member.state === 'ended' && (member.run?.exitCode ?? 0) === 0;
     const isRunning = member.state === 'running' && !hasEnded(task);
-    const last = member.state === 'backoff' ? (member.run ?? member.previousRun) : member.previousRun;
+    const last = lastExitOf(member) ?? member.previousRun;
     const id = own === '' ? task.status.container?.containerId : undefined;
     const { image } =
       podContainers(task.spec).find((one) => one.name === own)?.container ?? task.spec.container;

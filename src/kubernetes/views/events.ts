@@ -2,11 +2,12 @@
 import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { findCondition } from '../../model/status/conditions.ts';
-import { isPaused } from '../../model/status/service-status.ts';
+import { exitsOf, isBackingOff } from '../../model/status/restarts.ts';
 import { creationProblem } from './containers.ts';
 import type { Pod } from './pod-set.ts';
 import { podReference, schedulingProblem } from './pods.ts';
 import { derivedView, type Reference, referenceTo, servedDocument, uidOf, type View } from './view.ts';
+import { stallOf } from './workloads.ts';
 
 interface Note {
   readonly type: 'Normal' | 'Warning';
@@ -55,12 +56,11 @@ export function objectEvents(object: KubernetesObject, service: Service | undefi
   const notes: Note[] = [];
   if (pending.length > 0)
     notes.push({ type: 'Warning', reason: 'Waiting', message: pending.join('; '), atMs: meta.updatedAt });
-  if (update !== undefined) {
-    const [type, reason] = isPaused(update)
-      ? (['Warning', 'UpdatePaused'] as const)
-      : (['Normal', 'Update'] as const);
-    notes.push({ type, reason, message: update.message, atMs: update.completedAt ?? update.startedAt });
-  }
+  const [stall, atMs] = [stallOf(service), update?.completedAt ?? update?.startedAt ?? meta.createdAt];
+  if (stall !== null)
+    notes.push({ type: 'Warning', reason: 'ProgressDeadlineExceeded', message: stall, atMs });
+  else if (update !== undefined)
+    notes.push({ type: 'Normal', reason: 'Update', message: update.message, atMs });
   const scaling = service?.autoscaleStatus;
   if (scaling !== undefined)
     notes.push({
@@ -109,14 +109,14 @@ export function podEvents(pod: Pod): View[] {
     'Unhealthy',
     blocked?.reason === 'NotReady' ? blocked.message : findCondition(task, 'Unhealthy')?.message,
   );
-  const failing = members.find((member) => member.state === 'backoff');
+  const failing = members.find(isBackingOff);
   if (failing !== undefined)
     note(
       'Warning',
       'BackOff',
       `Back-off restarting failed container${failing.name && ` ${failing.name}`}`,
       at,
-      failing.restarts + 1,
+      exitsOf(failing),
     );
   note('Warning', 'TaskWarning', findCondition(task, 'Warning')?.message);
   if (state === 'terminating')

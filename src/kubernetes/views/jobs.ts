@@ -1,9 +1,9 @@
 /** The status of Jobs and CronJobs, and the runs of a CronJob as Jobs. */
 import { compact } from '../../base/compact.ts';
 import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
-import type { Service } from '../../model/objects.ts';
+import { JOB_FAILURE_MESSAGES, type JobResult, jobResults } from '../../model/status/job-status.ts';
 import { labelsAt, type Members, membersAt, textAt, unlessEmpty } from './fields.ts';
-import { NO_PODS, type Pod } from './pod-set.ts';
+import { NO_PODS } from './pod-set.ts';
 import {
   condition,
   controlledBy,
@@ -38,39 +38,36 @@ function withSelector(spec: Members, job: Reference): Members {
   return { ...spec, selector: { matchLabels: { 'batch.kubernetes.io/controller-uid': job.uid } } };
 }
 
-function podsOfRun({ pods }: Workload, run: number): Pod[] {
-  return [...(pods?.pods.values() ?? [])].filter(({ group }) => group === run);
+/** The leader records the results. Only those of a job of an earlier release follow from its tasks, once none is active. */
+function resultsOf({ service, pods }: Workload): JobResult[] {
+  if (service === undefined) return [];
+  const needsTasks = service.spec.job === undefined && pods?.total.active === 0;
+  return jobResults(service, needsTasks ? pods.pods.values().map(({ task }) => task) : []);
 }
 
-function runStatus(workload: Workload, service: Service, run: number, startedAt: number): Members {
-  const { active, terminating, ready, succeeded, failed } = workload.pods?.tallyOf(run) ?? NO_PODS;
-  const { mode } = service.spec;
-  const wanted = mode.kind === 'replicated-job' ? mode.totalCompletions : 0;
-  const ended = active > 0 ? [] : podsOfRun(workload, run);
-  const at = ended.reduce((last, { task }) => Math.max(last, task.status.at), startedAt);
-  const isComplete = active === 0 && wanted > 0 && succeeded >= wanted;
-  const cause = isComplete
-    ? undefined
-    : ended.find(({ task, state }) => task.finished === true && state === 'failed');
-  const both = (types: readonly string[], reason: string, message: string): Members[] =>
-    types.map((type) => ({ ...condition(type, true, at, reason, message), lastProbeTime: timestampOf(at) }));
-  const conditions = [
-    ...(isComplete
-      ? both(
-          ['SuccessCriteriaMet', 'Complete'],
-          'CompletionsReached',
-          'Reached expected number of succeeded pods',
-        )
-      : []),
-    ...(cause ? both(['FailureTarget', 'Failed'], 'BackoffLimitExceeded', cause.task.status.error) : []),
-  ];
+function resultConditions({ outcome, reason = 'BackoffLimitExceeded', endedAt = 0 }: JobResult): Members[] {
+  const both = (types: readonly string[], why: string, message: string): Members[] =>
+    types.map((type) => ({
+      ...condition(type, true, endedAt, why, message),
+      lastProbeTime: timestampOf(endedAt),
+    }));
+  if (outcome === 'failed') return both(['FailureTarget', 'Failed'], reason, JOB_FAILURE_MESSAGES[reason]);
+  return outcome === 'complete'
+    ? both(['SuccessCriteriaMet', 'Complete'], 'CompletionsReached', 'all of its pods have succeeded')
+    : [];
+}
+
+function runStatus({ pods }: Workload, run: JobResult | undefined, more: readonly Members[] = []): Members {
+  const { active, terminating, ready, succeeded, failed } = (run && pods?.tallyOf(run.iteration)) ?? NO_PODS;
+  const time = (ms: number | undefined): string | undefined =>
+    ms === undefined ? undefined : timestampOf(ms);
   return compact({
-    conditions,
-    startTime: timestampOf(startedAt),
-    completionTime: isComplete ? timestampOf(at) : undefined,
+    conditions: unlessEmpty([...(run ? resultConditions(run) : []), ...more]),
+    startTime: time(run?.startedAt),
+    completionTime: run?.outcome === 'complete' ? time(run.endedAt) : undefined,
     active: active || undefined,
-    succeeded: succeeded || undefined,
-    failed: failed || undefined,
+    succeeded: (run?.outcome === undefined ? succeeded : run.succeeded) || undefined,
+    failed: Math.max(failed, run?.failed ?? 0) || undefined,
     terminating,
     ready,
   });
@@ -79,34 +76,31 @@ function runStatus(workload: Workload, service: Service, run: number, startedAt:
 export function jobView(workload: Workload): View {
   const { object, service } = workload;
   const job = servedDocument(object);
-  const { createdAt, updatedAt } = object.meta;
-  const run = service === undefined ? {} : runStatus(workload, service, service.jobIteration ?? 0, createdAt);
   const isSuspended = textAt(job, 'spec', 'suspend') === 'true';
-  const conditions = unlessEmpty([
-    ...((run['conditions'] ?? []) as Members[]),
-    ...(isSuspended ? [condition('Suspended', true, updatedAt, 'JobSuspended', 'Job suspended')] : []),
+  const status = runStatus(workload, resultsOf(workload).at(-1), [
+    ...(isSuspended
+      ? [condition('Suspended', true, object.meta.updatedAt, 'JobSuspended', 'Job suspended')]
+      : []),
     ...pendingConditions(object),
   ]);
-  const spec = withSelector(membersAt(job, 'spec'), referenceTo(job));
-  return storedView(object, { spec, status: compact({ ...run, conditions }) }, service?.id);
+  return storedView(
+    object,
+    { spec: withSelector(membersAt(job, 'spec'), referenceTo(job)), status },
+    service?.id,
+  );
 }
 
-function runView(workload: Workload, service: Service, run: number): View {
-  const { object } = workload;
+function runView(workload: Workload, run: JobResult): View {
+  const { object, service } = workload;
   const cronJob = servedDocument(object);
   const template = membersAt(cronJob, 'spec', 'jobTemplate');
-  const job = jobOfRun(object, run);
-  const last = run === service.jobIteration ? service.scheduleStatus?.lastRun : undefined;
-  const startedAt =
-    last?.startedAt ??
-    podsOfRun(workload, run).reduce((first, { task }) => Math.min(first, task.meta.createdAt), Infinity);
-  const { conditions, ...status } = runStatus(workload, service, run, startedAt);
+  const job = jobOfRun(object, run.iteration);
   const metadata = compact({
     name: job.name,
     namespace: object.namespace,
     uid: job.uid,
     generation: 1,
-    creationTimestamp: timestampOf(startedAt),
+    creationTimestamp: timestampOf(run.dueAt ?? run.startedAt ?? object.meta.createdAt),
     labels: unlessEmpty(labelsAt(template, 'metadata', 'labels')) ?? {
       ...labelsAt(template, 'spec', 'template', 'metadata', 'labels'),
       ...jobLabels(job),
@@ -115,30 +109,28 @@ function runView(workload: Workload, service: Service, run: number): View {
     ownerReferences: controlledBy(referenceTo(cronJob)),
   });
   const spec = withSelector({ parallelism: 1, completions: 1, ...membersAt(template, 'spec') }, job);
-  const shown = { ...status, ...compact({ conditions: unlessEmpty(conditions as Members[]) }) };
-  return derivedView(
-    object,
-    { apiVersion: job.apiVersion, kind: job.kind, metadata, spec, status: shown },
-    service.id,
-  );
+  const document = {
+    apiVersion: job.apiVersion,
+    kind: job.kind,
+    metadata,
+    spec,
+    status: runStatus(workload, run),
+  };
+  return derivedView(object, document, service?.id);
 }
 
 export function cronJobViews(workload: Workload): View[] {
-  const { object, service, pods } = workload;
-  if (service === undefined) return [storedView(object, { status: {} })];
-  const last = service.scheduleStatus?.lastRun;
-  const current = last !== undefined && last.endedAt === undefined ? [service.jobIteration ?? 0] : [];
-  const runs = [...new Set([...(pods?.groups() ?? []), ...current])].sort((a, b) => a - b);
-  const jobs = runs.map((run) => runView(workload, service, run));
+  const { object, service } = workload;
+  const runs = resultsOf(workload);
+  const last = service?.scheduleStatus?.lastRun;
+  const succeededAt = runs.findLast(({ outcome }) => outcome === 'complete')?.endedAt;
   const active = runs
-    .filter((run) => current.includes(run) || (pods?.tallyOf(run).active ?? 0) > 0)
-    .map((run) => ({ ...jobOfRun(object, run), namespace: object.namespace }));
+    .filter(({ outcome }) => outcome === undefined)
+    .map(({ iteration }) => ({ ...jobOfRun(object, iteration), namespace: object.namespace }));
   const status = compact({
     active: unlessEmpty(active),
     lastScheduleTime: last && timestampOf(last.dueAt ?? last.startedAt),
-    lastSuccessfulTime: jobs
-      .map(({ document }) => textAt(document, 'status', 'completionTime'))
-      .findLast(Boolean),
+    lastSuccessfulTime: succeededAt === undefined ? undefined : timestampOf(succeededAt),
   });
-  return [storedView(object, { status }, service.id), ...jobs];
+  return [storedView(object, { status }, service?.id), ...runs.map((run) => runView(workload, run))];
 }

@@ -5,7 +5,8 @@
 import { tally } from '../../base/tally.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
-import { hasEnded, hasFailed, isDesired, isServing, isStopped } from '../../model/task-state.ts';
+import { isFailedAttempt } from '../../model/status/job-status.ts';
+import { hasEnded, isDesired, isServing, isStopped } from '../../model/task-state.ts';
 import { taskOrdinal } from '../../model/workload/identity.ts';
 import { isIndexed } from '../../model/workload/jobs.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
@@ -33,8 +34,8 @@ export interface Pod {
   readonly isUpdated: boolean;
 }
 
-/** `ready` and `updated` count active pods. */
-export type Tally = Record<Pod['state'] | 'ready' | 'updated', number>;
+/** The last three count active pods. */
+export type Tally = Record<Pod['state'] | 'ready' | 'updated' | 'updatedReady', number>;
 
 export const NO_PODS: Readonly<Tally> = {
   active: 0,
@@ -43,6 +44,7 @@ export const NO_PODS: Readonly<Tally> = {
   failed: 0,
   ready: 0,
   updated: 0,
+  updatedReady: 0,
 };
 
 export class PodSet {
@@ -65,18 +67,14 @@ export class PodSet {
     this.owner = owner;
     this.isOrphan = isOrphan;
     this.#isDirty = dirtyCheck(view, service);
-    const { identity } = service.spec;
-    const whole = identity && { ...service.spec, identity: { ...identity, partition: 0 } };
-    this.#differs = whole === undefined ? this.#isDirty : dirtyCheck(view, { ...service, spec: whole });
+    // A partition, a pause and `OnDelete` spare tasks that differ.
+    const { rollout: _rollout, identity, ...rest } = service.spec;
+    const spec = { ...rest, ...(identity && { identity: { ...identity, partition: 0 } }) };
+    this.#differs = dirtyCheck(view, { ...service, spec });
   }
 
   tallyOf(group: number): Readonly<Tally> {
     return this.#tallies.get(group) ?? NO_PODS;
-  }
-
-  /** The groups that have pods. */
-  groups(): number[] {
-    return [...this.#sizes.keys()];
   }
 
   /** Takes note of the task as the state has it. Returns its pod, if it is one. */
@@ -97,6 +95,7 @@ export class PodSet {
       one[state] += step;
       if (isReady) one.ready += step;
       if (isUpdated && state === 'active') one.updated += step;
+      if (isUpdated && isReady) one.updatedReady += step;
     }
     tally(this.#sizes, group, step);
     if (!this.#sizes.has(group)) this.#tallies.delete(group);
@@ -143,6 +142,6 @@ export class PodSet {
       ? owner.kind === 'CronJob' || task.jobIteration === service.jobIteration
       : task.finished === true && !this.#isDirty(task);
     if (!isKept || !hasEnded(task)) return undefined;
-    return task.status.state === 'complete' ? 'succeeded' : hasFailed(task) ? 'failed' : undefined;
+    return task.status.state === 'complete' ? 'succeeded' : isFailedAttempt(task) ? 'failed' : undefined;
   }
 }

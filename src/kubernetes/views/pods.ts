@@ -4,8 +4,9 @@ import { type KubernetesDocument, valueAt } from '../../model/kubernetes/documen
 import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
 import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
+import { TASK_DEADLINE_ERROR } from '../../model/status/job-status.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
-import { foundNoNode, hasEnded } from '../../model/task-state.ts';
+import { foundNoNode, hasEnded, isHeldBack } from '../../model/task-state.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import type { Entry } from './catalog.ts';
 import { containersOfPod, memberName } from './containers.ts';
@@ -167,6 +168,7 @@ function statusOf(pod: Pod): Members {
   const phases = { succeeded: 'Succeeded', failed: 'Failed' };
   return compact({
     phase: state === 'succeeded' || state === 'failed' ? phases[state] : hasStarted ? 'Running' : 'Pending',
+    reason: task.eviction === TASK_DEADLINE_ERROR ? 'DeadlineExceeded' : undefined,
     message: hasEnded(task) ? error || undefined : undefined,
     conditions: [
       condition('Initialized', isInitialized, createdAt, isInitialized ? '' : 'ContainersNotInitialized'),
@@ -195,9 +197,9 @@ function statusOf(pod: Pod): Members {
 export function podView(pod: Pod): View {
   const { owner, task, state, isOrphan } = pod;
   const metadata = metadataOf(pod);
-  // The fraction puts the newer of two tasks first.
-  const order =
-    (owner.kind === 'Pod' && !isOrphan ? OWN_ORDER : ORDER)[state] + 1 / (2 + task.meta.createdAt / 1e12);
+  // The fraction puts a task that is held back after the one that it replaces, and otherwise the newer one first.
+  const fraction = (isHeldBack(task) ? 0.5 : 0) + 1 / (2 + task.meta.createdAt / 1e12);
+  const order = (owner.kind === 'Pod' && !isOrphan ? OWN_ORDER : ORDER)[state] + fraction;
   return {
     document: { apiVersion: 'v1', kind: 'Pod', metadata, spec: specOf(pod), status: statusOf(pod) },
     stack: owner.stack,

@@ -202,7 +202,9 @@ class CachedReader implements Reader {
   #sessionOf(replica: Replica): Session {
     return this.#sessions.getOrInsertComputed(replica, () => {
       const { clock, log } = this.#dependencies;
-      const cache = new ViewCache(replica.stateMachine.store, clock.monotonicMs());
+      const cache = new ViewCache(replica.stateMachine.store, clock.monotonicMs(), (source, error) =>
+        log.error("Kubernetes' API cannot show an object", { source, error: errorMessage(error) }),
+      );
       const ended = new AbortController();
       const unsubscribe = replica.stateMachine.subscribe((changes) => {
         try {

@@ -10,6 +10,9 @@ import type { View } from './view.ts';
 /** `read` declares a topic on which the views depend. */
 export type Producer = (read: (topic: string) => void) => readonly View[];
 
+/** A source that throws keeps its views, so that one odd object does not take the others with it. */
+export type OnFailure = (source: string, error: unknown) => void;
+
 interface Source {
   readonly produce: Producer;
   readonly topics: readonly string[];
@@ -26,9 +29,11 @@ export class Sources {
   readonly #due = new Map<string, Producer | null>();
   /** The version at which a kind without a catalog was known to have no views. */
   readonly #since: number;
+  readonly #onFailure: OnFailure;
 
-  constructor(version: number) {
+  constructor(version: number, onFailure: OnFailure) {
     this.#since = version;
+    this.#onFailure = onFailure;
   }
 
   catalog(kind: string): Catalog {
@@ -54,7 +59,12 @@ export class Sources {
   #run(id: string, produce: Producer | null, version: number): void {
     const before = this.#sources.get(id);
     const topics: string[] = [];
-    const views = produce?.((topic) => void topics.push(topic)) ?? [];
+    let views: readonly View[] = before?.entries ?? [];
+    try {
+      views = produce?.((topic) => void topics.push(topic)) ?? [];
+    } catch (error) {
+      this.#onFailure(id, error);
+    }
     for (const topic of before?.topics ?? []) this.#readers.set(topic, id, false);
     for (const topic of topics) this.#readers.set(topic, id, true);
     const left = new Map(before?.entries.map((entry) => [nameOf(entry), entry]));
@@ -77,6 +87,7 @@ function isSame(a: View, b: View): boolean {
     a.order === b.order &&
     a.stack === b.stack &&
     a.taskId === b.taskId &&
+    a.serviceId === b.serviceId &&
     a.owner?.isPrivate === b.owner?.isPrivate &&
     deepEqual(a.document, b.document)
   );

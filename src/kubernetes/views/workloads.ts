@@ -6,7 +6,8 @@ import { compact } from '../../base/compact.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { rolloutVerdict } from '../../model/status/rollout-verdict.ts';
-import { isPaused, isUpdating } from '../../model/status/service-status.ts';
+import { currentRollout, rolloutStall } from '../../model/status/rollout-status.ts';
+import { isPaused } from '../../model/status/service-status.ts';
 import { hasLimits, updateLimits } from '../../model/workload/rollout-limits.ts';
 import { type Members, numberAt, textAt, unlessEmpty } from './fields.ts';
 import { NO_PODS, type PodSet, type Tally } from './pod-set.ts';
@@ -35,17 +36,28 @@ export function replicasOf({ object, service }: Omit<Workload, 'pods'>): number 
     : (numberAt(servedDocument(object), 'spec', 'replicas') ?? 1);
 }
 
-/** An update ends once its last pod has been ready for `minReadySeconds`. Until then, that pod is not available. */
-function availableOf({ object, service }: Workload, { ready }: Tally, desired: number): number {
-  const isProving =
-    isUpdating(service?.updateStatus) &&
-    (numberAt(servedDocument(object), 'spec', 'minReadySeconds') ?? 0) > 0;
-  return isProving ? Math.min(ready, Math.max(0, desired - 1)) : ready;
+/** Only the leader knows which new pods have been ready for `minReadySeconds`. It counts them until all have. */
+function availableOf({ object, service }: Workload, { ready, updatedReady }: Tally): number {
+  const isDelayed = (numberAt(servedDocument(object), 'spec', 'minReadySeconds') ?? 0) > 0;
+  const config = service?.spec.rollout;
+  if (!isDelayed || service === undefined || config === undefined || config.paused === true) return ready;
+  const rollout = currentRollout(service);
+  return rollout?.state === 'complete'
+    ? ready
+    : Math.min(ready, ready - updatedReady + (rollout?.available ?? 0));
 }
 
 function changedAt({ object, service }: Workload): number {
   const update = service?.updateStatus;
   return update?.completedAt ?? update?.startedAt ?? object.meta.createdAt;
+}
+
+/** Why the rollout has stopped; null if it has not. */
+export function stallOf(service: Service | undefined): string | null {
+  if (service === undefined) return null;
+  return (
+    rolloutStall(service) ?? (isPaused(service.updateStatus) ? (service.updateStatus?.message ?? '') : null)
+  );
 }
 
 function progressing(workload: Workload, replicas: number, pods: Tally, name: string): Members {
@@ -56,10 +68,11 @@ function progressing(workload: Workload, replicas: number, pods: Tally, name: st
       ...condition('Progressing', false, at, 'DeploymentPaused', 'Deployment is paused'),
       status: 'Unknown',
     };
-  const done = Math.min(pods.updated, availableOf(workload, pods, replicas));
+  const done = Math.min(pods.updated, availableOf(workload, pods));
   const slots = { done, desired: replicas, hasSurplus: pods.active > Math.min(pods.updated, replicas) };
   // The updater goes on watching the last pod, which Kubernetes' clients do not wait for.
-  if (rolloutVerdict({}, slots).state === 'converged')
+  const isDone = rolloutVerdict({}, slots).state === 'converged';
+  if (isDone || (service !== undefined && currentRollout(service)?.state === 'complete' && !slots.hasSurplus))
     return condition(
       'Progressing',
       true,
@@ -67,8 +80,9 @@ function progressing(workload: Workload, replicas: number, pods: Tally, name: st
       'NewReplicaSetAvailable',
       `ReplicaSet "${name}" has successfully progressed.`,
     );
-  return isPaused(service?.updateStatus)
-    ? condition('Progressing', false, at, 'ProgressDeadlineExceeded', service?.updateStatus?.message)
+  const stall = stallOf(service);
+  return stall !== null
+    ? condition('Progressing', false, at, 'ProgressDeadlineExceeded', stall)
     : condition('Progressing', true, at, 'ReplicaSetUpdated', `ReplicaSet "${name}" is progressing.`);
 }
 
@@ -92,7 +106,7 @@ export function deploymentViews(workload: Workload): View[] {
   const { object, service, pods } = workload;
   const [total, replicas, templates] = [pods?.total ?? NO_PODS, replicasOf(workload), templatesOf(object)];
   const newest = templates.at(-1) as Template;
-  const available = availableOf(workload, total, replicas);
+  const available = availableOf(workload, total);
   const conditions = [
     availability(workload, replicas, total),
     progressing(workload, replicas, total, revisionName(object, newest)),
@@ -132,12 +146,13 @@ export function replicaSetView(workload: Workload): View {
 }
 
 /** These kinds have no condition of their own for an update that has stopped. */
-function problems({ object, service }: Workload): Members[] | undefined {
-  const update = service?.updateStatus;
-  const paused = update !== undefined && isPaused(update);
+function problems(workload: Workload): Members[] | undefined {
+  const stall = stallOf(workload.service);
   return unlessEmpty([
-    ...(paused ? [condition('Progressing', false, update.startedAt, 'UpdatePaused', update.message)] : []),
-    ...pendingConditions(object),
+    ...(stall === null
+      ? []
+      : [condition('Progressing', false, changedAt(workload), 'ProgressDeadlineExceeded', stall)]),
+    ...pendingConditions(workload.object),
   ]);
 }
 
@@ -145,20 +160,26 @@ function revisionViews(object: KubernetesObject): View[] {
   return templatesOf(object).map((template) => derivedView(object, controllerRevision(object, template)));
 }
 
+/** An ordinal or a node that has an old pod beside the new one is not updated yet. */
+function updatedSlots({ active, updated }: Tally, slots: number): number {
+  return Math.max(0, Math.min(updated, slots - (active - updated)));
+}
+
 export function statefulSetViews(workload: Workload): View[] {
   const { object, service, pods } = workload;
   const [total, replicas, templates] = [pods?.total ?? NO_PODS, replicasOf(workload), templatesOf(object)];
   const newest = templates.at(-1) as Template;
-  const isDone = total.updated >= replicas && total.ready >= replicas;
+  const updated = updatedSlots(total, Math.max(replicas, total.updated));
+  const isDone = updated >= replicas && total.ready >= replicas;
   const inUse = templates.find(({ revision }) => (pods?.tallyOf(revision).active ?? 0) > 0) ?? newest;
   const current = isDone ? newest : inUse;
   const status = compact({
     observedGeneration: object.generation,
     replicas: total.active,
     readyReplicas: total.ready || undefined,
-    availableReplicas: availableOf(workload, total, replicas),
+    availableReplicas: availableOf(workload, total),
     currentReplicas: pods?.tallyOf(current.revision).active || undefined,
-    updatedReplicas: total.updated || undefined,
+    updatedReplicas: updated || undefined,
     currentRevision: revisionName(object, current),
     updateRevision: revisionName(object, newest),
     collisionCount: 0,
@@ -171,17 +192,16 @@ export function statefulSetViews(workload: Workload): View[] {
 export function daemonSetViews(workload: Workload, nodes: number): View[] {
   const { object, service, pods } = workload;
   const total = pods?.total ?? NO_PODS;
-  // A node that has an old pod beside the new one is not updated yet, and one that gets no new pods may keep its own.
-  const old = total.active - total.updated;
-  const desired = Math.max(nodes, old, total.updated);
-  const available = Math.min(desired, availableOf(workload, total, desired));
+  // A node that gets no new pods may keep its own.
+  const desired = Math.max(nodes, total.active - total.updated, total.updated);
+  const available = Math.min(desired, availableOf(workload, total));
   const status = compact({
     observedGeneration: object.generation,
     desiredNumberScheduled: desired,
     currentNumberScheduled: Math.min(desired, total.active),
     numberMisscheduled: 0,
     numberReady: Math.min(desired, total.ready),
-    updatedNumberScheduled: Math.min(total.updated, desired - old) || undefined,
+    updatedNumberScheduled: updatedSlots(total, desired) || undefined,
     numberAvailable: available || undefined,
     numberUnavailable: desired - available || undefined,
     conditions: problems(workload),

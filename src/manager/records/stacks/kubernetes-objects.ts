@@ -96,10 +96,10 @@ function templatesOf(
   const template = valueAt(document, 'spec', 'template');
   const isOther = ({ json }: TemplateRevision): boolean => !deepEqual(JSON.parse(json), template);
   const last = known.at(-1);
-  // A template may also differ only in the defaults that it spells out.
-  if (last !== undefined && (deepEqual(running?.spec.task, service?.spec.task) || !isOther(last)))
-    return known;
   const changeCause = valueAt(document, 'metadata', 'annotations', 'kubernetes.io/change-cause');
+  // A template may also differ only in the defaults that it spells out. `kubectl annotate` gives a cause afterwards.
+  if (last !== undefined && (deepEqual(running?.spec.task, service?.spec.task) || !isOther(last)))
+    return typeof changeCause === 'string' ? known.with(-1, { ...last, changeCause }) : known;
   const added = {
     revision: (last?.revision ?? 0) + 1,
     json: JSON.stringify(template),

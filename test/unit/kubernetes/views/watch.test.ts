@@ -10,7 +10,8 @@ import { object } from '../../../support/fixtures/kubernetes.ts';
 import { ReadCluster, running } from '../../../support/fixtures/kubernetes-reader.ts';
 
 const EXPIRED = { code: 'CONFLICT', details: { reason: 'expired' } };
-const settings = (name: string, labels: object = {}, data: object = {}) => object('ConfigMap', name, { data }, { labels });
+const settings = (name: string, labels: object = {}, data: object = {}) =>
+  object('ConfigMap', name, { data }, { labels });
 const texts = (events: readonly ObjectEvent[]): string[] =>
   events.map((event) => ('object' in event ? `${event.type} ${event.object.metadata.name}` : event.type));
 
@@ -32,10 +33,16 @@ test('selectors have the syntax of queries', async () => {
     constructor: '',
   }))
     assert.equal((await cluster.names('ConfigMap', { labelSelector })).join(''), names, labelSelector);
-  assert.deepEqual(await cluster.names('ConfigMap', { fieldSelector: 'metadata.name!=a,metadata.namespace==shop' }), ['b', 'c']);
+  assert.deepEqual(
+    await cluster.names('ConfigMap', { fieldSelector: 'metadata.name!=a,metadata.namespace==shop' }),
+    ['b', 'c'],
+  );
   for (const labelSelector of ['tier in (a', 'a=b=c', 'a,,b', '=b', 'a b'])
     await assert.rejects(cluster.list('ConfigMap', { labelSelector }), { code: 'INVALID_ARGUMENT' });
-  await assert.rejects(cluster.list('Secret', { fieldSelector: 'data.password=x' }), /field label not supported: data\.password/);
+  await assert.rejects(
+    cluster.list('Secret', { fieldSelector: 'data.password=x' }),
+    /field label not supported: data\.password/,
+  );
 });
 
 test('nothing listens before the first read, and an unchanged object stays the same value', async () => {
@@ -55,10 +62,14 @@ test('an object that enters or leaves a selector is added or deleted', async () 
   await cluster.put(settings('a'));
   await cluster.list('ConfigMap');
   const take = cluster.watch('ConfigMap', cluster.store.index, { labelSelector: 'on' });
-  for (const one of [settings('a', { on: '1' }), settings('b'), settings('a', { on: '2' }), settings('a')]) await cluster.put(one);
+  for (const one of [settings('a', { on: '1' }), settings('b'), settings('a', { on: '2' }), settings('a')])
+    await cluster.put(one);
   const events = await take();
   assert.deepEqual(texts(events), ['ADDED a', 'MODIFIED a', 'DELETED a']);
-  assert.equal((events[2] as { object: KubernetesDocument }).object.metadata.resourceVersion, String(cluster.store.index));
+  assert.equal(
+    (events[2] as { object: KubernetesDocument }).object.metadata.resourceVersion,
+    String(cluster.store.index),
+  );
   cluster.readerClock.advance(BOOKMARK_MS);
   assert.deepEqual(await take(), [{ type: 'BOOKMARK', resourceVersion: cluster.store.index }]);
 });
@@ -71,7 +82,10 @@ test('a watch resumes on another manager, and fails where changes are not kept',
   const version = cluster.store.index;
   await cluster.put(settings('b'));
   await cluster.delete(settings('a'));
-  assert.deepEqual(texts(await cluster.watch('ConfigMap', version, {}, LOCAL_ADMIN, other)()), ['ADDED b', 'DELETED a']);
+  assert.deepEqual(texts(await cluster.watch('ConfigMap', version, {}, LOCAL_ADMIN, other)()), [
+    'ADDED b',
+    'DELETED a',
+  ]);
   await assert.rejects(cluster.watch('ConfigMap', version), EXPIRED);
   await assert.rejects(cluster.watch('ConfigMap', cluster.store.index + 1), EXPIRED);
   cluster.readerClock.advance(HISTORY_MS + 1);
@@ -98,7 +112,9 @@ test('a snapshot ends the watches, and a tentative plan reaches none', async () 
   await cluster.list('ConfigMap');
   const take = cluster.watch('ConfigMap', cluster.store.index);
   const id = cluster.stored(settings('a'))?.id ?? '';
-  cluster.store.tentatively(0, (apply) => apply([{ kind: 'delete', table: 'kubernetesObject', id, expect: null }]));
+  cluster.store.tentatively(0, (apply) =>
+    apply([{ kind: 'delete', table: 'kubernetesObject', id, expect: null }]),
+  );
   assert.deepEqual([await take(), await cluster.names('ConfigMap')], [[], ['a', 'b']]);
   cluster.store.load({ ...contents, index: cluster.store.index + 10 });
   for (const listener of cluster.listeners) listener(null);
@@ -108,20 +124,34 @@ test('a snapshot ends the watches, and a tentative plan reaches none', async () 
 
 test('through rollouts and the loss of a node, watches and lists agree with a cache that is built anew', async () => {
   const cluster = new ReadCluster();
-  const kinds = 'Pod Deployment StatefulSet DaemonSet ReplicaSet ControllerRevision Service Endpoints EndpointSlice Event Node Namespace PodDisruptionBudget'.split(' ');
+  const kinds =
+    'Pod Deployment StatefulSet DaemonSet ReplicaSet ControllerRevision Service Endpoints EndpointSlice Event Node Namespace PodDisruptionBudget'.split(
+      ' ',
+    );
   const follows = [];
   for (const kind of kinds) {
     const known = new Map((await cluster.list(kind)).map((one) => [one.metadata.name, one]));
-    follows.push({ kind, known, take: cluster.watch(kind, cluster.store.index), version: cluster.store.index });
+    follows.push({
+      kind,
+      known,
+      take: cluster.watch(kind, cluster.store.index),
+      version: cluster.store.index,
+    });
   }
-  const setNode = (state: 'down' | 'ready') => async () => {
-    for (const node of cluster.store.all('node'))
-      cluster.log.apply([{ kind: 'update', table: 'node', object: { ...node, status: { ...node.status, state } }, expect: node.meta.version }]);
-  };
-  const service = (app: string) => object('Service', 'front', { spec: { type: 'LoadBalancer', selector: { app }, ports: [{ port: 81 }] } });
+  const setNode = (state: 'down' | 'ready') => async () =>
+    cluster.changeNodes((node) => ({ ...node, status: { ...node.status, state } }));
+  const service = (app: string) =>
+    object('Service', 'front', { spec: { type: 'LoadBalancer', selector: { app }, ports: [{ port: 81 }] } });
   const workloads = (image: string, replicas: number) =>
-    [running('Deployment', 'web', image, { replicas }), running('StatefulSet', 'db', image, { replicas }), running('DaemonSet', 'agent', image)].map((one) => () => cluster.put(one));
-  const budget = object('PodDisruptionBudget', 'web', { apiVersion: 'policy/v1', spec: { minAvailable: 1, selector: { matchLabels: { app: 'web' } } } });
+    [
+      running('Deployment', 'web', image, { replicas }),
+      running('StatefulSet', 'db', image, { replicas }),
+      running('DaemonSet', 'agent', image),
+    ].map((one) => () => cluster.put(one));
+  const budget = object('PodDisruptionBudget', 'web', {
+    apiVersion: 'policy/v1',
+    spec: { minAvailable: 1, selector: { matchLabels: { app: 'web' } } },
+  });
   for (const step of [
     () => cluster.put(service('web')),
     () => cluster.put(budget),
@@ -143,12 +173,16 @@ test('through rollouts and the loss of a node, watches and lists agree with a ca
         assert.ok('object' in event);
         const { name, resourceVersion } = event.object.metadata;
         assert.equal(known.has(name), event.type !== 'ADDED');
-        assert.ok(Number(resourceVersion) >= follow.version && Number(resourceVersion) > Number(known.get(name)?.metadata.resourceVersion ?? 0));
+        assert.ok(
+          Number(resourceVersion) >= follow.version &&
+            Number(resourceVersion) > Number(known.get(name)?.metadata.resourceVersion ?? 0),
+        );
         follow.version = Number(resourceVersion);
         if (event.type === 'DELETED') known.delete(name);
         else known.set(name, event.object);
       }
-      const plain = (all: Iterable<KubernetesDocument>) => new Map([...all].map((one) => [one.metadata.name, withVersion(one, 0)]));
+      const plain = (all: Iterable<KubernetesDocument>) =>
+        new Map([...all].map((one) => [one.metadata.name, withVersion(one, 0)]));
       assert.deepEqual(plain(known.values()), plain(await cluster.list(kind)));
       assert.deepEqual(plain(known.values()), plain(await cluster.list(kind, {}, LOCAL_ADMIN, fresh)));
     }
