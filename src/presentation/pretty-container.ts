@@ -55,7 +55,7 @@ function filesText(files: ContainerSpec['secrets'] | ContainerSpec['configs']): 
     .join(', ');
 }
 
-export function mountDetails({ readOnly, volume = {} }: Mount): (string | false)[] {
+export function mountDetails({ readOnly, group, volume = {} }: Mount): (string | false)[] {
   const { scope, memory, subpath, uid, gid, mode } = volume;
   return [
     readOnly && 'read only',
@@ -65,6 +65,7 @@ export function mountDetails({ readOnly, volume = {} }: Mount): (string | false)
     uid !== undefined && `uid ${uid}`,
     gid !== undefined && `gid ${gid}`,
     mode !== undefined && `mode 0${mode.toString(8)}`,
+    group !== undefined && `content for group ${group.gid}`,
   ];
 }
 

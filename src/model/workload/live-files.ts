@@ -1,7 +1,7 @@
 /** The changes of secrets and configs that replace no task (ADR 121). */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { ConfigId, SecretId } from '../ids.ts';
-import { containersOf, mapContainers } from '../pod.ts';
+import { containersOf, mapContainers, podContainers } from '../pod.ts';
 import type { ContainerSpec, FileReference, Mount, TaskSpec } from '../spec.ts';
 
 type Reference = FileReference<SecretId | ConfigId>;
@@ -17,9 +17,16 @@ export function isLiveFile(
   return directory !== undefined && onChange === undefined && Object.hasOwn(liveDirectories, directory);
 }
 
-/** A live directory without files also has an empty volume, which only a node that rewrites no files mounts. */
-export function isPlaceholder({ liveDirectories = {} }: ContainerSpec, { target }: Mount): boolean {
-  return Object.hasOwn(liveDirectories, target);
+function isKept({ onChange }: Reference): boolean {
+  return onChange === 'keep';
+}
+
+/** An empty volume stands where files are absent. A node that rewrites files does not mount that of a live directory. */
+function isPlaceholder(
+  { liveDirectories = {}, keptSources = {} }: ContainerSpec,
+  { target }: Mount,
+): boolean {
+  return Object.hasOwn(liveDirectories, target) || Object.hasOwn(keptSources, target);
 }
 
 export function hasLiveDirectories(spec: TaskSpec): boolean {
@@ -42,14 +49,10 @@ export function lastingPart(spec: TaskSpec): TaskSpec {
     // A task that runs has its files already, and one that waits gets them when they come.
     const { waitsFor: _missing, ...rest } = spec;
     return mapContainers(rest, (container) => {
-      const { keptSources } = container;
-      const lasts = (one: Reference): boolean =>
-        !isLiveFile(container, one) && (one.onChange !== 'keep' || keptSources === undefined);
+      const lasts = (one: Reference): boolean => !isLiveFile(container, one) && !isKept(one);
       return {
         ...container,
-        mounts: container.mounts.filter(
-          (one) => !isPlaceholder(container, one) && !Object.hasOwn(keptSources ?? {}, one.target),
-        ),
+        mounts: container.mounts.filter((one) => !isPlaceholder(container, one)),
         secrets: container.secrets.filter(lasts),
         configs: container.configs.filter(lasts),
       };
@@ -75,11 +78,9 @@ export function fileUpdate(spec: TaskSpec, latest: TaskSpec): FileUpdate | null 
   if (spec === latest || latest.waitsFor !== undefined || !hasLiveDirectories(spec)) return null;
   const known = updates.get(spec);
   if (known?.latest === latest) return known.update;
-  const containers = new Map<string, ContainerSpec>();
-  mapContainers(latest, (container, name) => containers.getOrInsert(name, container));
   const changed: Reference[] = [];
   const next = mapContainers(spec, (container, name) => {
-    const wanted = containers.get(name);
+    const wanted = containerNamed(latest, name);
     let result = container;
     for (const [path, source] of Object.entries(container.liveDirectories ?? {})) {
       if (wanted?.liveDirectories?.[path] !== source) continue;
@@ -107,4 +108,35 @@ export function fileUpdate(spec: TaskSpec, latest: TaskSpec): FileUpdate | null 
 function filesIn(container: ContainerSpec, path: string): Pick<ContainerSpec, 'secrets' | 'configs'> {
   const isInside = (one: Reference): boolean => one.directory === path && isLiveFile(container, one);
   return { secrets: container.secrets.filter(isInside), configs: container.configs.filter(isInside) };
+}
+
+/** Gives `spec`, whose task has not begun, the files that tasks of `latest` keep, where the sources are the same. */
+export function withKeptFiles(spec: TaskSpec, latest: TaskSpec): TaskSpec {
+  if (latest.waitsFor !== undefined) return spec;
+  let isChanged = false;
+  const next = mapContainers(spec, (container, name) => {
+    const wanted = containerNamed(latest, name);
+    const { keptSources: sources } = container;
+    if (wanted === undefined || sources === undefined || !deepEqual(sources, wanted.keptSources))
+      return container;
+    const [was, is] = [keptFiles(container), keptFiles(wanted)];
+    if (deepEqual(was, is)) return container;
+    isChanged = true;
+    const standsIn = ({ target }: Mount): boolean => Object.hasOwn(sources, target);
+    return {
+      ...container,
+      mounts: [...container.mounts.filter((one) => !standsIn(one)), ...wanted.mounts.filter(standsIn)],
+      secrets: [...container.secrets.filter((one) => !isKept(one)), ...is.secrets],
+      configs: [...container.configs.filter((one) => !isKept(one)), ...is.configs],
+    };
+  });
+  return isChanged ? next : spec;
+}
+
+function keptFiles({ secrets, configs }: ContainerSpec): Pick<ContainerSpec, 'secrets' | 'configs'> {
+  return { secrets: secrets.filter(isKept), configs: configs.filter(isKept) };
+}
+
+function containerNamed(spec: TaskSpec, name: string): ContainerSpec | undefined {
+  return name === '' ? spec.container : podContainers(spec).find((one) => one.name === name)?.container;
 }

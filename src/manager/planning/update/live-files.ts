@@ -7,7 +7,6 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { secretIdsOf } from '../../../model/file-references.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { containersOf } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { compareTaskStates, hasEnded, isDesired } from '../../../model/task-state.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
@@ -17,6 +16,7 @@ import {
   FORMER_SECRETS_MAX,
   lastingPart,
   outlivesFiles,
+  withKeptFiles,
 } from '../../../model/workload/live-files.ts';
 import type { TaskPatch } from '../../state/actions.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
@@ -53,13 +53,7 @@ export function missesNewFiles(view: StateView, latest: TaskSpec, task: Task): b
   const keepsFailing = task.status.members?.some(
     ({ state, restarts }) => state === 'backoff' && restarts >= CRASH_LOOP_RESTARTS,
   );
-  return keepsFailing === true && !deepEqual(keptFiles(task.spec), keptFiles(latest));
-}
-
-function keptFiles(spec: TaskSpec): unknown[] {
-  return containersOf(spec).flatMap(({ secrets, configs }) =>
-    [...secrets, ...configs].filter(({ onChange }) => onChange === 'keep'),
-  );
+  return keepsFailing === true && withKeptFiles(task.spec, latest) !== task.spec;
 }
 
 function isSent({ status }: Task): boolean {
@@ -79,7 +73,9 @@ function nextSpec(view: StateView, service: Service, task: Task): TaskSpec | nul
   if (!isSent(task) && deepEqual(lastingPart(task.spec), lastingPart(latest)))
     return deepEqual(task.spec, latest) ? null : latest;
   const update = fileUpdate(task.spec, latest);
-  return update !== null && (!isSent(task) || canRewrite(view, task, update)) ? update.spec : null;
+  if (isSent(task)) return update !== null && canRewrite(view, task, update) ? update.spec : null;
+  const next = withKeptFiles(update?.spec ?? task.spec, latest);
+  return next === task.spec ? null : next;
 }
 
 /** The task may have logged the secrets that it loses. */

@@ -15,7 +15,7 @@ import { KubernetesCluster } from '../../../support/fixtures/kubernetes-cluster.
 const login = (password: string) => object('Secret', 'login', { stringData: { password } });
 const settings = (data: object, name = 'settings') => object('ConfigMap', name, { data });
 
-function web({ replicas = 1, name = 'settings', url = '$(HOST):$(PASSWORD)' } = {}): object {
+function web({ replicas = 1, paused = false, name = 'settings', url = '$(HOST):$(PASSWORD)' } = {}): object {
   const container = {
     envFrom: [{ configMapRef: { name } }],
     env: [
@@ -31,7 +31,7 @@ function web({ replicas = 1, name = 'settings', url = '$(HOST):$(PASSWORD)' } = 
     { name: 'login', secret: { secretName: 'login' } },
     { name: 'settings', configMap: { name: 'settings' } },
   ];
-  return workload('Deployment', 'web', { replicas }, podSpec(container, { volumes }));
+  return workload('Deployment', 'web', { replicas, paused }, podSpec(container, { volumes }));
 }
 
 async function clusterWith(...objects: object[]): Promise<KubernetesCluster> {
@@ -80,6 +80,14 @@ test('new values replace no pod, later pods get them, and a changed template rol
   assert.deepEqual(variablesOf(cluster), [first, second]);
   assert.equal(await put(cluster, login('three'), web({ replicas: 2, url: '$(PASSWORD)' })), 2);
   assert.deepEqual(variablesOf(cluster), Array(2).fill('ADDRESS=three EXTRA=x HOST=b PASSWORD=three'));
+});
+
+test('a later pod of an old template gets the new values too', async () => {
+  const cluster = await clusterWith(login('one'), settings({ HOST: 'a' }), web());
+  assert.equal(await put(cluster, web({ paused: true, url: '' }), login('two')), 0);
+  await cluster.call('task.remove', { ref: running(cluster)[0]?.id ?? '' });
+  await cluster.run(8);
+  assert.deepEqual(variablesOf(cluster), ['ADDRESS=a:two HOST=a PASSWORD=two']);
 });
 
 test('naming another ConfigMap replaces the pods', async () => {
