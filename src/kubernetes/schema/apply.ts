@@ -3,6 +3,7 @@
  * more are removed, and changing a field that another client manages is a conflict.
  * @see https://kubernetes.io/docs/reference/using-api/server-side-apply/
  */
+import { isObject } from '../../base/is-object.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
 import { conform } from './conform.ts';
 import {
@@ -19,7 +20,7 @@ import {
   stepOf,
   union,
 } from './field-set.ts';
-import { DEPTH_MAX, isDeeperThan, isObject, type JsonObject, listOf, objectOf, withValue } from './json.ts';
+import { DEPTH_MAX, isDeeperThan, type JsonObject, listOf, objectOf, withValue } from './json.ts';
 import {
   afterUpdate,
   isSameManager,

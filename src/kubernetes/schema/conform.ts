@@ -2,8 +2,9 @@
  * Gives a value its schema's types, as decoding it into Go's structs and encoding it again would.
  * Invariant: whatever the input, Go's typed clients can decode the result, which shares only open parts with the input.
  */
+import { isObject } from '../../base/is-object.ts';
 import { booleanOfWord } from '../../base/boolean-word.ts';
-import { isObject, type JsonObject } from './json.ts';
+import { type JsonObject } from './json.ts';
 import { canonicalQuantity } from './quantity.ts';
 import type { Member, ScalarShape, Shape, StructShape } from './shapes.ts';
 

@@ -1,10 +1,11 @@
 /**
  * The values that Kubernetes 1.34 gives to fields that are not set. Clients such as `kubectl describe` rely on them.
- * Invariant: the translator derives the same from a document with its defaults as from one without.
+ * Invariant: each means what the translator assumes where the field is missing.
  */
+import { isObject } from '../../base/is-object.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
 import { conform } from './conform.ts';
-import { isObject, type JsonObject, listOf, objectOf } from './json.ts';
+import { type JsonObject, listOf, objectOf } from './json.ts';
 import type { Shape, StructShape } from './shapes.ts';
 
 /** A struct of a private copy. Its keys are the schema's. */

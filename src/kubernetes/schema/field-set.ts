@@ -3,8 +3,9 @@
  * `k:{KEYS}` for an item of a keyed list, and `v:VALUE` for an item of a set.
  * @see https://kubernetes.io/docs/reference/using-api/server-side-apply/
  */
+import { isObject } from '../../base/is-object.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
-import { isEqual, isObject, type JsonObject } from './json.ts';
+import { isEqual, type JsonObject } from './json.ts';
 import { ANY, type ListShape, type Shape, shapeAt } from './shapes.ts';
 
 /** No child is empty. */

@@ -1,6 +1,7 @@
 /** JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7386). Neither changes its arguments. */
+import { isObject } from '../../base/is-object.ts';
 import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
-import { DEPTH_MAX, isDeeperThan, isEqual, isObject, type JsonObject, objectOf } from './json.ts';
+import { DEPTH_MAX, isDeeperThan, isEqual, type JsonObject, objectOf } from './json.ts';
 import { badRequest, StatusError, tooLarge } from './status.ts';
 
 const OPERATIONS_MAX = 10_000;

@@ -2,15 +2,12 @@
  * Plain JSON values from clients.
  * Invariant: a key that a client chose is never assigned with `=`, so `__proto__` is a key like any other.
  */
+import { isObject } from '../../base/is-object.ts';
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
 /** The deepest nesting of a body, which the readers follow by recursion. */
 export const DEPTH_MAX = 100;
-
-export function isObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** The value if it is an object, or else an empty one. */
 export function objectOf(value: unknown): JsonObject {

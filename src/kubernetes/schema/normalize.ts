@@ -3,6 +3,7 @@ import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { storedKinds } from '../../model/kubernetes/kinds.ts';
 import { conform } from './conform.ts';
 import { withDefaults } from './defaults.ts';
+import type { JsonObject } from './json.ts';
 import { upgraded } from './old-versions.ts';
 import { shapeOfKind } from './shapes.ts';
 
@@ -13,10 +14,14 @@ const normalized = new WeakMap<KubernetesDocument, KubernetesDocument>();
  * Callers share the result, and must not change it.
  */
 export function normalize(document: KubernetesDocument): KubernetesDocument {
-  return normalized.getOrInsertComputed(document, () => {
-    const shape = shapeOfKind(document.kind);
-    const apiVersion = storedKinds.get(document.kind)?.apiVersion ?? document.apiVersion;
-    const { value } = conform({ ...upgraded(document), apiVersion }, shape, 'file');
-    return withDefaults(value, shape) as KubernetesDocument;
-  });
+  return normalized.getOrInsertComputed(
+    document,
+    () => withDefaults(inServedVersion(document), shapeOfKind(document.kind)) as KubernetesDocument,
+  );
+}
+
+/** A copy that is normalized, except that it has no defaults. */
+export function inServedVersion(document: KubernetesDocument): JsonObject {
+  const apiVersion = storedKinds.get(document.kind)?.apiVersion ?? document.apiVersion;
+  return conform({ ...upgraded(document), apiVersion }, shapeOfKind(document.kind), 'file').value;
 }

@@ -1,6 +1,7 @@
 /** What the translator reads in files and the served versions spell differently, or demand. */
+import { isObject } from '../../base/is-object.ts';
 import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { isObject, type JsonObject, listOf, objectOf, without, withValue } from './json.ts';
+import { type JsonObject, listOf, objectOf, without, withValue } from './json.ts';
 
 type Upgrade = (spec: JsonObject, apiVersion: string) => JsonObject;
 

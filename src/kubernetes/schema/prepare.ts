@@ -1,4 +1,5 @@
 /** From a request's body to the document to store: patches, defaults, validation, immutability and field managers. */
+import { isObject } from '../../base/is-object.ts';
 import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
 import { timestampOf } from '../../model/kubernetes/objects.ts';
 import { serverSideApply } from './apply.ts';
@@ -6,7 +7,7 @@ import { forbiddenField, invalidValue, required, tooLong, unsupported } from './
 import { conform, type Reading } from './conform.ts';
 import { decodeBody, duplicatesOf, mediaTypeOf } from './decode.ts';
 import { withDefaults } from './defaults.ts';
-import { isEqual, isObject, type JsonObject, objectOf, without, withValue } from './json.ts';
+import { isEqual, type JsonObject, objectOf, without, withValue } from './json.ts';
 import { jsonPatch, mergePatch } from './json-patch.ts';
 import { trackUpdate, type Writer } from './managers.ts';
 import { PATCH_TYPES, patchTypesOf } from './open-api.ts';
@@ -14,6 +15,7 @@ import { apiVersionOf, type Resource } from './resources.ts';
 import { SCALE, scaleOf } from './scale.ts';
 import { shapeOfKind } from './shapes.ts';
 import { badRequest, invalid, type StatusCause, type Subject, unsupportedMediaType } from './status.ts';
+import { createdForm, updatedForm } from './stored-form.ts';
 import { strategicPatch } from './strategic-patch.ts';
 import { checkUpdate, withAllocations } from './updates.ts';
 import { validate } from './validate.ts';
@@ -26,6 +28,8 @@ export interface WriteRequest {
   readonly resource: Resource;
   /** The object as a get returns it, also for a subresource; null for a creation. */
   readonly before: KubernetesDocument | null;
+  /** The stored document of which `before` is the view. */
+  readonly given?: KubernetesDocument | undefined;
   /** A document that `decodeBody` returned is also checked for duplicate fields. */
   readonly input: WriteInput;
   readonly fieldManager: string;
@@ -43,6 +47,8 @@ export interface PreparedWrite {
    * caller checks them, and the name and namespace.
    */
   readonly document: KubernetesDocument;
+  /** The same without the defaults and filled-in values that the client did not choose. */
+  readonly stored: KubernetesDocument;
   readonly warnings: readonly string[];
 }
 
@@ -207,12 +213,23 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
     subresource: isScale ? 'scale' : '',
     time: timestampOf(request.nowMs),
   };
-  const complete = (document: JsonObject): JsonObject => completed(document, before, resource);
+  let stated = wanted;
+  const complete = (document: JsonObject): JsonObject => {
+    stated = conform(document, shape, 'object').value;
+    return completed(document, before, resource);
+  };
   if (isApply(request) && valueAt(wanted, 'metadata', 'managedFields') !== undefined)
     throw badRequest('metadata.managedFields must be nil');
   const after = isApply(request)
     ? serverSideApply({ before, given, intent: wanted, shape, writer, force, complete })
     : trackUpdate(before, complete(wanted), shape, writer);
   check(before, after, resource);
-  return { document: (isEqual(after, before) ? view : after) as KubernetesDocument, warnings };
+  const outcome = { after: after as KubernetesDocument, stated };
+  const document = (isEqual(after, before) ? view : after) as KubernetesDocument;
+  if (before === null) return { document, stored: createdForm(outcome), warnings };
+  return {
+    document,
+    stored: request.given ? updatedForm(outcome, before, request.given) : document,
+    warnings,
+  };
 }

@@ -2,8 +2,9 @@
  * Strategic merge patch: a merge patch in which the schema says which lists are merged item by item.
  * @see https://github.com/kubernetes/community/blob/master/contributors/devel/sig-api-machinery/strategic-merge-patch.md
  */
+import { isObject } from '../../base/is-object.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
-import { isObject, type JsonObject, listOf, objectOf } from './json.ts';
+import { type JsonObject, listOf, objectOf } from './json.ts';
 import { ANY, type Shape, shapeAt } from './shapes.ts';
 import { badRequest } from './status.ts';
 

@@ -2,9 +2,10 @@
  * The checks of an object's form: required fields, choices, names and sizes. What its values mean together, such as
  * whether a mount has its volume, is the translator's to check.
  */
+import { isObject } from '../../base/is-object.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
 import { duplicate, invalidValue, required, tooLong, unsupported } from './causes.ts';
-import { isObject, type JsonObject, listOf, objectOf } from './json.ts';
+import { type JsonObject, listOf, objectOf } from './json.ts';
 import type { Shape, StructShape } from './shapes.ts';
 import type { StatusCause } from './status.ts';
 import {

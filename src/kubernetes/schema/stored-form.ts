@@ -1,0 +1,93 @@
+/**
+ * Objects are stored as they were given, but a client changes a view, which also has defaults and the values that the
+ * cluster fills in, such as a Service's address.
+ * Invariants:
+ * - A manifest gives the same services through the API as through `stack deploy`.
+ * - What comes back unchanged is stored as it was, so a label or a new count of replicas replaces no task.
+ */
+import { isObject } from '../../base/is-object.ts';
+import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
+import { stepOf } from './field-set.ts';
+import { isEqual, type JsonObject, listOf, without, withValue } from './json.ts';
+import { inServedVersion, normalize } from './normalize.ts';
+import { ANY, type Shape, shapeAt, shapeOfKind } from './shapes.ts';
+
+/** The current count and version are meant as they are seen. */
+const AS_SEEN = [
+  ['spec', 'replicas'],
+  ['metadata', 'resourceVersion'],
+];
+const TEMPLATES = [
+  ['spec', 'template'],
+  ['spec', 'jobTemplate'],
+  ['spec', 'volumeClaimTemplates'],
+];
+
+/** `after`, with the values of `stored` wherever `seen` has others that `after` keeps. */
+function unfilled(after: unknown, seen: unknown, stored: unknown, shape: Shape): unknown {
+  if (isEqual(seen, stored)) return after;
+  if (isEqual(after, seen)) return stored;
+  if (shape.kind === 'list' && shape.keys !== null && listOf(seen).length === listOf(stored).length) {
+    const positions = new Map(listOf(seen).map((item, index) => [stepOf(item, shape), index]));
+    return listOf(after).map((item) => {
+      const at = positions.get(stepOf(item, shape)) ?? -1;
+      return unfilled(item, listOf(seen)[at], listOf(stored)[at], shape.item);
+    });
+  }
+  if (!isObject(after) || ('isAtomic' in shape && shape.isAtomic)) return after;
+  return Object.fromEntries(
+    Object.entries(after)
+      .map(
+        ([key, value]) =>
+          [
+            key,
+            unfilled(value, valueAt(seen, key), valueAt(stored, key), shapeAt(shape, key) ?? ANY),
+          ] as const,
+      )
+      .filter(([, value]) => value !== undefined),
+  );
+}
+
+export interface Outcome {
+  /** The object after the write, with its defaults. */
+  readonly after: KubernetesDocument;
+  /** The same before the defaults were added. */
+  readonly stated: JsonObject;
+}
+
+/** The document to store for a new object: `stated` if that is served as `after`. */
+export function createdForm({ after, stated }: Outcome): KubernetesDocument {
+  const short = { ...stated, metadata: after.metadata } as KubernetesDocument;
+  return short['stringData'] === undefined && isEqual(contentOf(normalize(short)), contentOf(after))
+    ? short
+    : after;
+}
+
+/**
+ * The document to store for an update.
+ * @param before the view from which the outcome was made.
+ * @param given the stored document behind that view.
+ */
+export function updatedForm(
+  { after, stated }: Outcome,
+  before: JsonObject,
+  given: KubernetesDocument,
+): KubernetesDocument {
+  const against = (document: JsonObject, stored: JsonObject): KubernetesDocument => {
+    const seen = AS_SEEN.reduce((one, keys) => withValue(one, keys, valueAt(stored, ...keys)), before);
+    return unfilled(document, seen, without(stored, 'status'), shapeOfKind(given.kind)) as KubernetesDocument;
+  };
+  const served = normalize(given);
+  const target = against(after, served);
+  if (isEqual(contentOf(target), contentOf(served))) return { ...given, metadata: target.metadata };
+  // A default that depends on another field is kept when that field changes, so then it must be spelled out.
+  const result = createdForm({ after: target, stated: against(stated, inServedVersion(given)) });
+  return TEMPLATES.filter((keys) => isEqual(valueAt(target, ...keys), valueAt(served, ...keys))).reduce(
+    (one, keys) => withValue(one, keys, valueAt(given, ...keys)) as KubernetesDocument,
+    result,
+  );
+}
+
+function contentOf(document: JsonObject): JsonObject {
+  return without(document, 'metadata', 'status');
+}
