@@ -13,6 +13,7 @@ export function deepEqual(a: unknown, b: unknown): boolean {
   const left = a as Record<string, unknown>;
   const right = b as Record<string, unknown>;
   for (const name in left) if (!deepEqual(left[name], right[name])) return false;
-  for (const name in right) if (right[name] !== undefined && left[name] === undefined) return false;
+  // Every object inherits names such as `constructor`, which a user's map may have too.
+  for (const name in right) if (right[name] !== undefined && !Object.hasOwn(left, name)) return false;
   return true;
 }

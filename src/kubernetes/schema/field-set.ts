@@ -3,9 +3,10 @@
  * `k:{KEYS}` for an item of a keyed list, and `v:VALUE` for an item of a set.
  * @see https://kubernetes.io/docs/reference/using-api/server-side-apply/
  */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
-import { isEqual, type JsonObject } from './json.ts';
+import { type JsonObject } from './json.ts';
 import { ANY, type ListShape, type Shape, shapeAt } from './shapes.ts';
 
 /** No child is empty. */
@@ -113,7 +114,7 @@ export interface Changes {
 }
 
 export function changesOf(before: unknown, after: unknown, shape: Shape): Changes {
-  if (isEqual(before, after)) return { written: NO_FIELDS, removed: NO_FIELDS };
+  if (deepEqual(before, after)) return { written: NO_FIELDS, removed: NO_FIELDS };
   const [old, fresh] = [partsOf(before, shape), partsOf(after, shape)];
   const steps = new Set([...(old?.keys() ?? []), ...(fresh?.keys() ?? [])]);
   const below = Array.from(steps, (step) => {

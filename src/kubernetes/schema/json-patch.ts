@@ -1,7 +1,8 @@
 /** JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7386). Neither changes its arguments. */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
 import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
-import { DEPTH_MAX, isDeeperThan, isEqual, type JsonObject, objectOf } from './json.ts';
+import { DEPTH_MAX, isDeeperThan, type JsonObject, objectOf } from './json.ts';
 import { badRequest, StatusError, tooLarge } from './status.ts';
 
 const OPERATIONS_MAX = 10_000;
@@ -94,7 +95,7 @@ export function jsonPatch(target: JsonObject, patch: unknown): unknown {
       if (copiedBytes > KUBERNETES_OBJECT_BYTES_MAX) throw tooLarge('the JSON patch copies too much');
       add(place, JSON.parse(text));
     } else if (op === 'test') {
-      if (!isEqual(has(place) ? read(place) : null, value))
+      if (!deepEqual(has(place) ? read(place) : null, value))
         throw rejected(`testing value ${place.pointer} failed`);
     } else if (op !== 'remove') throw rejected('op must be add, remove, replace, move, copy or test');
   }

@@ -1,4 +1,5 @@
 /** From a request's body to the document to store: patches, defaults, validation, immutability and field managers. */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
 import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
 import { timestampOf } from '../../model/kubernetes/objects.ts';
@@ -7,7 +8,7 @@ import { forbiddenField, invalidValue, required, tooLong, unsupported } from './
 import { conform, type Reading } from './conform.ts';
 import { decodeBody, duplicatesOf, mediaTypeOf } from './decode.ts';
 import { withDefaults } from './defaults.ts';
-import { isEqual, type JsonObject, objectOf, without, withValue } from './json.ts';
+import { type JsonObject, objectOf, without, withValue } from './json.ts';
 import { jsonPatch, mergePatch } from './json-patch.ts';
 import { trackUpdate, type Writer } from './managers.ts';
 import { PATCH_TYPES, patchTypesOf } from './open-api.ts';
@@ -225,7 +226,7 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
     : trackUpdate(before, complete(wanted), shape, writer);
   check(before, after, resource);
   const outcome = { after: after as KubernetesDocument, stated };
-  const document = (isEqual(after, before) ? view : after) as KubernetesDocument;
+  const document = (deepEqual(after, before) ? view : after) as KubernetesDocument;
   if (before === null) return { document, stored: createdForm(outcome), warnings };
   return {
     document,

@@ -5,10 +5,11 @@
  * - A manifest gives the same services through the API as through `stack deploy`.
  * - What comes back unchanged is stored as it was, so a label or a new count of replicas replaces no task.
  */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
 import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
 import { stepOf } from './field-set.ts';
-import { isEqual, type JsonObject, listOf, without, withValue } from './json.ts';
+import { type JsonObject, listOf, without, withValue } from './json.ts';
 import { inServedVersion, normalize } from './normalize.ts';
 import { ANY, type Shape, shapeAt, shapeOfKind } from './shapes.ts';
 
@@ -25,8 +26,8 @@ const TEMPLATES = [
 
 /** `after`, with the values of `stored` wherever `seen` has others that `after` keeps. */
 function unfilled(after: unknown, seen: unknown, stored: unknown, shape: Shape): unknown {
-  if (isEqual(seen, stored)) return after;
-  if (isEqual(after, seen)) return stored;
+  if (deepEqual(seen, stored)) return after;
+  if (deepEqual(after, seen)) return stored;
   if (shape.kind === 'list' && shape.keys !== null && listOf(seen).length === listOf(stored).length) {
     const positions = new Map(listOf(seen).map((item, index) => [stepOf(item, shape), index]));
     return listOf(after).map((item) => {
@@ -58,7 +59,7 @@ export interface Outcome {
 /** The document to store for a new object: `stated` if that is served as `after`. */
 export function createdForm({ after, stated }: Outcome): KubernetesDocument {
   const short = { ...stated, metadata: after.metadata } as KubernetesDocument;
-  return short['stringData'] === undefined && isEqual(contentOf(normalize(short)), contentOf(after))
+  return short['stringData'] === undefined && deepEqual(contentOf(normalize(short)), contentOf(after))
     ? short
     : after;
 }
@@ -79,10 +80,10 @@ export function updatedForm(
   };
   const served = normalize(given);
   const target = against(after, served);
-  if (isEqual(contentOf(target), contentOf(served))) return { ...given, metadata: target.metadata };
+  if (deepEqual(contentOf(target), contentOf(served))) return { ...given, metadata: target.metadata };
   // A default that depends on another field is kept when that field changes, so then it must be spelled out.
   const result = createdForm({ after: target, stated: against(stated, inServedVersion(given)) });
-  return TEMPLATES.filter((keys) => isEqual(valueAt(target, ...keys), valueAt(served, ...keys))).reduce(
+  return TEMPLATES.filter((keys) => deepEqual(valueAt(target, ...keys), valueAt(served, ...keys))).reduce(
     (one, keys) => withValue(one, keys, valueAt(given, ...keys)) as KubernetesDocument,
     result,
   );

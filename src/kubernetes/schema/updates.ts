@@ -1,7 +1,8 @@
 /** What an update may not change, and what it keeps without being told. Both objects have their defaults. */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
 import { forbiddenField, invalidValue } from './causes.ts';
-import { isEqual, type JsonObject, listOf, objectOf, without, withValue } from './json.ts';
+import { type JsonObject, listOf, objectOf, without, withValue } from './json.ts';
 import { parseQuantity } from './quantity.ts';
 import type { StatusCause } from './status.ts';
 
@@ -11,7 +12,7 @@ function fixed(fields: string, why = 'field is immutable'): Rule {
   return (before, after) =>
     fields.split(' ').flatMap((field) => {
       const [old, value] = [before, after].map((one) => valueAt(one, ...field.split('.')));
-      return isEqual(old, value) ? [] : [invalidValue(field, value, why)];
+      return deepEqual(old, value) ? [] : [invalidValue(field, value, why)];
     });
 }
 
@@ -23,13 +24,15 @@ function fixedSpec(
 ): Rule {
   return (before, after) => {
     const old = objectOf(before.spec);
-    return isEqual(essence(old, old), essence(objectOf(after.spec), old)) ? [] : [forbiddenField(field, why)];
+    return deepEqual(essence(old, old), essence(objectOf(after.spec), old))
+      ? []
+      : [forbiddenField(field, why)];
   };
 }
 
 const sealed: Rule = (before, after) =>
   ['immutable', 'data', 'binaryData']
-    .filter((key) => before.immutable === true && !isEqual(before[key], after[key]))
+    .filter((key) => before.immutable === true && !deepEqual(before[key], after[key]))
     .map((key) => forbiddenField(key, 'field is immutable when `immutable` is set'));
 
 const STATEFUL_SET_MUTABLE = [
@@ -161,7 +164,7 @@ export function withAllocations(before: JsonObject, after: JsonObject): JsonObje
       ? []
       : ['allocateLoadBalancerNodePorts', 'loadBalancerClass', 'healthCheckNodePort']),
     ...(hasNodePorts(given) || given.externalIPs !== undefined ? [] : ['externalTrafficPolicy']),
-  ].filter((key) => given.type !== old.type && isEqual(given[key], old[key]));
+  ].filter((key) => given.type !== old.type && deepEqual(given[key], old[key]));
   const kept =
     given.type === 'ExternalName' || old.clusterIP === undefined
       ? {}

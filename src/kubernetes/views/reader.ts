@@ -12,6 +12,7 @@ import type { Logger } from '../../base/log.ts';
 import { type Caller, isInScope } from '../../model/access/caller.ts';
 import { authorize, type Operation } from '../../model/access/permissions.ts';
 import type { ObjectEvent, ObjectList, ObjectQuery, ObjectReader } from '../../model/kubernetes/api.ts';
+import { documentOf } from '../../model/kubernetes/objects.ts';
 import { CallerScope } from '../../manager/access/caller-scope.ts';
 import type { IdentityVerifier } from '../../manager/access/identity-verifier.ts';
 import type { StoreStateMachine } from '../../manager/state/state-machine.ts';
@@ -103,7 +104,9 @@ class CachedReader implements Reader {
     if (query.name === undefined) this.#lists.add(listKey(selection, store.index));
     for (const key of this.#lists.values().take(Math.max(0, this.#lists.size - LISTS_MAX)))
       this.#lists.delete(key);
-    return { items: entries.map(selection.shower(store)), resourceVersion: store.index };
+    const owner = query.name === undefined ? undefined : entries[0]?.owner;
+    const given = owner?.kind === query.kind && { given: documentOf(owner) };
+    return { items: entries.map(selection.shower(store)), resourceVersion: store.index, ...given };
   }
 
   async findPod(

@@ -35,6 +35,8 @@ export interface ObjectList {
   /** With their status, by namespace and name. An unchanged object is the same value in every list and event. */
   readonly items: readonly KubernetesDocument[];
   readonly resourceVersion: number;
+  /** Of a query by name: the stored document behind the first item, unmasked, and so never for a response. */
+  readonly given?: KubernetesDocument;
 }
 
 export type ObjectEvent =
