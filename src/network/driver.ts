@@ -7,7 +7,6 @@
  * - The next full pass repairs what an engine restart or an administrator undid.
  * - Nothing that swarmd did not create is removed.
  */
-import { onAbort } from '../base/abort.ts';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Timer } from '../base/clock.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
@@ -21,7 +20,7 @@ import { HostFirewall } from './host-firewall.ts';
 import type { KernelEvent, KernelMonitor } from './kernel/monitor.ts';
 import { DriftRepair } from './drift.ts';
 import { applySteps } from './steps.ts';
-import { observeNetworks, whilePending } from './observe.ts';
+import { abortable, observeNetworks, whilePending } from './observe.ts';
 import { OwnAddresses } from './own-addresses.ts';
 import {
   desiredNetworks,
@@ -57,6 +56,8 @@ export interface NetworkStatus {
 const CHECK_MS = 10_000;
 /** After this many checks without a change the interval triples, since kernel events report most drift. */
 const IDLE_AFTER_CHECKS = 6;
+/** While a pass creates or removes more networks than these, routing goes on beside it. */
+const NETWORKS_AT_ONCE = 4;
 
 /**
  * The node's task networks. The first `update` starts the reconciler; `close` stops it, optionally after `removeAll`.
@@ -394,7 +395,11 @@ export class OverlayNetworks implements TaskNetworkProvider {
         await keepRouterAdvertisements(this.#deps.commands, signal);
         this.#keepsAdvertisements = true;
       }
-      const failures = await this.#apply(steps);
+      const applying = this.#apply(steps);
+      // A node's first pod can bring a hundred networks, which the engine creates one by one.
+      if (steps.filter(({ kind }) => kind.endsWith('-network')).length > NETWORKS_AT_ONCE)
+        await this.#routeUntil(applying);
+      const failures = await applying;
       const outcomes = new Map(
         [...desired.networks.map(({ networkId }) => networkId), ...desired.unencryptable.keys()].map((id) => [
           id,
@@ -506,14 +511,4 @@ export class OverlayNetworks implements TaskNetworkProvider {
       this.#deps.logger.warn('failed to create a task network', { networkId, code: error.code, error });
     }
   }
-}
-
-/** Awaits `work`, but rejects as soon as `signal` aborts. The work itself continues. */
-async function abortable(work: Promise<void>, signal: AbortSignal): Promise<void> {
-  signal.throwIfAborted();
-  const { promise, reject } = Promise.withResolvers<never>();
-  using _listener = onAbort(signal, () =>
-    reject(new SwarmdError('CANCELLED', 'waiting for a task network was cancelled')),
-  );
-  await Promise.race([work, promise]);
 }

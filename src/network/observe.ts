@@ -1,5 +1,7 @@
-/** Collects the observed state that the network plan is compared with. */
+/** Collects the observed state that the network plan is compared with, and waits for a slow engine. */
+import { onAbort } from '../base/abort.ts';
 import type { Clock } from '../base/clock.ts';
+import { SwarmdError } from '../base/errors.ts';
 import type { EngineNetwork } from './engine-networks.ts';
 import type { KernelView } from './kernel/view.ts';
 import type { DesiredNetworks, ObservedNetworks } from './plan/types.ts';
@@ -47,4 +49,14 @@ export async function observeNetworks(
   if (!hasOtherMtu) return { networks, routes, ...links, sysctls };
   const ports = (await view.ports(signal)).filter(({ name }) => /^(veth|swt)/.test(name));
   return { networks, routes, ...links, sysctls, usedBridges: new Set(ports.map(({ bridge }) => bridge)) };
+}
+
+/** Awaits `work`, but rejects as soon as `signal` aborts. The work itself continues. */
+export async function abortable(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted();
+  const { promise, reject } = Promise.withResolvers<never>();
+  using _listener = onAbort(signal, () =>
+    reject(new SwarmdError('CANCELLED', 'waiting for a task network was cancelled')),
+  );
+  await Promise.race([work, promise]);
 }
