@@ -125,7 +125,7 @@ async function ofPeer(items: readonly KubernetesDocument[]): Promise<string[]> {
 }
 
 async function ofSwarmd(): Promise<{ readonly cells: string[]; readonly items: KubernetesDocument[] }> {
-  const { cluster, leader, followers } = await startManagers('--default-addr-pool-mask-length', '16');
+  const { cluster, leader, followers } = await startManagers();
   const links = await startWorkers(leader, nodes, { pretends: true, describe: () => ({ runsPods: true }) });
   let client = await serveApi(followers[0]);
   const labels = { app: 'web' };

@@ -2,7 +2,7 @@
  * The views of one replica, kept up to date with each log entry (ADR 124).
  * Invariants:
  * - It reads the store only between entries, so it never sees a tentative change.
- * - A changed task costs the same in a workload of any size. A changed workload costs as much as it has pods.
+ * - A changed task costs the same in a workload of any size. A changed template costs as much as it has pods.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SetMap } from '../../base/set-map.ts';
@@ -178,14 +178,7 @@ export class ViewCache {
         : undefined;
     const owner = named ?? (service?.pendingDelete === true ? before?.owner : undefined);
     const isOrphan = named === undefined;
-    if (
-      before !== undefined &&
-      service !== undefined &&
-      before.owner === owner &&
-      before.isOrphan === isOrphan &&
-      isSameWork(before.service, service)
-    )
-      return;
+    if (service !== undefined && owner !== undefined && before?.holdsFor(service, owner, isOrphan)) return;
     for (const taskId of before?.pods.keys() ?? []) due.tasks.set(taskId, id);
     if (service === undefined || owner === undefined || service.spec.selector !== undefined) {
       this.#podSets.delete(id);
@@ -279,13 +272,4 @@ export class ViewCache {
       },
     };
   }
-}
-
-/** Whether the two versions of a service make the same pods of its tasks. Scaling by the autoscaler does. */
-function isSameWork(a: Service, b: Service): boolean {
-  return (
-    a.specVersion === b.specVersion &&
-    a.jobIteration === b.jobIteration &&
-    a.dependencyStatus?.restartVersion === b.dependencyStatus?.restartVersion
-  );
 }

@@ -2,6 +2,7 @@
  * The tasks of one workload as pods, with counts that follow each change of a task.
  * Invariant: a tally is the sum over the pods in the set.
  */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { tally } from '../../base/tally.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
@@ -14,7 +15,9 @@ import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import { dirtyCheck } from '../../manager/planning/update/dirty.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import { podNameStem } from '../../stacks/formats/kubernetes/names.ts';
+import { membersAt } from './fields.ts';
 import { type Template, templatesOf } from './templates.ts';
+import { servedDocument } from './view.ts';
 
 export interface Pod {
   readonly name: string;
@@ -47,6 +50,14 @@ export const NO_PODS: Readonly<Tally> = {
   updatedReady: 0,
 };
 
+function traitsOf({ spec, jobIteration, dependencyStatus }: Service, owner: KubernetesObject): unknown[] {
+  const mode = spec.mode.kind === 'replicated' ? null : spec.mode;
+  const given =
+    owner.kind === 'Pod' ? owner : { ...membersAt(servedDocument(owner), 'spec'), replicas: null };
+  const ofOwner = [owner.uid, owner.isPrivate, templatesOf(owner), given];
+  return [{ ...spec, mode }, jobIteration, dependencyStatus?.restartVersion, ...ofOwner];
+}
+
 export class PodSet {
   readonly service: Service;
   readonly owner: KubernetesObject;
@@ -60,7 +71,7 @@ export class PodSet {
   readonly #isDirty: (task: Task) => boolean;
   readonly #differs: (task: Task) => boolean;
 
-  /** It starts empty, and holds for one version of the owner and of the service's spec. */
+  /** It starts empty. */
   constructor(view: StateView, service: Service, owner: KubernetesObject, isOrphan: boolean) {
     this.#view = view;
     this.service = service;
@@ -71,6 +82,13 @@ export class PodSet {
     const { rollout: _rollout, identity, ...rest } = service.spec;
     const spec = { ...rest, ...(identity && { identity: { ...identity, partition: 0 } }) };
     this.#differs = dirtyCheck(view, { ...service, spec });
+  }
+
+  /** Whether these later versions make the same pods of the tasks, as after scaling. */
+  holdsFor(service: Service, owner: KubernetesObject, isOrphan: boolean): boolean {
+    return (
+      isOrphan === this.isOrphan && deepEqual(traitsOf(service, owner), traitsOf(this.service, this.owner))
+    );
   }
 
   tallyOf(group: number): Readonly<Tally> {

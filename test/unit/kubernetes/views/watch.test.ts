@@ -156,6 +156,7 @@ test('through rollouts and the loss of a node, watches and lists agree with a ca
     () => cluster.put(service('web')),
     () => cluster.put(budget),
     ...workloads('app:1', 3),
+    ...workloads('app:1', 4),
     ...workloads('crash', 3),
     () => cluster.put(service('db')),
     ...workloads('app:2', 2),
