@@ -46,6 +46,8 @@ import { TILES_MAX } from '../../src/dashboard/browser/pages/nodes/map-layout.ts
 import { EVENTS_SHOWN_MAX } from '../../src/dashboard/browser/pages/history/feeds.ts';
 import { PING_MS } from '../../src/http/streams/socket.ts';
 import { QUEUE_MAX as WATCH_QUEUE_MAX } from '../../src/manager/records/summary/broadcast.ts';
+import { HISTORY_CHANGES_MAX, HISTORY_MS } from '../../src/kubernetes/views/catalog.ts';
+import { KUBERNETES_WATCHES_MAX } from '../../src/kubernetes/views/reader.ts';
 import { WATCHES_MAX } from '../../src/model/summary/api.ts';
 import { REQUEST_BYTES_MAX } from '../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../src/manager/admission/refusal.ts';
@@ -588,6 +590,12 @@ const blocks: readonly string[] = [
   table(LIMIT_COLUMNS, [
     ['watches of one caller on a manager', count(WATCHES_MAX), 'rejected'],
     ['messages that wait for the reader of a watch', count(WATCH_QUEUE_MAX), 'they are replaced by all rows'],
+    ["watches of one caller through a manager's Kubernetes API", count(KUBERNETES_WATCHES_MAX), 'rejected'],
+    [
+      'changes of one Kubernetes kind from which a watch can resume',
+      `${count(HISTORY_CHANGES_MAX)}, for ${HISTORY_MS / 60_000} minutes`,
+      '`410 Expired`; the client lists again',
+    ],
   ]),
 
   '## Logs, terminals and graphs',

@@ -26,7 +26,7 @@ export class Repeats {
 
   /** Counts the call if its client has had its single records. Otherwise calls `recordSingly`. */
   async add(entry: AuditEntry, recordSingly: () => Promise<void>): Promise<void> {
-    const key = `${entry.caller.name}\n${entry.caller.via}\n${entry.caller.from}`;
+    const key = `${entry.operation}\n${entry.caller.name}\n${entry.caller.via}\n${entry.caller.from}`;
     const client = this.#clients.get(key) ?? { recorded: 0, sum: null };
     if (client.recorded >= SINGLE_RECORDS_MAX) {
       client.sum = {

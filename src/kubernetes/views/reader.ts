@@ -9,6 +9,7 @@ import { onAbort } from '../../base/abort.ts';
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { tally } from '../../base/tally.ts';
 import { type Caller, isInScope } from '../../model/access/caller.ts';
 import { authorize, type Operation } from '../../model/access/permissions.ts';
 import type { ObjectEvent, ObjectList, ObjectQuery, ObjectReader } from '../../model/kubernetes/api.ts';
@@ -22,6 +23,8 @@ import { type FoundPod, foundPod } from './pods.ts';
 import { Selection } from './selection.ts';
 
 export const BOOKMARK_MS = 30_000;
+/** The open watches of one caller. Helm opens one for each kind and namespace of a release. */
+export const KUBERNETES_WATCHES_MAX = 1_000;
 const LISTS_MAX = 1_000;
 
 /** What the reader needs of a manager. */
@@ -66,7 +69,7 @@ interface Read extends Session {
 }
 
 /** The operation that a read of this kind is. */
-export function readOperation(kind: string): Operation {
+function readOperation(kind: string): Operation {
   return kind === 'Secret' ? 'kubernetes.reveal' : 'kubernetes.read';
 }
 
@@ -89,6 +92,7 @@ class CachedReader implements Reader {
   readonly #sessions = new WeakMap<Replica, Session>();
   /** The latest lists. Their clients have all changes of the list's version. */
   readonly #lists = new Set<string>();
+  readonly #watchCounts = new Map<string, number>();
 
   constructor(dependencies: ReaderDependencies) {
     this.#dependencies = dependencies;
@@ -137,6 +141,7 @@ class CachedReader implements Reader {
     const lapsed = new AbortController();
     const stop = AbortSignal.any([signal, ended, lapsed.signal]);
     using cleanup = new DisposableStack();
+    cleanup.defer(this.#count(caller));
     cleanup.defer(replica.identities.watch(caller, (reason) => lapsed.abort(reason)));
 
     // The events of one log entry have one version, so a client that names it may have lost some of them.
@@ -159,6 +164,17 @@ class CachedReader implements Reader {
         yield { type: 'BOOKMARK', resourceVersion: sent };
       }
     }
+  }
+
+  /** Returns the function that takes the watch off the count. */
+  #count({ name, identityId = name }: Caller): () => void {
+    if ((this.#watchCounts.get(identityId) ?? 0) >= KUBERNETES_WATCHES_MAX)
+      throw new SwarmdError(
+        'RESOURCE_EXHAUSTED',
+        `${name} has ${KUBERNETES_WATCHES_MAX} open watches on this manager, which is the limit; close some`,
+      );
+    tally(this.#watchCounts, identityId, 1);
+    return () => tally(this.#watchCounts, identityId, -1);
   }
 
   /** False if a bookmark is due first. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HISTORY_MS, withVersion } from '../../../../src/kubernetes/views/catalog.ts';
-import { BOOKMARK_MS } from '../../../../src/kubernetes/views/reader.ts';
+import { BOOKMARK_MS, KUBERNETES_WATCHES_MAX } from '../../../../src/kubernetes/views/reader.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import type { ObjectEvent } from '../../../../src/model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
@@ -102,6 +102,15 @@ test('a watch that broke among the events of one log entry gets them all again',
   assert.equal((await cluster.watch('Pod', cluster.store.index)()).length, 3);
   await cluster.list('Pod');
   assert.deepEqual(await cluster.watch('Pod', cluster.store.index)(), []);
+});
+
+test("a caller's watches are limited", async () => {
+  const cluster = new ReadCluster();
+  const takes = Array.from({ length: KUBERNETES_WATCHES_MAX + 1 }, () =>
+    cluster.watch('Pod', cluster.store.index),
+  );
+  await assert.rejects(takes.at(-1) ?? assert.fail(), { code: 'RESOURCE_EXHAUSTED' });
+  assert.deepEqual(await takes.at(-2)?.(), []);
 });
 
 test('a snapshot ends the watches, and a tentative plan reaches none', async () => {
