@@ -18,10 +18,8 @@ import { crashingMember } from '../model/status/restarts.ts';
 import { isGlobal, isJob } from '../model/workload/service-mode.ts';
 import { isOverdue } from '../model/workload/slow-start.ts';
 
-/** Failures in one slot that end the wait. */
+/** Failures in one slot, or of one container that restarts in place, that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
-/** The same for a container that restarts in place, whose fourth exit comes after 30 s of back-off. */
-export const CONTAINER_EXITS_MAX = 4;
 /** How long a task may be blocked, such as without a node or its image, while the service makes no progress. */
 export const UNSCHEDULABLE_MS = 60_000;
 /** The same limit for a task that has started but is not ready. */
@@ -86,7 +84,7 @@ export class ProgressDeadline {
       }
     }
     // Also during an update, which sees no task fail.
-    const crashing = own.find((task) => isDesired(task) && crashingMember(task.status, CONTAINER_EXITS_MAX));
+    const crashing = own.find((task) => isDesired(task) && crashingMember(task.status, SLOT_FAILURES_MAX));
     if (crashing !== undefined && !isJob(service.spec) && !isSettledByUpdate(service))
       return taskProblem(
         crashing,

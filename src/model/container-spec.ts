@@ -242,6 +242,8 @@ export interface ContainerSpec {
   readonly ipc?: 'none' | 'private' | 'shareable' | 'host';
   readonly pid?: 'host';
   readonly probes?: Probes;
+  /** Further sets, each run like `probes` and beside it. The worst result counts. */
+  readonly moreProbes?: readonly Probes[];
   readonly artifacts?: readonly Artifact[];
   /** Containers only: the target of the task volume that receives the artifacts. */
   readonly artifactsDirectory?: string;

@@ -44,6 +44,12 @@ function probeText(probe: Probe | undefined): string {
     : withDetails(actionText(probe.action), [duration('interval', probe.intervalMs)]);
 }
 
+function moreProbesText({ moreProbes = [] }: ContainerSpec): string {
+  return moreProbes
+    .flatMap((set) => Object.entries(set).map(([kind, probe]) => `${kind} ${probeText(probe as Probe)}`))
+    .join(', ');
+}
+
 function filesText(files: ContainerSpec['secrets'] | ContainerSpec['configs']): string {
   return files
     .map(({ name, directory, file, variable }) =>
@@ -113,6 +119,7 @@ export function containerLines(container: ContainerSpec): Line[] {
     line(containerSettings.probes.parts.startup, probeText(probes?.startup)),
     line(containerSettings.probes.parts.readiness, probeText(probes?.readiness)),
     line(containerSettings.probes.parts.liveness, probeText(probes?.liveness)),
+    line(containerSettings.moreProbes, moreProbesText(container)),
   ];
   return withPlainLines(ownEntries, container, lines, defaultContainerSpec);
 }

@@ -1,4 +1,5 @@
 /** Converts objects to the rows of listings. */
+import { isBackingOff } from '../../model/status/restarts.ts';
 import { humanDuration, naturalCompare, shortId, capitalized } from '../../presentation/format.ts';
 import { replicasText } from '../../presentation/replicas.ts';
 import { hostAndPath } from '../../stacks/compose/export/routes.ts';
@@ -106,7 +107,7 @@ export function taskRows(
       Image: workOf(task.spec),
       Node: options.raw ? task.nodeId : (hostname ?? task.nodeId),
       DesiredState: capitalized(task.desiredState) + (task.canary === true ? ' (canary)' : ''),
-      CurrentState: `${capitalized(task.status.state)} ${humanDuration(options.nowMs - task.status.at)} ago`,
+      CurrentState: `${capitalized(isBackingOff(task.status) ? 'restarting' : task.status.state)} ${humanDuration(options.nowMs - task.status.at)} ago`,
       Error: taskError(task, options.full),
       Ports: taskPorts(task),
     };

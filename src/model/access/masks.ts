@@ -10,6 +10,7 @@ import type {
   NetworkSpec,
   Probe,
   ProbeAction,
+  Probes,
   ServiceSpec,
   TaskSpec,
 } from '../spec.ts';
@@ -49,11 +50,11 @@ function changingProbes(
   container: ContainerSpec,
   change: (action: ProbeAction) => ProbeAction,
 ): ContainerSpec {
-  return changing(container, 'probes', (probes) =>
+  const changed = (probes: Probes): Probes =>
     Object.fromEntries(
       Object.entries(probes).map(([name, probe]) => [name, changing(probe as Probe, 'action', change)]),
-    ),
-  );
+    );
+  return changing(changing(container, 'probes', changed), 'moreProbes', (all) => all.map(changed));
 }
 
 function hideInContainer(container: ContainerSpec, hide: Hide): ContainerSpec {

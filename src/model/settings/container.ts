@@ -393,6 +393,13 @@ export const containerSettings = {
       },
     },
   },
+  moreProbes: {
+    key: 'x-more-probes',
+    line: { label: 'More probes', group: 'Health checks' },
+    // An older worker runs only `probes`.
+    since: { level: LEVEL_0_3, name: 'more than one set of probes' },
+    access: 'safe',
+  },
   artifacts: {
     flag: flag(
       'containers',

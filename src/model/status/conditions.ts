@@ -18,7 +18,7 @@ import {
   progressIn,
   warningsOf,
 } from './texts.ts';
-import { crashingMember, isBackingOff } from './restarts.ts';
+import { awaitsRestart, crashingMember } from './restarts.ts';
 import { isHeldBack, isTerminalState } from '../task-state.ts';
 import { formatDuration } from '../quantities.ts';
 import { restartDelayMs } from '../workload/rollout-limits.ts';
@@ -175,7 +175,7 @@ export function taskConditions(task: Task): readonly TaskCondition[] {
   const main =
     displacementCondition(task) ?? stateCondition(status, task.spec.waitsFor) ?? delayCondition(task);
   const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;
-  const isRestarting = crashingMember(status) !== undefined || status.members?.some(isBackingOff) === true;
+  const isRestarting = crashingMember(status) !== undefined || awaitsRestart(status);
   const isUnhealthy = (status.healthy === false || isRestarting) && !isTerminalState(status.state);
   const warnings = warningsOf(status);
   if (main === null && progress === null && !isUnhealthy && warnings.length === 0) return NONE;

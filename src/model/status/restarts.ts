@@ -10,7 +10,16 @@ const REPEATED_EXITS = 2;
 
 const streakOf = ({ exitsInRow = 0 }: MemberStatus): number => exitsInRow;
 
-export const isBackingOff = ({ state }: MemberStatus): boolean => state === 'backoff';
+/** Whether a container of the task waits for its restart. */
+export function isBackingOff({ members, state }: TaskStatus): boolean {
+  return members?.some((one) => one.state === 'backoff') === true && !isTerminalState(state);
+}
+
+/** Whether a container of the task has exited to run again, and is not ready yet. */
+export function awaitsRestart({ members, state }: TaskStatus): boolean {
+  if (members === undefined || isTerminalState(state)) return false;
+  return members.some((one) => exitsOf(one) > 0 && !one.isReady && one.state !== 'ended');
+}
 
 /** How often the container has exited, to run again. */
 export function exitsOf({ restarts, state }: MemberStatus): number {

@@ -132,6 +132,12 @@ const probe = object<Probe>({
   successThreshold: integer(1).optional(),
 });
 
+const probes = object<Probes>({
+  startup: probe.optional(),
+  readiness: probe.optional(),
+  liveness: probe.optional(),
+});
+
 const privileges = object<Privileges>({
   noNewPrivileges: z.boolean().optional(),
   seccomp: object<NonNullable<Privileges['seccomp']>>({
@@ -188,11 +194,8 @@ export const containerSchema = settingsSchema<ContainerSpec, typeof containerSet
     privileges: privileges.optional(),
     devices: list(device).optional(),
     deviceRequests: list(deviceRequest).optional(),
-    probes: object<Probes>({
-      startup: probe.optional(),
-      readiness: probe.optional(),
-      liveness: probe.optional(),
-    }).optional(),
+    probes: probes.optional(),
+    moreProbes: list(probes).optional(),
     artifacts: list(artifact).optional(),
     hooks: object<Hooks>({
       postStart: hookAction.optional(),

@@ -1,7 +1,7 @@
 /** Validation rules for probes and hooks. */
 import { hookKinds } from '../pod.ts';
 import type { Problems } from './schema.ts';
-import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../spec.ts';
+import type { ContainerSpec, HookAction, Hooks, Probe, ProbeAction, Probes } from '../spec.ts';
 
 /** The shortest probe interval; a shorter one would overload the node. */
 export const PROBE_INTERVAL_MIN_MS = 100;
@@ -16,6 +16,19 @@ export function checkProbes(probes: Probes, path: string, problems: Problems): v
       problems.push(`${path}.${kind}.successThreshold: must be 1; only a readiness probe allows more`);
     }
   }
+}
+
+const MORE_PROBES_MAX = 15;
+
+export function checkMoreProbes(
+  { probes, moreProbes = [] }: ContainerSpec,
+  path: string,
+  problems: Problems,
+): void {
+  if (moreProbes.length > 0 && probes === undefined) problems.push(`${path}: put the first set under probes`);
+  if (moreProbes.length > MORE_PROBES_MAX)
+    problems.push(`${path}: a container has ${MORE_PROBES_MAX} at most`);
+  for (const [index, one] of moreProbes.entries()) checkProbes(one, `${path}[${index}]`, problems);
 }
 
 function checkProbe(probe: Probe, path: string, problems: Problems): void {

@@ -23,7 +23,7 @@ import type {
   TaskSpec,
 } from '../spec.ts';
 import type { ConfigId, SecretId } from '../ids.ts';
-import { checkHooks, checkProbes } from './probes.ts';
+import { checkHooks, checkMoreProbes, checkProbes } from './probes.ts';
 import { checkPodOptions } from './workload/pod.ts';
 import { checkProcessSpec } from './process.ts';
 import { checkStorage, isPathBelow } from './workload/volumes.ts';
@@ -151,6 +151,7 @@ function checkContainer(spec: ContainerSpec, runtime: RuntimeKind, path: string,
   }
   if (spec.healthCheck !== undefined) checkHealthCheck(spec.healthCheck, `${path}.healthCheck`, problems);
   if (spec.probes !== undefined) checkProbes(spec.probes, `${path}.probes`, problems);
+  checkMoreProbes(spec, `${path}.moreProbes`, problems);
   if (spec.hooks !== undefined) checkHooks(spec.hooks, `${path}.hooks`, problems);
   checkAddresses(spec, path, problems);
   checkMounts(spec.mounts, runtime, `${path}.mounts`, problems);

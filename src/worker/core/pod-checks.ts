@@ -34,10 +34,15 @@ export function runningNames(seen: Observation | null): readonly string[] {
 
 const WORST_FIRST = ['unhealthy', 'unready', 'starting'] as const;
 
+/** Undefined if all are healthy. */
+export function worstOf<T extends ProbeHealth>(all: readonly T[]): T | undefined {
+  return WORST_FIRST.flatMap((health) => all.filter((one) => one.health === health))[0];
+}
+
 /** `seen` with the health of its running containers. The runtime's own health check counts too; the worse result wins. */
 export function withHealth(seen: Observation, containers: readonly ContainerHealth[]): Observation {
   if (containers.length === 0 || (seen.health === 'unhealthy' && seen.reason !== undefined)) return seen;
-  const worst = WORST_FIRST.flatMap((health) => containers.filter((one) => one.health === health))[0];
+  const worst = worstOf(containers);
   const { needs, waitsFor, ...settled } = seen;
   const reason = worst?.reason
     ? { reason: worst.name === '' ? worst.reason : `sidecar ${worst.name}: ${worst.reason}` }

@@ -18,6 +18,7 @@ import {
   wasReady,
   withHealth,
   withMemberHealth,
+  worstOf,
 } from '../core/pod-checks.ts';
 import { initialProbes, probeHealth } from '../core/probes.ts';
 import { runStartHook } from './hooks.ts';
@@ -45,9 +46,9 @@ interface Watched {
   readonly restarts: number;
   readonly runtime: Probed;
   readonly abort: AbortController;
-  readonly probes: Probes;
-  /** Null until the start hook has passed. */
-  scheduler: ProbeScheduler | null;
+  readonly probes: readonly Probes[];
+  /** One for each set of probes. Empty until the start hook has passed. */
+  schedulers: readonly ProbeScheduler[];
   /** Why the start hook failed; empty unless it did. */
   hookFailure: string;
 }
@@ -66,11 +67,11 @@ function cachingAddresses(runtime: Runtime): Probed {
   };
 }
 
-function healthOf({ name, probes, scheduler, hookFailure }: Watched): ContainerHealth {
-  const base = { name, hasProbes: Object.keys(probes).length > 0 };
-  const state = scheduler?.state;
-  if (state !== undefined)
-    return { ...base, ...probeHealth(state), isStarted: state.states.startup === undefined };
+function healthOf({ name, probes, schedulers, hookFailure }: Watched): ContainerHealth {
+  const base = { name, hasProbes: probes.some((set) => Object.keys(set).length > 0) };
+  const [first, ...more] = schedulers.map(({ state }) => probeHealth(state));
+  const isStarted = schedulers.every(({ state }) => state.states.startup === undefined);
+  if (first !== undefined) return { ...base, ...(worstOf([first, ...more]) ?? first), isStarted };
   if (hookFailure === '') return { ...base, health: 'starting', reason: '', isStarted: false };
   return {
     ...base,
@@ -142,7 +143,7 @@ export class TaskProbes {
     const { specOf, hasStarted, membersOf } = this.#dependencies;
     const { restarts = 0 } = member ?? {};
     const spec = this.#stopped ? undefined : specOf(taskId);
-    const { probes = {}, hooks } = (spec && namedContainers(spec).get(name)) ?? {};
+    const { probes = {}, moreProbes = [], hooks } = (spec && namedContainers(spec).get(name)) ?? {};
     const hasPassed =
       (restarts === 0 && hasStarted(taskId)) || (member && wasReady(member, membersOf?.(taskId)));
     const hook = hasPassed ? undefined : hooks?.postStart;
@@ -153,8 +154,8 @@ export class TaskProbes {
       restarts,
       runtime: inContainer(cachingAddresses(runtime), name),
       abort: new AbortController(),
-      probes,
-      scheduler: null,
+      probes: [probes, ...moreProbes],
+      schedulers: [],
       hookFailure: '',
     };
     this.#watched.getOrInsert(taskId, new Map()).set(name, watched);
@@ -163,11 +164,11 @@ export class TaskProbes {
     return watched;
   }
 
-  #end({ taskId, name, scheduler, abort }: Watched): void {
+  #end({ taskId, name, schedulers, abort }: Watched): void {
     const containers = this.#watched.get(taskId);
     containers?.delete(name);
     if (containers?.size === 0) this.#watched.delete(taskId);
-    scheduler?.stop();
+    for (const scheduler of schedulers) scheduler.stop();
     abort.abort(new SwarmdError('CANCELLED', 'the task has ended'));
   }
 
@@ -184,11 +185,14 @@ export class TaskProbes {
   #schedule(watched: Watched): void {
     const { clock, changed } = this.#dependencies;
     const { runtime, taskId, probes } = watched;
-    watched.scheduler = new ProbeScheduler(initialProbes(probes, clock.nowMs()), {
-      clock,
-      run: (probe, signal) => runProbe(runtime, taskId, probe, clock, signal),
-      wasPaused: (sinceMs) => runtime.wasPaused?.(taskId, sinceMs) ?? false,
-      changed: () => changed(taskId),
-    });
+    watched.schedulers = probes.map(
+      (set) =>
+        new ProbeScheduler(initialProbes(set, clock.nowMs()), {
+          clock,
+          run: (probe, signal) => runProbe(runtime, taskId, probe, clock, signal),
+          wasPaused: (sinceMs) => runtime.wasPaused?.(taskId, sinceMs) ?? false,
+          changed: () => changed(taskId),
+        }),
+    );
   }
 }

@@ -20,7 +20,7 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
     ...['resources', 'initContainers', 'sidecars'].flatMap((owner) =>
       below(`service.task.${owner}.limits`, 'pids swapBytes swappiness'),
     ),
-    ...below('service.task', 'apiAccess pod logDriver.options networks.driverOptions'),
+    ...below('service.task', 'apiAccess pod.sharesProcesses logDriver.options networks.driverOptions'),
   ],
   'it has no meaning in this place of the schema': [
     ...below('service.task.resources.reservations', 'pids swapBytes swappiness'),
@@ -61,6 +61,7 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
     ...below('cluster', 'certificateLifeMs autolock acme'),
   ],
   'it needs a registry; the result is an update of the image': ['service.autoUpdate'],
+  'it is run like `probes`': ['container.moreProbes'],
   'validation refuses it': ['cluster.logDriver'],
   'every zone has the same minutes': ['service.schedule.timeZone', 'service.volumePolicies.backup.timeZone'],
   'a node runs it within a capture, which is simulated as one step': below(

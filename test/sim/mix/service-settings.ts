@@ -208,6 +208,7 @@ export const serviceSettings = {
     const side = { ...(mayExit ? program('work', '3000') : program('run')), mounts };
     return task({ sidecars: [{ name: 'side', container: side, limits: LIMITS, mayExit }] });
   },
+  pod: (dice) => task({ pod: { restart: dice.oneOf('always', 'on-failure', 'never', 'whole-task') } }),
   shares: (dice, { other }) => {
     const kind = dice.oneOf('network', 'ipc', 'pid', 'volumes');
     return task({ shares: [{ kind, service: other, readOnly: kind === 'volumes' || undefined }] });

@@ -5,7 +5,8 @@ import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { Mount, RuntimeKind } from '../../../src/model/spec.ts';
 import { anonymousPrefix, isOfProject } from '../../../src/model/stack/project.ts';
 import { requireExistingVolumes } from '../../../src/worker/runtime/existing-volumes.ts';
-import type { PodPlace, Runtime, RuntimeTaskState, TaskSetup } from '../../../src/worker/types.ts';
+import type { Containers } from '../../../src/worker/runtime/pod-members.ts';
+import type { PodPlace, RuntimeTaskState, TaskSetup } from '../../../src/worker/types.ts';
 import { type FakeCall, FakeRuntime } from '../../support/fakes/runtime.ts';
 import type { Dice } from '../draws.ts';
 import { driftingClock, EPOCH_MS, Process, type VirtualTime } from './virtual-time.ts';
@@ -182,7 +183,7 @@ export class Engine {
   }
 
   /** The engine as one worker process uses it. */
-  runtime(owner: Process, kind: RuntimeKind = 'process'): Runtime {
+  runtime(owner: Process, kind: RuntimeKind = 'process'): Containers {
     const { fake } = this;
     const isOwn = (id: TaskId): boolean => (this.#containers.get(id)?.member.spec.runtime ?? kind) === kind;
     const shown = (state: RuntimeTaskState | null): RuntimeTaskState | null => {
@@ -211,6 +212,11 @@ export class Engine {
       create: (task: Task, setup: TaskSetup, signal) =>
         around('create', () => this.#create(task, setup, signal)),
       start: (taskId, signal) => around('start', () => fake.start(taskId, signal)),
+      renew: (taskId, history, signal) =>
+        around('create', async () => {
+          await fake.renew(taskId, history, signal);
+          delete this.#containers.get(taskId)?.stopped;
+        }),
       stop: (taskId, signal) => around('stop', () => fake.stop(taskId, signal)),
       remove: (taskId, signal) => around('remove', () => fake.remove(taskId, signal)),
       inspect: (taskId, signal): Promise<RuntimeTaskState | null> =>

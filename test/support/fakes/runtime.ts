@@ -20,6 +20,7 @@ import type {
 } from '../../../src/model/task-io.ts';
 import { FrameChannel } from '../../../src/worker/runtime/frame-channel.ts';
 import type {
+  RunHistory,
   Runtime,
   RuntimeTaskState,
   TaskAddress,
@@ -48,6 +49,8 @@ interface FakeTask {
   error: string;
   health: 'starting' | 'healthy' | 'unhealthy' | undefined;
   starts: number;
+  /** Only for a container of a pod whose containers end one by one. */
+  run?: Pick<RuntimeTaskState, 'history' | 'startedAtMs' | 'finishedAtMs'>;
 }
 
 export interface FakeRuntimeOptions {
@@ -111,6 +114,7 @@ export class FakeRuntime implements Runtime {
     held.phase = 'exited';
     held.exitCode = exitCode;
     held.error = error;
+    held.run &&= { ...held.run, finishedAtMs: this.#clock.nowMs() };
     this.#emit(taskId);
   }
 
@@ -164,7 +168,15 @@ export class FakeRuntime implements Runtime {
       error: '',
       health: task.spec.container.healthCheck === undefined ? undefined : 'starting',
       starts: 0,
+      ...(setup.pod?.shape.restart && { run: {} }),
     });
+  }
+
+  async renew(taskId: TaskId, history: RunHistory, signal: AbortSignal): Promise<void> {
+    await this.#enter('create', taskId, signal);
+    const held = this.#held(taskId);
+    if (held.phase !== 'exited') return;
+    Object.assign(held, { phase: 'created', error: '', health: held.health && 'starting', run: { history } });
   }
 
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
@@ -174,6 +186,7 @@ export class FakeRuntime implements Runtime {
     if (held.phase !== 'created') return;
     held.phase = 'running';
     held.starts += 1;
+    held.run &&= { ...held.run, startedAtMs: this.#clock.nowMs() };
     this.#onStart(taskId);
     const [verb, ...words] = held.task.spec.container.command ?? [];
     if (verb === 'exit') this.exit(taskId, Number(words[0] ?? 0));
@@ -317,6 +330,7 @@ function stateOf(taskId: TaskId, held: FakeTask): RuntimeTaskState {
     container: phase === 'exited' ? { ...container, exitCode } : container,
     ports: [],
     error,
+    ...held.run,
     ...(health === undefined || phase !== 'running' ? {} : { health }),
   };
 }

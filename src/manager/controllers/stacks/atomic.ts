@@ -158,7 +158,8 @@ function failureOf(
     if (hasFailed(task) && task.finished === true)
       return `a task failed and is not restarted${reasonOf(task)}`;
     if (isOverdue(task)) return `a task does not become healthy${reasonOf(task)}`;
-    if (crashingMember(task.status, CRASHES_MAX)) return `a container keeps exiting${reasonOf(task)}`;
+    // The first restart in place has no delay.
+    if (crashingMember(task.status, CRASHES_MAX + 1)) return `a container keeps exiting${reasonOf(task)}`;
     const isRestarted =
       task.status.state === 'complete' && !isJob(service.spec) && !isActive(task) && task.finished !== true;
     if (!hasFailed(task) && !isRestarted) continue;

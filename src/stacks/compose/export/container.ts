@@ -10,6 +10,7 @@ import type {
   Mount,
   Privileges,
   Probe,
+  Probes,
 } from '../../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import { isNamedVolume } from '../../../model/workload/volumes.ts';
@@ -23,8 +24,8 @@ const KEY_ORDER = `
   tty stdin_open read_only init stop_signal stop_grace_period healthcheck extra_hosts dns dns_search
   dns_opt volumes secrets configs x-live-directories x-kept-sources
   cap_add cap_drop sysctls ulimits privileged security_opt credential_spec
-  isolation oom_score_adj shm_size devices ipc pid x-expand-variables x-hooks x-probes x-artifacts
-  x-artifacts-directory`;
+  isolation oom_score_adj shm_size devices ipc pid x-expand-variables x-hooks x-probes x-more-probes
+  x-artifacts x-artifacts-directory`;
 
 /** All keys but those of {@link deviceRequests}, whose place differs between services and the containers of pods. */
 export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys {
@@ -70,9 +71,8 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
         post_backup: hookKeys(spec.hooks.postBackup),
       }) ??
         {}),
-    'x-probes':
-      probes &&
-      Object.fromEntries(Object.entries(probes).map(([kind, probe]) => [kind, probeKeys(probe as Probe)])),
+    'x-probes': probes && probeSetKeys(probes),
+    'x-more-probes': spec.moreProbes?.map(probeSetKeys),
     'x-artifacts': spec.artifacts?.map((artifact) => artifactKeys(artifact, declared)),
   });
 }
@@ -197,6 +197,10 @@ export function deviceRequests({
       }),
     );
   return some(entries);
+}
+
+function probeSetKeys(probes: Probes): Keys {
+  return Object.fromEntries(Object.entries(probes).map(([kind, probe]) => [kind, probeKeys(probe as Probe)]));
 }
 
 function probeKeys({ action, ...probe }: Probe): Keys | undefined {

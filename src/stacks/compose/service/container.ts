@@ -12,7 +12,7 @@ import { readEnvironment, readLabels } from './environment.ts';
 import { readMounts } from './mounts.ts';
 import { absolutePath } from '../paths.ts';
 import { noteFileMode } from '../project/differences.ts';
-import { readArtifacts, readHooks, readProbes } from './probes.ts';
+import { readArtifacts, readHooks, readMoreProbes, readProbes } from './probes.ts';
 import {
   bool,
   checkKeys,
@@ -72,6 +72,7 @@ export function readContainer(
       dns: readDns(service, path),
       ulimits: optional(service, path, 'ulimits', (node, at) => readUlimits(node, at, context)),
       probes: readProbes(service, path, context),
+      moreProbes: readMoreProbes(service, path, context),
       hooks: readHooks(service, path, context),
       artifacts: readArtifacts(service, path, context, declared),
     }),

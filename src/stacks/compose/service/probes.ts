@@ -22,9 +22,23 @@ import { compact } from '../../../base/compact.ts';
 
 /** The probes of a service; undefined where it has none. */
 export function readProbes(service: MappingNode, path: string, context: LoadContext): Probes | undefined {
-  const probe: Reader<Probe> = (node, at) => readProbe(node, at, context.warnings);
-  const read = fields(context.warnings, { startup: probe, readiness: probe, liveness: probe });
-  return optional(service, path, 'x-probes', read);
+  return optional(service, path, 'x-probes', probesReader(context));
+}
+
+export function readMoreProbes(
+  service: MappingNode,
+  path: string,
+  context: LoadContext,
+): Probes[] | undefined {
+  const read = probesReader(context);
+  return optional(service, path, 'x-more-probes', (node, at) =>
+    itemsOf(node, at).map((item) => read(...item)),
+  );
+}
+
+function probesReader({ warnings }: LoadContext): Reader<Probes> {
+  const probe: Reader<Probe> = (node, at) => readProbe(node, at, warnings);
+  return fields(warnings, { startup: probe, readiness: probe, liveness: probe });
 }
 
 function readProbe(node: YamlNode, path: string, warnings: Warnings): Probe {

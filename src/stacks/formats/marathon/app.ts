@@ -81,7 +81,7 @@ export function readApp(context: Context): Workload {
     pullPolicy: docker?.get('forcePullImage')?.boolean() === true ? 'always' : undefined,
     privileged: docker?.get('privileged')?.boolean() === true ? true : undefined,
     stopGraceMs: durationMs(app, 'taskKillGracePeriodSeconds', defaultContainerSpec.stopGraceMs / 1000),
-    probes: readAppChecks(app, ports),
+    ...readAppChecks(app, ports),
   });
   const parameterized = applyParameters(docker?.list('parameters') ?? [], {
     ...defaultTaskSpec,

@@ -1,9 +1,9 @@
 /** Translates health checks and readiness checks into probes. */
-import type { Probe, ProbeAction, Probes } from '../../../model/spec.ts';
+import type { ContainerSpec, Probe, ProbeAction, Probes } from '../../../model/spec.ts';
 import { PROBE_INTERVAL_MIN_MS } from '../../../model/validation/probes.ts';
 import type { Field } from '../field.ts';
 import type { Port } from './ports.ts';
-import { durationMs, filled, shellCommand } from './values.ts';
+import { durationMs, filled, nonEmpty, shellCommand } from './values.ts';
 import { compact } from '../../../base/compact.ts';
 
 const protocols = ['HTTP', 'HTTPS', 'TCP', 'COMMAND', 'MESOS_HTTP', 'MESOS_HTTPS', 'MESOS_TCP'] as const;
@@ -94,21 +94,20 @@ function readReadinessCheck(check: Field, ports: readonly Port[]): Probe {
   return { action: { ...action, statusMin, statusMax }, ...timing(check, 30, 10), failureThreshold: NEVER };
 }
 
-function first(app: Field, key: string): Field | undefined {
-  const [check, ...rest] = app.list(key);
-  for (const other of rest)
-    other.ignore('a task has one probe of each kind, which is the first of this list');
-  return check;
-}
-
-export function readAppChecks(app: Field, ports: readonly Port[]): Probes | undefined {
-  const [health, readiness] = [first(app, 'healthChecks'), first(app, 'readinessChecks')];
+/** Each check has its own grace period and count of failures, so each needs a set of probes. */
+export function readAppChecks(
+  app: Field,
+  ports: readonly Port[],
+): Pick<ContainerSpec, 'probes' | 'moreProbes'> {
   reportPlainCheck(app);
-  if (health === undefined && readiness === undefined) return undefined;
-  return {
-    ...(health && readHealthCheck(health, ports)),
-    ...(readiness && { readiness: readReadinessCheck(readiness, ports) }),
-  };
+  const [health, ...moreHealth] = app.list('healthChecks').map((one) => readHealthCheck(one, ports));
+  const [ready, ...moreReady] = app
+    .list('readinessChecks')
+    .map((one) => ({ readiness: readReadinessCheck(one, ports) }));
+  if (health === undefined && ready === undefined) return {};
+  const displaced = ready && health?.readiness ? [{ readiness: health.readiness }] : [];
+  const moreProbes = nonEmpty([...displaced, ...moreHealth, ...moreReady]);
+  return { probes: { ...health, ...ready }, ...(moreProbes && { moreProbes }) };
 }
 
 export function readContainerCheck(container: Field, ports: readonly Port[]): Probes | undefined {

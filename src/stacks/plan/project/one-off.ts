@@ -19,7 +19,7 @@ export interface OneOffOptions {
 export function oneOffSpec(spec: ServiceSpec, options: OneOffOptions): ServiceSpec {
   const { name, task, networkPolicy, dependsOn = [] } = spec;
   const { [PROJECT_LABEL]: _project, ...labels } = spec.labels;
-  const { probes: _probes, ...container } = { ...task.container, ...options.container };
+  const { probes: _probes, moreProbes: _more, ...container } = { ...task.container, ...options.container };
   const { affinities = [], ...placement } = task.placement;
   // A rule that keeps replicas apart would keep the job from their data.
   const kept = affinities.filter(({ kind }) => kind === 'affinity');

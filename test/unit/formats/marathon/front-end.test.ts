@@ -1,6 +1,7 @@
 /** What Marathon's apps, pods and groups become. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import type { Probe } from '../../../../src/model/spec.ts';
 import { readMarathon } from '../../../../src/stacks/formats/marathon/front-end.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { translateText } from '../../../support/fixtures/formats.ts';
@@ -103,6 +104,25 @@ test("an app's own variables win and stay text, and secrets are those of the clu
     [['PASSWORD', true]],
   );
   assert.deepEqual(external.secrets, ['db.password']);
+});
+
+test('every health check and readiness check of an app counts', () => {
+  const { probes, moreProbes = [] } = app({
+    healthChecks: [
+      { protocol: 'TCP', port: 1, maxConsecutiveFailures: 0 },
+      { protocol: 'TCP', port: 2 },
+    ],
+    portDefinitions: [{ name: 'http-api' }],
+    readinessChecks: [{}],
+  }).task.container;
+  const kinds = [probes ?? {}, ...moreProbes].map((set) =>
+    Object.entries(set).map(([kind, probe]) => `${kind} ${(probe as Probe).action.kind}`),
+  );
+  assert.deepEqual(kinds, [
+    ['startup tcp', 'readiness http'],
+    ['readiness tcp'],
+    ['startup tcp', 'liveness tcp'],
+  ]);
 });
 
 test('the grace period is a startup probe, and 0 failures never kill unless Mesos checks', () => {
