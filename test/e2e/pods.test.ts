@@ -210,3 +210,42 @@ test('removed pods leave no container and no volume, even while an init containe
     return (Volumes ?? []).length === 0;
   });
 });
+
+test('a container restarts in its pod, with a fresh file system, across a daemon crash', async () => {
+  const { daemon } = one;
+  const volumes = ['/data'];
+  await deploy({
+    app: runs(
+      'ls /dirty; touch /dirty; echo run >> /data/runs; until rm /data/crash; do sleep 0.1; done 2>&-; cat /data/runs; exit 3',
+      {
+        volumes,
+        'x-pod': 'always',
+        'x-init-containers': { setup: runs('echo kept >> /dev/shm/note', { volumes }) },
+        'x-sidecars': { side: runs('echo side >> /data/runs; sleep 1000', { volumes }) },
+      },
+    ),
+  });
+  const { id } = await taskOf('p_app', ({ state }) => state === 'running');
+  const look = (): Promise<string> =>
+    daemon.run('exec', '-c', 'side', id, 'sh', '-c', 'cat /dev/shm/note; ip -o addr; touch /data/crash');
+  const first = await look();
+  assert.match(first, /^kept\n\d/);
+  await taskOf('p_app', ({ members }) => members?.[1]?.restarts === 1 && members[1].isReady);
+  await daemon.kill();
+  await daemon.start('daemon');
+  assert.equal(await waitFor('a way in', look), first);
+  const { status } = await taskOf('p_app', ({ members }) => members?.[1]?.state === 'backoff');
+  assert.deepEqual(
+    [status.healthy, status.error],
+    [false, 'restart 2 in 10 s after the main container exited with code 3'],
+  );
+  const { stdout, stderr } = await daemon.cli(['service', 'logs', '--raw', '--previous', 'p_app']);
+  assert.deepEqual(stdout.trim().split('\n').toSorted(), ['run', 'run', 'side']);
+  assert.match(stderr, /dirty: No such file/);
+
+  await daemon.run('service', 'rm', 'p_app');
+  await waitFor('nothing of it to be left', async () => {
+    const images = await one.engine.callJson<unknown>({ method: 'GET', path: '/images/json' });
+    return !JSON.stringify([images, await containers('?all=1')]).match(/p_app|pause/);
+  });
+});

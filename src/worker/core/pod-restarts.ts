@@ -19,9 +19,12 @@ export const RESTART_RESET_MS = 600_000;
 export const FIRST_RUN: RunHistory = { restarts: 0, streak: 0 };
 
 /** The containers that start together after the init containers. */
-export const regularsOf = ({ sidecars }: PodShape): string[] => ['', ...sidecars];
+const regularsOf = ({ sidecars }: PodShape): string[] => ['', ...sidecars];
 const isEarly = ({ early = [] }: PodShape, name: string): boolean => early.includes(name);
 const isInit = (shape: PodShape, name: string): boolean => shape.init.includes(name) && !isEarly(shape, name);
+/** A sidecar that is meant to run for as long as the others do. The pod does not wait for its exit. */
+const isHelper = (shape: PodShape, name: string): boolean =>
+  isEarly(shape, name) || (shape.sidecars.includes(name) && shape.mayExit?.includes(name) !== true);
 const finishOf = (state: RuntimeTaskState | undefined): number => state?.finishedAtMs ?? 0;
 const titleOf = (shape: PodShape, name: string): string =>
   name === '' ? 'the main container' : memberTitle(shape, name);
@@ -29,7 +32,7 @@ const titleOf = (shape: PodShape, name: string): string =>
 /** Whether the container has exited and is to run again. */
 export function isRestarting(shape: PodShape, name: string, state: RuntimeTaskState | undefined): boolean {
   if (state?.phase !== 'exited' || shape.restart === 'whole-task') return false;
-  if (isEarly(shape, name)) return true;
+  if (isHelper(shape, name)) return true;
   if (shape.restart === 'never') return false;
   return !hasSucceeded(state) || (shape.restart === 'always' && !isInit(shape, name));
 }
@@ -221,13 +224,13 @@ function endOf(shape: PodShape, states: MemberStates): End | null {
 function resultOf(shape: PodShape, states: MemberStates): End | null {
   const isOver = (name: string): boolean =>
     states.get(name)?.phase === 'exited' && !isRestarting(shape, name, states.get(name));
-  const regulars = regularsOf(shape);
-  const endMs = regulars.every(isOver)
-    ? Math.max(...regulars.map((name) => finishOf(states.get(name))))
+  const awaited = regularsOf(shape).filter((name) => !isHelper(shape, name));
+  const endMs = awaited.every(isOver)
+    ? Math.max(...awaited.map((name) => finishOf(states.get(name))))
     : Infinity;
-  const [failed] = [...shape.init, ...regulars]
+  const [failed] = [...shape.init, ...regularsOf(shape)]
     .filter((name) => isOver(name) && !hasSucceeded(states.get(name)))
-    .filter((name) => !isEarly(shape, name) || finishOf(states.get(name)) < endMs)
+    .filter((name) => !isHelper(shape, name) || finishOf(states.get(name)) < endMs)
     .toSorted((a, b) => finishOf(states.get(a)) - finishOf(states.get(b)));
   const isFatal = failed !== undefined && (shape.restart === 'whole-task' || isInit(shape, failed));
   const state = states.get(failed ?? '');

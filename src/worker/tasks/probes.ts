@@ -6,9 +6,11 @@
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
+import type { Task } from '../../model/objects.ts';
 import type { MemberStatus } from '../../model/pod.ts';
 import { UNHEALTHY_ERROR } from '../../model/status/texts.ts';
 import type { HookAction, Probes, TaskSpec } from '../../model/spec.ts';
+import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 import type { Observation } from '../core/local-task.ts';
 import { isSettled } from '../core/pod.ts';
 import {
@@ -32,6 +34,7 @@ export interface TaskProbesDependencies {
   specOf(taskId: TaskId): TaskSpec | undefined;
   /** Whether the task has reached RUNNING, which shows that its start hooks have passed. */
   hasStarted(taskId: TaskId): boolean;
+  taskOf?(taskId: TaskId): Task | undefined;
   /** The containers in the task's last status. */
   membersOf?(taskId: TaskId): readonly MemberStatus[] | undefined;
   /** Called when a task's health or its reason changes. */
@@ -125,10 +128,19 @@ export class TaskProbes {
       if (health !== null) containers.push(health);
       const check = seen.unhealthy?.find((one) => one.name === name);
       const checked = check && [UNHEALTHY_ERROR, check.checkOutput ?? []].flat().join(': ');
-      const reason = health?.health === 'unhealthy' ? health.reason : checked;
+      const isExcused = checked !== undefined && name === '' && this.#mayStartSlowly(taskId);
+      if (isExcused)
+        containers.push({ name, health: 'unready', reason: checked, isStarted: true, hasProbes: false });
+      const reason = health?.health === 'unhealthy' ? health.reason : isExcused ? undefined : checked;
       if (reason !== undefined) this.#interruptions.begin(runtime, taskId, { name, restarts, reason });
     }
     return withMemberHealth(seen, containers, this.#dependencies.membersOf?.(taskId));
+  }
+
+  #mayStartSlowly(taskId: TaskId): boolean {
+    const task = this.#dependencies.taskOf?.(taskId);
+    const state = this.#dependencies.hasStarted(taskId) ? 'running' : 'starting';
+    return task !== undefined && mayStartSlowly(task, { ...task.status, state });
   }
 
   /** Aborts all hooks and probes. */

@@ -145,6 +145,7 @@ export const dataSettings = {
 
 /** Only the seeds with `hasControllers` draw these. */
 export const controllerSettings = {
+  pod: (dice) => task({ pod: { restart: dice.oneOf('always', 'on-failure', 'never', 'whole-task') } }),
   liveFiles: (dice) => {
     const live = { file: { name: 'live' }, directory: '/live' };
     const kept = { file: { name: 'KEPT' }, variable: true, onChange: 'keep' } as const;
@@ -208,7 +209,6 @@ export const serviceSettings = {
     const side = { ...(mayExit ? program('work', '3000') : program('run')), mounts };
     return task({ sidecars: [{ name: 'side', container: side, limits: LIMITS, mayExit }] });
   },
-  pod: (dice) => task({ pod: { restart: dice.oneOf('always', 'on-failure', 'never', 'whole-task') } }),
   shares: (dice, { other }) => {
     const kind = dice.oneOf('network', 'ipc', 'pid', 'volumes');
     return task({ shares: [{ kind, service: other, readOnly: kind === 'volumes' || undefined }] });

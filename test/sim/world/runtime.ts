@@ -274,7 +274,9 @@ export class Engine {
     const container = this.#containers.get(taskId);
     const owner = container?.taskId ?? taskId;
     if (!this.mayStart(owner)) return this.fake.exit(taskId, 128, 'the task is fenced');
-    if (owner === taskId) this.#onStart(taskId);
+    // A restart in place is no start of the task.
+    if (owner === taskId && !(container?.pod?.shape.restart && this.fake.starts(taskId) > 1))
+      this.#onStart(taskId);
     if (container !== undefined) this.#run(container);
     const sick = this.sickness > 0 && this.#dice.chance(this.sickness);
     const isSlow = container?.member.spec.container.healthCheck?.test.includes('slow') === true;

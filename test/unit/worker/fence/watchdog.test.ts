@@ -69,6 +69,17 @@ describe('the watchdog', { concurrency: true }, () => {
     assert.equal(await signal, 'SIGKILL');
   });
 
+  test('keeps one line for a container, however often it restarts', async (t) => {
+    const { directory, task, watchdog } = await guarded(t);
+    const [first = '', ...later] = ['a', 'b', 'c'].map((letter) => letter.repeat(64));
+    const run = { kind: 'cgroup', stopSignal: '' } as const;
+    watchdog.beforeStart(task.id, { ...run, containerId: first });
+    for (const [index, containerId] of later.entries())
+      watchdog.beforeStart(task.id, { ...run, containerId, replaces: later[index - 1] ?? first });
+    const lines = readFileSync(join(directory, task.id, 'targets'), 'utf8').split('\n');
+    assert.deepEqual(lines.slice(2), [`cgroup 15 ${later.at(-1)}`, '']);
+  });
+
   test('spares a later user of the pid', async (t) => {
     const { target, expire, exited } = await guarded(t, { ticksOff: -1 });
     expire();

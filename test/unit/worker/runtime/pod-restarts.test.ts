@@ -1,0 +1,217 @@
+/** Pods whose containers restart in place, through the worker's runtime, probes and hooks over a fake engine. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { silentLogger } from '../../../../src/base/log.ts';
+import { defaultContainerSpec } from '../../../../src/model/defaults.ts';
+import type { TaskId } from '../../../../src/model/ids.ts';
+import type { ContainerSpec, PodContainer, PodOptions, TaskSpec } from '../../../../src/model/spec.ts';
+import type { Observation } from '../../../../src/worker/core/local-task.ts';
+import { PAUSE, splitPod } from '../../../../src/worker/core/pod.ts';
+import { PodRuntime } from '../../../../src/worker/runtime/pod-runtime.ts';
+import { StopHooks } from '../../../../src/worker/tasks/hooks.ts';
+import { TaskProbes } from '../../../../src/worker/tasks/probes.ts';
+import type { GraceOf, RuntimeTaskState } from '../../../../src/worker/types.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
+import { FakeRuntime } from '../../../support/fakes/runtime.ts';
+import { makeTask, plainSetup } from '../../../support/fixtures/worker.ts';
+
+const { signal } = new AbortController();
+const plain = { ...defaultContainerSpec, image: 'app:1', stopGraceMs: 30_000 };
+const named = (name: string, more: Partial<PodContainer> = {}): PodContainer => ({
+  name,
+  container: plain,
+  ...more,
+});
+
+class Engine extends FakeRuntime {
+  readonly stops: [name: string | undefined, graceMs: number | undefined][] = [];
+  onStop = (): void => {};
+
+  override async inspect(id: TaskId): Promise<RuntimeTaskState | null> {
+    const state = await super.inspect(id, signal);
+    const shape = state && this.setup(id).pod?.shape;
+    return state && shape ? { ...state, pod: { shape, volumes: new Map() } } : state;
+  }
+
+  override async stop(id: TaskId, _signal: AbortSignal, graceOf?: GraceOf): Promise<void> {
+    const graceMs = await graceOf?.('');
+    if (!this.held('running').includes(id)) return;
+    this.stops.push([this.setup(id).pod?.name, graceMs]);
+    this.onStop();
+    this.exit(id, 0);
+  }
+}
+
+async function aPod(
+  restart: PodOptions['restart'],
+  spec: Partial<TaskSpec> = {},
+  main: Partial<ContainerSpec> = {},
+) {
+  const clock = new ManualClock(1_000_000);
+  const engine = new Engine({ kind: 'docker', clock });
+  const task = makeTask({
+    spec: { runtime: 'docker', pod: { restart }, ...spec },
+    container: { ...plain, ...main },
+  });
+  const members = splitPod(task);
+  const idOf = (name: string) => members.find(({ pod }) => pod?.name === name)?.task.id as TaskId;
+  const probes = new TaskProbes({ clock, specOf: () => task.spec, hasStarted: () => false, changed() {} });
+  let runtime = new PodRuntime(engine, clock);
+  for (const { task: one, ...place } of members)
+    await runtime.create(one, { ...plainSetup, ...place }, signal);
+  const stop = () => new StopHooks({ clock, log: silentLogger }).stop(runtime, task, signal);
+  /** Does what the pod needs, as the reconciler would. */
+  const settle = async (): Promise<Observation> => {
+    for (let rounds = 0; ; rounds++) {
+      assert.ok(rounds < 20, 'the pod does not settle');
+      await setImmediate();
+      const seen = probes.apply(runtime, task.id, await runtime.inspect(task.id, signal)) as Observation;
+      if (seen.needs === 'start' || seen.phase === 'created') await runtime.start(task.id, signal);
+      else if (seen.needs === 'stop') await stop();
+      else if (rounds > 2) return seen;
+    }
+  };
+  await settle();
+  return {
+    clock,
+    engine,
+    idOf,
+    settle,
+    stop,
+    exit: (name: string, code: number) => {
+      engine.exit(idOf(name), code);
+      return settle();
+    },
+    starts: (...names: string[]) => names.map((name) => engine.starts(idOf(name))),
+    restartDaemon: () => void (runtime = new PodRuntime(engine, clock)),
+    onEvent: (listener: () => void) => runtime.onEvent(listener),
+  };
+}
+
+test('only the container that exited restarts: at once, then after 10 s doubling to 5 minutes', async () => {
+  const pod = await aPod('always', { sidecars: [named('side')] });
+  assert.equal((await pod.exit('side', 0)).health, undefined);
+  for (const [index, seconds] of [10, 20, 40, 80, 160, 300, 300].entries()) {
+    const { health, reason } = await pod.exit('side', 1);
+    assert.equal(health, 'unready');
+    assert.equal(reason, `restart ${index + 2} in ${seconds} s after sidecar side exited with code 1`);
+    pod.restartDaemon();
+    pod.clock.advance(seconds * 1_000 - 1);
+    assert.equal((await pod.settle()).members?.[1]?.state, 'backoff');
+    let isWoken = false;
+    pod.onEvent(() => (isWoken = true));
+    pod.clock.advance(1);
+    assert.ok(isWoken);
+    assert.equal((await pod.settle()).members?.[1]?.restarts, index + 2);
+  }
+  pod.clock.advance(600_000);
+  assert.equal((await pod.settle()).reason, undefined);
+  const { state, restarts, exitsInRow, previousRun } = (await pod.exit('side', 7)).members?.[1] ?? {};
+  assert.deepEqual([state, restarts, exitsInRow, previousRun?.exitCode], ['running', 9, 1, 7]);
+  assert.deepEqual(pod.starts(PAUSE, ''), [1, 1]);
+});
+
+test('an init container is retried until it succeeds, and does not run again with the main container', async () => {
+  const pod = await aPod('always', { initContainers: [named('proxy', { sidecar: true }), named('init')] });
+  await pod.exit('init', 1);
+  assert.deepEqual(pod.starts('proxy', 'init', ''), [1, 2, 0]);
+  await pod.exit('init', 0);
+  pod.engine.vanish(pod.idOf('init'));
+  await pod.exit('proxy', 0);
+  assert.equal((await pod.exit('', 1)).phase, 'running');
+  assert.deepEqual(pod.starts('proxy', ''), [2, 2]);
+});
+
+test('each policy ends the task when it should, with the container that failed first', async () => {
+  const outcome = async (restart: PodOptions['restart'], ...exits: [string, number][]): Promise<string> => {
+    const pod = await aPod(restart, {
+      initContainers: [named('proxy', { sidecar: true }), named('init')],
+      sidecars: [named('side', { mayExit: true })],
+    });
+    pod.engine.onStop = () => pod.clock.advance(1);
+    let seen = await pod.settle();
+    for (const [name, code] of exits) {
+      pod.clock.advance(1);
+      seen = await pod.exit(name, code);
+    }
+    if (seen.phase === 'running') return `runs ${seen.running?.map((name) => name || 'main').join()}`;
+    assert.deepEqual(pod.engine.held('running'), []);
+    return `${seen.container.exitCode} ${seen.error}`.trim();
+  };
+  const init: [string, number] = ['init', 0];
+  assert.equal(await outcome('never', ['init', 3]), '3 init container init failed');
+  assert.equal(await outcome('never', init, ['', 2], ['proxy', 1]), 'runs proxy,side');
+  assert.equal(await outcome('never', init, ['side', 4], ['', 2]), '4 sidecar side failed');
+  assert.equal(await outcome('on-failure', init, ['', 0], ['side', 1]), 'runs proxy,side');
+  assert.equal(await outcome('on-failure', init, ['', 0], ['side', 1], ['side', 0]), '0');
+  assert.equal(await outcome('whole-task', init, ['', 0]), 'runs proxy,side');
+  assert.equal(await outcome('whole-task', init, ['side', 5]), '5 sidecar side failed');
+  assert.equal(await outcome('whole-task', init, ['proxy', 5]), '5 sidecar proxy failed');
+});
+
+test('a job restarts a sidecar that is not meant to exit, and does not wait for it', async () => {
+  const pod = await aPod('never', { sidecars: [named('side')] });
+  assert.deepEqual((await pod.exit('side', 1)).running, ['', 'side']);
+  const { phase, error } = await pod.exit('', 0);
+  assert.deepEqual([phase, error], ['exited', '']);
+});
+
+test('a job that is stopped because its pod has lost a container has not succeeded', async () => {
+  const pod = await aPod('never');
+  pod.engine.onStop = () => pod.clock.advance(1);
+  assert.equal((await pod.exit(PAUSE, 137)).error, "the pod's pause container has ended");
+  const other = await aPod('never', { sidecars: [named('side')] });
+  other.engine.vanish(other.idOf('side'));
+  assert.equal((await other.settle()).error, 'sidecar side was removed by another program');
+});
+
+test('a failed check stops its container after the stop hook, and counts although it exits with 0', async () => {
+  const hooks = {
+    postStart: { kind: 'sleep', durationMs: 1_000 },
+    preStop: { kind: 'sleep', durationMs: 5_000 },
+  } as const;
+  const pod = await aPod(
+    'on-failure',
+    { sidecars: [named('side')] },
+    { healthCheck: { test: ['CMD', 'true'] }, hooks },
+  );
+  pod.engine.setHealth(pod.idOf(''), 'unhealthy');
+  assert.equal((await pod.settle()).health, 'unready');
+  await pod.exit('side', 1);
+  assert.deepEqual(pod.starts('', 'side'), [1, 2], 'the others restart during its hook');
+  pod.clock.advance(5_000);
+  assert.match((await pod.settle()).reason ?? '', /main container exited with code 0: unhealthy container/);
+  assert.deepEqual(pod.engine.stops, [['', 25_000]]);
+  pod.engine.setHealth(pod.idOf(''), 'healthy');
+  assert.equal((await pod.settle()).health, 'unready', 'its start hook runs again');
+  pod.clock.advance(1_000);
+  assert.equal((await pod.settle()).health, 'healthy');
+});
+
+test('the early sidecars stop last, in reverse order, within the same grace period', async () => {
+  const early = ['first', 'second'].map((name) => named(name, { sidecar: true }));
+  const pod = await aPod('always', { initContainers: early, sidecars: [named('side')] });
+  pod.engine.onStop = () => pod.clock.advance(11_000);
+  await pod.stop();
+  assert.deepEqual(pod.engine.stops, [
+    ['', undefined],
+    ['side', undefined],
+    ['second', 8_000],
+    ['first', 2_000],
+    [PAUSE, 0],
+  ]);
+});
+
+test('a task is ready only once each set of its probes has passed', async () => {
+  const after = (initialDelayMs: number) =>
+    ({ readiness: { action: { kind: 'exec', command: ['true'] }, initialDelayMs } }) as const;
+  const pod = await aPod('always', {}, { probes: after(1_000), moreProbes: [after(5_000)] });
+  for (const [stepMs, health] of [
+    [1_000, 'unready'],
+    [4_000, 'healthy'],
+  ] as const) {
+    pod.clock.advance(stepMs);
+    assert.equal((await pod.settle()).health, health);
+  }
+});
