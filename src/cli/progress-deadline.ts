@@ -83,9 +83,9 @@ export class ProgressDeadline {
         );
       }
     }
-    // Also during an update, which sees no task fail.
+    // Also during a rollout, which waits for such a task.
     const crashing = own.find((task) => isDesired(task) && crashingMember(task.status, SLOT_FAILURES_MAX));
-    if (crashing !== undefined && !isJob(service.spec) && !isSettledByUpdate(service))
+    if (crashing !== undefined && !isJob(service.spec))
       return taskProblem(
         crashing,
         `a container of task ${crashing.id.slice(0, 12)} keeps exiting: ${crashing.status.error}`,
@@ -140,11 +140,6 @@ function awaitsRoom({ spec, updateStatus }: ServiceView, tasks: readonly Task[])
       !isTerminalState(status.state) &&
       !(status.state === 'running' && desiredState === 'running'),
   );
-}
-
-/** Whether the service's update is about to roll back, which is then the outcome. */
-function isSettledByUpdate({ spec, updateStatus }: ServiceView): boolean {
-  return updateStatus?.state === 'updating' && spec.update.failureAction === 'rollback';
 }
 
 function isFailedOrLost(task: Task): boolean {

@@ -44,6 +44,20 @@ describe('waiting for a service that does not come up', () => {
     assert.match(stderr, /stays as it is\. To check: swarmd service ps web\n$/);
   });
 
+  it('ends with 1 when a container keeps restarting in a task that runs', async () => {
+    const member = { name: '', state: 'backoff', isReady: false, restarts: 4, exitsInRow: 5 } as const;
+    const { exitCode, stderr } = await waitWhile((cli, service) =>
+      cli.api.addTask(service, {
+        status: { ...status('running', 'exit 3'), healthy: false, members: [member] },
+      }),
+    );
+    assert.equal(exitCode, 1);
+    assert.match(
+      stderr,
+      /^Error: service web does not come up: a container of task .* keeps exiting: exit 3\n/,
+    );
+  });
+
   it('reports where the output is when the tasks ended by themselves', async () => {
     const exit = { ...status('failed', 'exit 3'), container: { containerId: 'c', pid: 0, exitCode: 3 } };
     const { stderr } = await waitWhile((cli, service) =>

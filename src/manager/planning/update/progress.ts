@@ -16,6 +16,7 @@ import type { PlanContext } from '../../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, isCreatedByUpdate, slotKey } from '../orchestrator/slots.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
+import { crashingMember } from '../../../model/status/restarts.ts';
 import { VOLUME_HELD_MESSAGE } from '../../../model/status/texts.ts';
 
 /** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
@@ -100,17 +101,18 @@ function nextMark(
   config: UpdateConfig,
   turnAt: number,
   context: PlanContext,
-  isPatient: boolean,
+  { isPatient, countsRestarts }: { readonly isPatient: boolean; readonly countsRestarts: boolean },
 ): TaskUpdateMark {
   const { nowMs } = context;
   if (mark.failedAt !== undefined) return mark;
+  const hasExited = endedByItself(task) || (countsRestarts && crashingMember(task.status, 1) !== undefined);
   if (mark.runningAt === undefined) {
-    if (isUp(task)) return { ...mark, runningAt: nowMs };
+    if (isUp(task) && !hasExited) return { ...mark, runningAt: nowMs };
     const stuck =
       isActive(task) && (nowMs >= startDeadline(task, turnAt, context) || (!isPatient && isOverdue(task)));
-    return endedByItself(task) || stuck ? { ...mark, failedAt: nowMs } : mark;
+    return hasExited || stuck ? { ...mark, failedAt: nowMs } : mark;
   }
-  if (!endedByItself(task)) return mark;
+  if (!hasExited) return mark;
   const ranMs = task.meta.updatedAt - mark.runningAt;
   return ranMs <= config.monitorMs ? { ...mark, failedAt: nowMs } : mark;
 }
@@ -135,6 +137,7 @@ export function readProgress(
   const preparedAt = lastPreparation(created, config, nowMs);
   // Failing for a slow starter would neither spare another slot nor restore this one.
   const isPatient = (status.slots ?? 1) <= 1 && config.failureAction !== 'rollback';
+  const countsRestarts = service.spec.rollout === undefined;
   const attempted = new Set<string>();
   let busy = 0;
   let resting = 0;
@@ -152,7 +155,7 @@ export function readProgress(
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)
-        : nextMark(task, mark, config, turnAt, builder.context, isPatient);
+        : nextMark(task, mark, config, turnAt, builder.context, { isPatient, countsRestarts });
     if (next !== mark) patchTask(builder, task, { update: next });
     if (next.failedAt !== undefined) {
       failed.add(task.id);

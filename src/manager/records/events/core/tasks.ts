@@ -2,7 +2,12 @@
 import type { EventCause } from '../../../../model/history/event.ts';
 import type { Task } from '../../../../model/objects.ts';
 import { taskConditions } from '../../../../model/status/conditions.ts';
-import { beginsCrashLoop, lastExitOf, newlyExited } from '../../../../model/status/restarts.ts';
+import {
+  beginsCrashLoop,
+  crashingMember,
+  lastExitOf,
+  newlyExited,
+} from '../../../../model/status/restarts.ts';
 import { EXIT_UNCONFIRMED, exitIn, withoutNodeCounts } from '../../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isTerminalState } from '../../../../model/task-state.ts';
 import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
@@ -113,9 +118,21 @@ function exitEvents(entry: Entry, subject: Subject, before: Task | null, task: T
     };
     const output = member === exited[0] ? entry.outputs?.get(task.id) : undefined;
     emit(entry, subject, 'failed', message, { attributes, output });
-    if (beginsCrashLoop(member)) crashLoopEvent(entry, subject, task, { kind: 'task-failed', message });
+    if (beginsCrashLoop(member) && isFirstToCrash(entry, task))
+      crashLoopEvent(entry, subject, task, { kind: 'task-failed', message });
   }
   return exited.length > 0;
+}
+
+/** A service has one alert, however many of its tasks keep crashing. Within one entry the lowest id raises it. */
+function isFirstToCrash({ view }: Entry, task: Task): boolean {
+  for (const other of view.tasksOfService(task.serviceId)) {
+    const member = other.id !== task.id && isDesired(other) ? crashingMember(other.status) : undefined;
+    if (member === undefined) continue;
+    if (other.meta.version < task.meta.version || !beginsCrashLoop(member) || other.id < task.id)
+      return false;
+  }
+  return true;
 }
 
 function statusEvents(entry: Entry, subject: Subject, before: Task | null, task: Task): void {
