@@ -242,6 +242,10 @@ test('a container restarts in its pod, with a fresh file system, across a daemon
   const { stdout, stderr } = await daemon.cli(['service', 'logs', '--raw', '--previous', 'p_app']);
   assert.deepEqual(stdout.trim().split('\n').toSorted(), ['run', 'run', 'side']);
   assert.match(stderr, /dirty: No such file/);
+  assert.match(
+    await daemon.run('events', '--since', '5m', '--until', '0s', '--logs'),
+    /restart 2 .*\n(.*\n)*? +\| side/,
+  );
 
   await daemon.run('service', 'rm', 'p_app');
   await waitFor('nothing of it to be left', async () => {

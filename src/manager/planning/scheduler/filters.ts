@@ -17,7 +17,7 @@ import { clusterDigestsOf } from '../../../model/images/reference.ts';
 import type { Task } from '../../../model/objects.ts';
 import { platformMatches } from '../../../model/placement/platform.ts';
 import { hasEngineRuntime, newerTaskSetting } from '../../../model/placement/worker-requirements.ts';
-import { containersOf, earlySidecars, isPod } from '../../../model/pod.ts';
+import { containersOf, earlySidecars, podContainers } from '../../../model/pod.ts';
 import { isBound } from '../../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../../model/placement/resource-claims.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
@@ -90,7 +90,7 @@ const runtimeFilter: Filter = {
 const podFilter: Filter = {
   name: 'pods',
   prepare: ({ spec }) => {
-    if (!isPod(spec)) return null;
+    if (podContainers(spec).length === 0) return null;
     const ability = earlySidecars(spec).length > 0 ? 'runsEarlySidecars' : 'runsPods';
     return (info) => info.node.description[ability] === true;
   },

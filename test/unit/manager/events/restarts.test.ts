@@ -21,7 +21,7 @@ function report(cluster: EventCluster, { id, nodeId, status }: Task, exits: numb
     : ({ state: 'backoff', restarts: exits - 1, run: ended } as const);
   const members = [{ name: '', isReady, exitsInRow: exits, ...member }];
   const next = { ...status, at, members, healthy: isReady, error: 'it exited' };
-  cluster.log.apply([{ kind: 'report-task', id, nodeId, status: next, output: [`output ${exits}`] }]);
+  cluster.log.apply([{ kind: 'report-task', id, nodeId, status: next }]);
 }
 
 async function deployed(more: object = {}): Promise<EventCluster> {
@@ -32,16 +32,12 @@ async function deployed(more: object = {}): Promise<EventCluster> {
   return cluster;
 }
 
-test('each exit is an event with its output, and a crash loop is one alert and a condition', async () => {
+test('each exit is an event, and a crash loop is one alert and a condition', async () => {
   const cluster = await deployed();
   const health = async () => (await cluster.call('service.inspect', { ref: 'shop_web' })).conditions?.[0];
   const tasks = cluster.running('shop_web');
   for (const exits of [1, 2, 3]) for (const task of tasks) report(cluster, task, exits);
-  const outputs = cluster.events.flatMap(({ action, output }) => (action === 'failed' ? (output ?? []) : []));
-  assert.deepEqual(
-    outputs,
-    [1, 1, 2, 2, 3, 3].map((exits) => `output ${exits}`),
-  );
+  assert.equal(cluster.messages('failed').length, 6);
   assert.deepEqual(cluster.messages('crash-loop'), ['shop_web keeps failing']);
   for (const task of tasks) report(cluster, task, 3, 1_000);
   const { type, reason, cause } = (await health()) ?? {};
