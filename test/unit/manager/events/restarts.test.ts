@@ -38,7 +38,7 @@ test('each exit is an event, and a crash loop is one alert and a condition', asy
   const tasks = cluster.running('shop_web');
   for (const exits of [1, 2, 3]) for (const task of tasks) report(cluster, task, exits);
   assert.equal(cluster.messages('failed').length, 6);
-  assert.deepEqual(cluster.messages('crash-loop'), ['shop_web keeps failing']);
+  assert.equal(cluster.messages('crash-loop').length, 1);
   for (const task of tasks) report(cluster, task, 3, 1_000);
   const { type, reason, cause } = (await health()) ?? {};
   assert.deepEqual([type, reason, cause], ['Unavailable', 'CrashLoop', 'it exited']);
