@@ -12,6 +12,7 @@ import { registerAudit } from './commands/access/audit.ts';
 import { registerToken } from './commands/access/token.ts';
 import { registerSignIn } from './commands/access/oidc.ts';
 import { registerApiCertificate } from './commands/api-certificate.ts';
+import { registerKubeconfig } from './commands/access/kubeconfig.ts';
 import { registerCompletion } from './commands/completion.ts';
 import { registerContext } from './commands/context.ts';
 import { registerCopy } from './commands/copy.ts';
@@ -102,6 +103,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerJoinToken(program, run);
   registerToken(program, run);
   registerApiCertificate(program, run);
+  registerKubeconfig(program, run);
   registerSwarm(program, run);
   registerNode(program, run);
   registerUp(program, run);

@@ -110,7 +110,8 @@ class Daemon implements RunningNode {
     const sink = () => this.#member?.auditSink ?? (this.#isLocked ? LOCKED_SINK : null);
     this.#audit = new Auditor({ clock, random, log, sink });
     this.#taskApi = new TaskApiSocket(options.dataDir, this.#httpOptions(), async () => await this.#starting);
-    this.#tcp = new TcpListeners(options, { http: this.#httpOptions(), member: () => this.#member, clock });
+    const node = { member: () => this.#member, manager: () => this.#requireMember().requireManager() };
+    this.#tcp = new TcpListeners(options, { ...node, http: this.#httpOptions(), audit: this.#audit, clock });
     const { metrics: address } = options;
     const read = (): Promise<Buffer> => this.#scrapes.read();
     this.#metrics = address === undefined ? null : new MetricsListener({ address, read, clock, log });

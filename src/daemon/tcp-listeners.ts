@@ -1,6 +1,6 @@
 /** The APIs that a daemon serves over TLS: its own, and that of Kubernetes, whose code loads only if it is on. */
-import type { Clock } from '../base/clock.ts';
 import { HttpServer, type HttpServerOptions, type TlsOptions } from '../http/server.ts';
+import type { ReaderDependencies } from '../kubernetes/views/reader.ts';
 import type { InfoView } from '../model/api.ts';
 import { formatAddress } from '../rpc/address.ts';
 import { ApiListener } from './api-listener.ts';
@@ -8,9 +8,8 @@ import { listenError } from './listen-error.ts';
 import type { Member } from './member.ts';
 import type { NodeOptions } from './types.ts';
 
-interface TcpListenersDependencies {
+interface TcpListenersDependencies extends Pick<ReaderDependencies, 'clock' | 'audit' | 'manager'> {
   readonly http: HttpServerOptions;
-  readonly clock: Clock;
   member(): Member | null;
 }
 
@@ -66,8 +65,10 @@ export class TcpListeners {
     tls: TlsOptions,
   ): Promise<Pick<HttpServer, 'port' | 'setCredentials' | 'close'>> {
     const { KubernetesServer } = await import('../kubernetes/server/server.ts');
+    const { createReader } = await import('../kubernetes/views/reader.ts');
+    const { http, clock, audit, manager } = this.#dependencies;
     if (tls.hasOwnCa) this.#ownCaPem = tls.credentials.caPem;
-    const server = new KubernetesServer(this.#dependencies.http, tls);
+    const server = new KubernetesServer(http, tls, createReader({ clock, log: http.log, audit, manager }));
     await server.listen().catch(async (cause: unknown) => {
       throw await listenError("Kubernetes' API", '--kube-api-addr', tls, cause);
     });

@@ -216,7 +216,10 @@ export const importRules: readonly ImportRule[] = [
     files: ['kubernetes/{views,tables}/**'],
     mayImport: [...LEAVES, 'kubernetes/{schema,views,tables}/**', 'manager/*/**', 'stacks/**'],
   },
-  { files: ['kubernetes/server/**'], mayImport: [...LEAVES, 'kubernetes/**', 'http/**'] },
+  {
+    files: ['kubernetes/server/**'],
+    mayImport: [...LEAVES, 'kubernetes/**', 'http/**', 'system/program.ts'],
+  },
   { files: ['client/**'], mayImport: [...LEAVES, 'http/client.ts'] },
   { files: ['host/install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },
   { files: ['host/remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'host/install/**'] },

@@ -5,6 +5,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { FastifyInstance } from 'fastify';
+import { compact } from '../../base/compact.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import { denialOf, isOperation, type Operation, findContract } from '../../model/access/permissions.ts';
@@ -80,10 +81,10 @@ export class Gate {
   }
 
   /** Throws PERMISSION_DENIED unless the caller may do it. */
-  admit(caller: Caller, operation: string, request?: string): void {
+  admit(caller: Caller, operation: string, request?: string, params?: unknown): void {
     const error = denialOf(caller, operation, request);
     if (error === null) return;
-    this.#observer?.denied({ caller, operation, error, ...(request === undefined ? {} : { request }) });
+    this.#observer?.denied({ caller, operation, error, ...compact({ request, params }) });
     throw error;
   }
 

@@ -23,6 +23,7 @@ const READ_WRITE = ['create', 'delete', 'deletecollection', 'get', 'list', 'patc
 const SHORT_NAMES: Readonly<Record<string, string>> = {
   ConfigMap: 'cm',
   CronJob: 'cj',
+  CustomResourceDefinition: 'crd',
   DaemonSet: 'ds',
   Deployment: 'deploy',
   Endpoints: 'ep',
@@ -105,13 +106,21 @@ export const reviews: readonly Resource[] = [
   resourceOf('SelfSubjectReview', 'authentication.k8s.io/v1', false, ['create']),
 ];
 
+/** Listed only so that clients send them, and get the reason why swarmd has none (server/boundary.ts). */
+export const absentResources: readonly Resource[] = [
+  resourceOf('CustomResourceDefinition', 'apiextensions.k8s.io/v1', false, READ_WRITE),
+  resourceOf('MutatingWebhookConfiguration', 'admissionregistration.k8s.io/v1', false, READ_WRITE),
+  resourceOf('ValidatingWebhookConfiguration', 'admissionregistration.k8s.io/v1', false, READ_WRITE),
+  resourceOf('APIService', 'apiregistration.k8s.io/v1', false, READ_WRITE),
+];
+
 export function apiVersionOf({ group, version }: Pick<Resource, 'group' | 'version'>): string {
   return group === '' ? version : `${group}/${version}`;
 }
 
 /** By the path of their group and version, such as `/apis/apps/v1`. A group has one version. */
 export const resourcesByPath: ReadonlyMap<string, readonly Resource[]> = Map.groupBy(
-  [...resources, ...reviews],
+  [...resources, ...reviews, ...absentResources],
   (one) => `${one.group === '' ? '/api' : '/apis'}/${apiVersionOf(one)}`,
 );
 

@@ -69,7 +69,7 @@ interface Read extends Session {
 }
 
 /** The operation that a read of this kind is. */
-function readOperation(kind: string): Operation {
+export function readOperation(kind: string): Operation {
   return kind === 'Secret' ? 'kubernetes.reveal' : 'kubernetes.read';
 }
 

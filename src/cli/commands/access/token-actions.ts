@@ -5,12 +5,11 @@ import { join, resolve } from 'node:path';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Authority } from '../../../model/access/caller.ts';
 import { CLIENT_UNIT, LEGACY_CLIENT_UNIT } from '../../../model/access/identity.ts';
-import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { ID_LENGTH } from '../../../model/ids.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
-import type { ApiConnection, CliEnv } from '../../context.ts';
+import type { CliEnv } from '../../context.ts';
 import {
   columnsOf,
   type ListOptions,
@@ -19,6 +18,7 @@ import {
   printList,
   printWarnings,
 } from '../../output/format.ts';
+import { createToken } from './create-token.ts';
 import { grantText, termsOf } from './token-terms.ts';
 import { humanDuration, naturalCompare } from '../../../presentation/format.ts';
 
@@ -49,21 +49,6 @@ export function create(cli: CliEnv, command: SwarmdCommand): Promise<void> {
       printLine(cli, `    export SWARMD_TOKEN=${token}`);
     }
   });
-}
-
-/** If a retry finds that the response with the token was lost, replaces that token. */
-async function createToken(
-  api: ApiConnection,
-  params: ApiParams<'identity.create'>,
-): Promise<ApiResult<'identity.create'>> {
-  try {
-    return await api.call('identity.create', params);
-  } catch (error) {
-    const ref = error instanceof SwarmdError ? error.details['lostIdentity'] : undefined;
-    if (typeof ref !== 'string') throw error;
-    await api.call('identity.remove', { ref, force: true });
-    return await api.call('identity.create', params);
-  }
 }
 
 const termColumns = columnsOf('Role', 'Stacks', 'Expires');

@@ -1,0 +1,75 @@
+/** A request for a resource that has passed the gate, and what its route may use. */
+import type { IncomingMessage } from 'node:http';
+import { readBounded } from '../../base/read-bounded.ts';
+import type { ApiEndpoint } from '../../http/api-routes.ts';
+import type { Caller } from '../../model/access/caller.ts';
+import type { ObjectQuery } from '../../model/kubernetes/api.ts';
+import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
+import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
+import type { Resource } from '../schema/resources.ts';
+import { notFound, tooLarge } from '../schema/status.ts';
+import type { Upgrade } from '../streams/upgrade.ts';
+import type { Reader } from '../views/reader.ts';
+import type { Target } from './target.ts';
+
+export interface Call {
+  readonly request: IncomingMessage;
+  /** Null unless the client asked to upgrade the connection. */
+  readonly upgrade: Upgrade | null;
+  readonly query: URLSearchParams;
+  readonly target: Target;
+  readonly resource: Resource;
+  readonly caller: Caller;
+  /** Aborts when the client leaves or loses access, and when the server stops. */
+  readonly signal: AbortSignal;
+  readonly reader: Reader;
+  /** Each of its calls passes the gate. */
+  readonly endpoint: ApiEndpoint;
+}
+
+/** As in Kubernetes: YAML and escapes make a text longer than the object. */
+const BODY_BYTES_MAX = 2 * KUBERNETES_OBJECT_BYTES_MAX;
+
+export async function readBody({ request }: Call): Promise<Buffer> {
+  const body = await readBounded(request.iterator({ destroyOnReturn: false }), BODY_BYTES_MAX);
+  if (body !== null) return body;
+  // A client that is still sending would get a reset instead of the response.
+  request.resume();
+  throw tooLarge(`limit is ${BODY_BYTES_MAX}`);
+}
+
+export function contentTypeOf({ request }: Call): string {
+  return request.headers['content-type'] ?? 'application/json';
+}
+
+/** The objects that the path and the selectors name. */
+export function objectQueryOf({ resource, target, query }: Call): ObjectQuery {
+  const [labelSelector, fieldSelector] = [query.get('labelSelector'), query.get('fieldSelector')];
+  return {
+    kind: resource.kind,
+    namespace: target.namespace === '' ? null : target.namespace,
+    ...(target.name !== '' && { name: target.name }),
+    ...(labelSelector ? { labelSelector } : {}),
+    ...(fieldSelector ? { fieldSelector } : {}),
+  };
+}
+
+export interface Found {
+  /** As a get returns it. */
+  readonly object: KubernetesDocument;
+  /** Undefined if it is not stored, but follows from the state. */
+  readonly given: KubernetesDocument | undefined;
+}
+
+/** Null if the caller sees no object of this name. */
+export async function findObject(call: Call, name = call.target.name): Promise<Found | null> {
+  const { kind, namespace } = objectQueryOf(call);
+  const { items, given } = await call.reader.list({ kind, namespace, name }, call.signal, call.caller);
+  return items[0] === undefined ? null : { object: items[0], given };
+}
+
+export async function requireObject(call: Call): Promise<Found> {
+  const found = await findObject(call);
+  if (found === null) throw notFound(call.resource, call.target.name);
+  return found;
+}

@@ -1,0 +1,124 @@
+/** The verbs delete and deletecollection. */
+import { hasCode } from '../../base/errors.ts';
+import { valueAt } from '../../model/kubernetes/document.ts';
+import { timestampOf } from '../../model/kubernetes/objects.ts';
+import { decodeBody } from '../schema/decode.ts';
+import { badRequest, conflict, forbidden, invalid, notFound } from '../schema/status.ts';
+import {
+  type Call,
+  contentTypeOf,
+  findObject,
+  type Found,
+  objectQueryOf,
+  readBody,
+  requireObject,
+} from './call.ts';
+import { hasReason } from './failures.ts';
+import { formOf } from './forms.ts';
+import { jsonReply, type Reply } from './replies.ts';
+import { isSet } from './target.ts';
+import { commit, isDryRun, requireStored, requireUid, versionOf } from './writes.ts';
+
+/** The kinds that own pods. */
+const OWNERS = /^(?:Deployment|StatefulSet|DaemonSet|ReplicaSet|ReplicationController|Job|CronJob)$/;
+
+interface DeleteOptions {
+  readonly dryRun: boolean;
+  readonly uid: unknown;
+  readonly resourceVersion: number | undefined;
+}
+
+async function readOptions(call: Call): Promise<DeleteOptions> {
+  const { query, resource, target } = call;
+  const bytes = await readBody(call);
+  const body = bytes.length === 0 ? {} : decodeBody(contentTypeOf(call), bytes);
+  const policy = valueAt(body, 'propagationPolicy') ?? query.get('propagationPolicy') ?? 'Background';
+  if (policy !== 'Background' && policy !== 'Foreground' && policy !== 'Orphan') {
+    const message = 'Unsupported value: supported values: "Foreground", "Background", "Orphan"';
+    const options = { kind: 'DeleteOptions', group: 'meta.k8s.io', plural: '' };
+    throw invalid(options, '', [{ reason: 'FieldValueNotSupported', field: 'propagationPolicy', message }]);
+  }
+  const orphans =
+    policy === 'Orphan' || valueAt(body, 'orphanDependents') === true || isSet(query, 'orphanDependents');
+  if (orphans && OWNERS.test(resource.kind)) {
+    const why =
+      'swarmd cannot keep pods without their workload; delete it without --cascade=orphan, which stops them';
+    throw forbidden(resource, target.name, why);
+  }
+  const dryRun = valueAt(body, 'dryRun') ?? [];
+  if (!Array.isArray(dryRun)) throw badRequest('invalid dryRun: must be a list');
+  return {
+    dryRun: isDryRun([...(dryRun as unknown[]), ...query.getAll('dryRun')]),
+    uid: valueAt(body, 'preconditions', 'uid'),
+    resourceVersion: versionOf(valueAt(body, 'preconditions', 'resourceVersion')),
+  };
+}
+
+export async function remove(call: Call): Promise<Reply> {
+  const { resource } = call;
+  const options = await readOptions(call);
+  const found = await requireObject(call);
+  const { object } = found;
+  const warnings = await removeObject(call, found, options);
+  const { name, uid } = object.metadata;
+  if (resource.kind === 'Pod') {
+    const metadata = { deletionTimestamp: timestampOf(Date.now()), ...object.metadata };
+    return jsonReply({ ...object, metadata }, 200, warnings);
+  }
+  const details = {
+    name,
+    ...(resource.group !== '' && { group: resource.group }),
+    kind: resource.plural,
+    uid,
+  };
+  return jsonReply(
+    { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', details },
+    200,
+    warnings,
+  );
+}
+
+/** As in Kubernetes, it deletes one object at a time, and stops at the first failure. */
+export async function removeAll(call: Call): Promise<Reply> {
+  const form = formOf(call);
+  const options = await readOptions(call);
+  const { items, resourceVersion } = await call.reader.list(objectQueryOf(call), call.signal, call.caller);
+  const warnings: string[] = [];
+  for (const { metadata } of items) {
+    const found = await findObject(call, metadata.name);
+    if (found === null || found.object.metadata.uid !== metadata.uid) continue;
+    try {
+      warnings.push(...(await removeObject(call, found, options)));
+    } catch (error) {
+      if (!hasReason(error, 'NotFound')) throw error;
+    }
+  }
+  return jsonReply(form.list(items, resourceVersion), 200, warnings);
+}
+
+/** Resolves with the warnings. */
+async function removeObject(
+  call: Call,
+  found: Found,
+  { dryRun, resourceVersion, uid: expected }: DeleteOptions,
+): Promise<readonly string[]> {
+  const { resource, endpoint, signal, caller } = call;
+  const { object, given } = found;
+  const { name, uid = '' } = object.metadata;
+  requireUid(call, object, expected);
+
+  // A workload's pod is nothing but its task, whose id is its uid.
+  if (resource.kind === 'Pod' && given === undefined) {
+    if (resourceVersion !== undefined && String(resourceVersion) !== object.metadata.resourceVersion)
+      throw conflict(resource, name);
+    try {
+      if (!dryRun) await endpoint.call('task.remove', { ref: uid }, signal, caller);
+    } catch (error) {
+      throw hasCode(error, 'NOT_FOUND') ? notFound(resource, name) : error;
+    }
+    return [];
+  }
+  requireStored(call, found);
+  const current = { uid, ...(resourceVersion !== undefined && { resourceVersion }) };
+  return (await commit(call, { verb: 'delete', name, document: null, ...current, dryRun })).warnings;
+}

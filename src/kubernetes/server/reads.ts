@@ -1,0 +1,83 @@
+/** The verbs get, list and watch. A list is never split into pages, which `limit` allows. */
+import { timeLimit } from '../../base/abort.ts';
+import { systemClock } from '../../base/clock.ts';
+import { jsonOnce } from '../../http/json-once.ts';
+import type { ObjectList } from '../../model/kubernetes/api.ts';
+import { scaleOf } from '../schema/scale.ts';
+import { badRequest, expired } from '../schema/status.ts';
+import { type Call, objectQueryOf, requireObject } from './call.ts';
+import { statusOf } from './failures.ts';
+import { type Form, formOf } from './forms.ts';
+import { JSON_TYPE, jsonReply, type Reply } from './replies.ts';
+import { countOf, isSet } from './target.ts';
+
+/** Clients resume a watch that ends. */
+const WATCH_SECONDS_MAX = 3_600;
+const INITIAL_EVENTS_END = { 'k8s.io/initial-events-end': 'true' };
+
+export async function get(call: Call): Promise<Reply> {
+  return jsonReply(formOf(call).one((await requireObject(call)).object));
+}
+
+export async function getScale(call: Call): Promise<Reply> {
+  return jsonReply(scaleOf((await requireObject(call)).object));
+}
+
+export async function list(call: Call): Promise<Reply> {
+  const { query, reader, signal, caller } = call;
+  const form = formOf(call);
+  const asked = countOf(query, 'resourceVersion');
+  if (query.get('continue')) throw badRequest('invalid continue token: every list is returned at once');
+  const { items, resourceVersion } = await reader.list(objectQueryOf(call), signal, caller);
+  if (query.get('resourceVersionMatch') === 'Exact' && asked !== resourceVersion)
+    throw expired('The resourceVersion for the provided list is too old.');
+  return jsonReply(form.list(items, resourceVersion));
+}
+
+export async function watch(call: Call): Promise<Reply> {
+  const { query, reader, signal, caller } = call;
+  const form = formOf(call);
+  const asked = countOf(query, 'resourceVersion') || null;
+  const seconds = Math.min(countOf(query, 'timeoutSeconds') || WATCH_SECONDS_MAX, WATCH_SECONDS_MAX);
+  const startsWithState = query.has('sendInitialEvents') ? isSet(query, 'sendInitialEvents') : asked === null;
+  // Even without its items, a list lets a denial or a bad selector have its own HTTP status.
+  const selected = objectQueryOf(call);
+  const fieldSelector = [selected.fieldSelector, 'metadata.name='].filter(Boolean).join(',');
+  const state = await reader.list(
+    startsWithState ? selected : { ...selected, fieldSelector },
+    signal,
+    caller,
+  );
+  const start = startsWithState || asked === null ? state : { items: [], resourceVersion: asked };
+  return { contentType: JSON_TYPE, chunks: events(call, form, start, seconds) };
+}
+
+/** The next event is taken only when the client has read the last, so a slow one ends with `Expired`. */
+async function* events(call: Call, form: Form, start: ObjectList, seconds: number): AsyncGenerator<string> {
+  const { query, reader, signal, caller } = call;
+  const line = (type: string, object: object): string => `{"type":"${type}","object":${jsonOnce(object)}}\n`;
+  const bookmark = (version: number, more?: object): string =>
+    line('BOOKMARK', form.empty({ resourceVersion: String(version), ...more }));
+  const hasBookmarks = isSet(query, 'allowWatchBookmarks');
+  using limit = timeLimit(systemClock(), seconds * 1_000, undefined, signal);
+  for (const object of start.items) yield line('ADDED', form.one(object));
+  if (hasBookmarks && isSet(query, 'sendInitialEvents'))
+    yield bookmark(start.resourceVersion, { annotations: INITIAL_EVENTS_END });
+  try {
+    for await (const event of reader.watch(
+      objectQueryOf(call),
+      start.resourceVersion,
+      limit.signal,
+      caller,
+    )) {
+      if (event.type !== 'BOOKMARK') yield line(event.type, form.one(event.object));
+      else if (hasBookmarks) yield bookmark(event.resourceVersion);
+    }
+    signal.throwIfAborted();
+  } catch (error) {
+    if (limit.signal.aborted && !signal.aborted) return;
+    const { status } = statusOf(signal.aborted ? signal.reason : error);
+    // After a plain end clients resume, while an error makes `kubectl wait` and `rollout status` give up.
+    if (status.code !== 503) yield line('ERROR', status);
+  }
+}
