@@ -30,6 +30,7 @@ import { type Line, line, pairsText, withPlainLines } from './setting-lines.ts';
 import { volumePolicyText } from './volume-policy.ts';
 import { currentConditions } from '../model/summary/node.ts';
 import { type NodeUsage, usageLines } from './host-usage.ts';
+import { manifestName } from './stack-changes.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
@@ -213,6 +214,7 @@ export function prettyStack({
   objects,
   drifted,
   source,
+  manifests = [],
 }: StackView): string {
   return render(
     nonEmpty([
@@ -227,6 +229,10 @@ export function prettyStack({
       ['Networks:', objects.networks.join(', ')],
       ['Secrets:', objects.secrets.join(', ')],
       ['Configs:', objects.configs.join(', ')],
+      [
+        'Objects:',
+        manifests.map((one) => withDetails(`${one.kind} ${manifestName(one)}`, one.pending ?? [])).join(', '),
+      ],
     ]),
   );
 }

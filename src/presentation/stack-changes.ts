@@ -4,6 +4,7 @@ import { routeText } from '../stacks/compose/export/routes.ts';
 import { composeKeyAt, keyOf } from '../stacks/compose/field-names.ts';
 import type { Forecast } from '../model/forecast.ts';
 import type { ChangedTasks } from '../model/history/past.ts';
+import type { ObjectName } from '../model/kubernetes/objects.ts';
 import { hostAndPort } from '../model/network/port-addresses.ts';
 import type { Platform } from '../model/objects.ts';
 import { formatBytes, formatDuration } from '../model/quantities.ts';
@@ -57,8 +58,35 @@ export function dryRunLines(changes: readonly ObjectChange[]): string[] {
   return [...lines, 'nothing was changed'];
 }
 
-export function hasChanges({ changes }: StackChanges): boolean {
-  return changes.some(({ action }) => action !== 'keep');
+export function hasChanges(plan: StackChanges): boolean {
+  return plan.changes.some(({ action }) => action !== 'keep') || manifestChanges(plan).length > 0;
+}
+
+/** The changes of stored Kubernetes objects that the change of their service does not show. */
+export function manifestChanges({
+  changes,
+  manifests,
+}: Pick<StackChanges, 'changes' | 'manifests'>): ShownChange[] {
+  const shown = new Set(
+    changes.flatMap(({ kind, name, action }) => (kind === 'service' && action !== 'keep' ? name : [])),
+  );
+  return (manifests?.changes ?? []).flatMap(({ action, service = '', ...object }) =>
+    action === 'adopt' || shown.has(service)
+      ? []
+      : { kind: object.kind, name: manifestName(object), action, fields: [] },
+  );
+}
+
+export function manifestName({ namespace, name }: ObjectName): string {
+  return namespace === '' || namespace === 'default' ? name : `${namespace}/${name}`;
+}
+
+const DOING = { create: 'Creating', update: 'Updating', remove: 'Removing', keep: 'Keeping' } as const;
+
+export function manifestLines(plan: StackChanges, isDryRun: boolean): string[] {
+  return manifestChanges(plan).map(
+    ({ kind, name, action }) => `${isDryRun ? `Would ${action}` : DOING[action]} ${kind} ${name}`,
+  );
 }
 
 /** Spec fields whose members are named by the user, and so are shown as written. */
@@ -190,6 +218,11 @@ export function withKeys(change: ShownChange): unknown {
   };
 }
 
-export function withComposeKeys(plan: StackChanges): unknown {
-  return { ...plan, changes: plan.changes.map(withKeys) };
+/** Without the specs of manifests, which have the values that a diff hides. */
+export function withComposeKeys({ manifests, ...plan }: StackChanges): unknown {
+  return {
+    ...plan,
+    changes: plan.changes.map(withKeys),
+    ...(manifests && { manifests: { changes: manifests.changes } }),
+  };
 }

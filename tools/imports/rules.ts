@@ -82,7 +82,7 @@ export const importRules: readonly ImportRule[] = [
   },
   {
     files: ['manager/controllers/kubernetes/**'],
-    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**'],
+    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', ...STACK_PLANS],
   },
   { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
   { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },
@@ -205,7 +205,7 @@ export const importRules: readonly ImportRule[] = [
   },
   { files: STACK_PLANS, mayImport: [...LEAVES, ...STACK_PLANS], pure: true },
   { files: COMPOSE, mayImport: [...LEAVES, ...STACK_PLANS, ...COMPOSE], pure: true },
-  { files: ['stacks/formats/**'], mayImport: [...LEAVES, 'stacks/plan/**', 'stacks/compose/**'], pure: true },
+  { files: ['stacks/formats/**'], mayImport: [...LEAVES, ...STACK_PLANS, 'stacks/compose/**'], pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
   // The front end of Kubernetes' API. The daemon loads it only when it is on.

@@ -5,6 +5,7 @@ import { printRaw, styled } from './format.ts';
 import type { StackChanges } from '../../model/stack/api.ts';
 import {
   hasChanges,
+  manifestChanges,
   type ShownChange,
   restartsText,
   fieldLines,
@@ -35,10 +36,13 @@ export function changeLines(
 export function printDiff(cli: CliEnv, plan: StackChanges): void {
   const lines: string[] = [];
   const counts = { create: 0, update: 0, remove: 0 };
-  for (const change of shownChanges(plan.changes)) {
+  const add = (change: ShownChange, note = ''): void => {
     if (change.action !== 'keep') counts[change.action]++;
-    lines.push(...changeLines(cli, change, change.kind === 'service' ? restartsText(change) : ''));
-  }
+    lines.push(...changeLines(cli, change, note));
+  };
+  for (const change of manifestChanges(plan)) add(change);
+  for (const change of shownChanges(plan.changes))
+    add(change, change.kind === 'service' ? restartsText(change) : '');
   lines.push(
     hasChanges(plan)
       ? `${counts.create} to create, ${counts.update} to update, ${counts.remove} to remove`

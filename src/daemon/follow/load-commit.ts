@@ -4,6 +4,7 @@
  */
 import { dirname, join } from 'node:path/posix';
 import { SwarmdError } from '../../base/errors.ts';
+import { LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { decodeText } from '../../base/text-file.ts';
 import { toDefinition } from '../../stacks/compose/definition.ts';
@@ -12,8 +13,9 @@ import { type LoadStackInput, loadStack, type StackPlan } from '../../stacks/com
 import { DEFAULT_FILES } from '../../stacks/compose/paths.ts';
 import { withVariableFiles } from '../../stacks/compose/variables.ts';
 import { readManifests } from '../../stacks/formats/detect.ts';
+import { givenManifests } from '../../stacks/formats/kubernetes/given.ts';
 import { loadManifests } from '../../stacks/formats/load.ts';
-import type { LoadedFiles } from '../../manager/calls/repositories.ts';
+import type { LoadedFiles, LoadedManifests } from '../../manager/calls/repositories.ts';
 import type { SourceSpec } from '../../model/follow/source.ts';
 import { containersOf } from '../../model/pod.ts';
 import { isVirtualPath, ROOT } from './commit-files.ts';
@@ -22,6 +24,7 @@ export interface LoadRequest {
   readonly stack: string;
   readonly commit: string;
   readonly isProject?: boolean;
+  readonly level?: number;
   readonly spec: Pick<SourceSpec, 'composeFiles' | 'envFiles' | 'profiles' | 'strict'>;
 }
 
@@ -34,11 +37,18 @@ export function loadCommit(
   request: LoadRequest,
   readFile: ReadFile,
   readMode?: ReadMode,
-): Result<LoadedFiles> {
+): Result<LoadedFiles | LoadedManifests> {
+  const { stack, level = SUPPORTED_FEATURE_LEVEL } = request;
   try {
     const input = { ...inputOf(request, readFile), readMode };
     const manifests = readManifests(input.sources);
-    const plan = manifests === null ? loadStack(input) : loadManifests(manifests, request.stack);
+    if (manifests?.format === 'kubernetes' && level >= LEVEL_0_3)
+      return ok({
+        definition: null,
+        manifests: givenManifests(manifests.documents, input.sources),
+        warnings: [],
+      });
+    const plan = manifests === null ? loadStack(input) : loadManifests(manifests, stack, undefined, level);
     const warnings = [
       ...(input.notes ?? []),
       ...plan.warnings

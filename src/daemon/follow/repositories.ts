@@ -7,8 +7,15 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
+import { SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
-import type { LoadedCommit, LoadedFiles, Remote, Repositories } from '../../manager/calls/repositories.ts';
+import type {
+  LoadedCommit,
+  LoadedFiles,
+  LoadedManifests,
+  Remote,
+  Repositories,
+} from '../../manager/calls/repositories.ts';
 import { refText, shortCommit, type SourceProblem } from '../../model/follow/source.ts';
 import { selfCommand } from '../../system/program.ts';
 import { Git, type GitLimits, localGitEnvironment } from './git.ts';
@@ -62,14 +69,18 @@ export class GitRepositories implements Repositories {
     ancestor: string | null,
     signal: AbortSignal,
   ): Promise<Result<LoadedCommit, SourceProblem>> {
-    const { spec, isProject = false } = remote;
+    const { spec, isProject = false, level = SUPPORTED_FEATURE_LEVEL } = remote;
     return this.#withGit(remote, signal, async (git, directory) => {
       const { commit, descends } = await git.fetch(ancestor);
       if (!descends) {
         const message = `the ${refText(spec)} no longer contains the deployed commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}`;
         return refuse({ reason: 'HistoryRewritten', message, commit: commit.id } as const);
       }
-      const files = await this.#loadFiles({ stack, commit: commit.id, spec, isProject }, directory, signal);
+      const files = await this.#loadFiles(
+        { stack, commit: commit.id, spec, isProject, level },
+        directory,
+        signal,
+      );
       return files.ok ? ok({ ...files.value, commit }) : files;
     });
   }
@@ -78,7 +89,7 @@ export class GitRepositories implements Repositories {
     request: LoadRequest,
     directory: string,
     signal: AbortSignal,
-  ): Promise<Result<LoadedFiles, SourceProblem>> {
+  ): Promise<Result<LoadedFiles | LoadedManifests, SourceProblem>> {
     const { program, limits } = this.#options;
     const heapMiB = limits.loadHeapBytes / 2 ** 20;
     const env = {
@@ -109,7 +120,7 @@ export class GitRepositories implements Repositories {
         'UNAVAILABLE',
         `the compose loader failed: ${stderr.trim().slice(0, 300) || 'it was killed'}`,
       );
-    const result = JSON.parse(stdout) as Result<LoadedFiles>;
+    const result = JSON.parse(stdout) as Result<LoadedFiles | LoadedManifests>;
     return result.ok ? result : refuse({ reason: 'InvalidFiles', message: result.reason, commit });
   }
 

@@ -142,6 +142,9 @@ export function shownChanges(scope: CallerScope, changes: StackChanges): StackCh
         : { ...change, restarts: change.restarts.filter((task) => !isHidden(task)) },
     ),
     warnings: scope.redact(changes.warnings),
+    ...(changes.manifests && {
+      manifests: { ...changes.manifests, warnings: scope.redact(changes.manifests.warnings) },
+    }),
   };
 }
 

@@ -80,6 +80,21 @@ function sharedNetwork(state: ProposedState, stack: string, id: string): string 
   return stackOf(spec) !== stack || state.neighboursOn(id, stack).length > 0 ? spec.name : null;
 }
 
+const INGRESS = 'the ingress network';
+
+/** A pod's generated host name: one label, which ends with its task's ID or its ordinal. */
+const GENERATED_HOSTNAME = /^([a-z0-9][a-z0-9.-]*-)\{\{\.Task\.(ID|Ordinal)\}\}$/;
+
+/**
+ * Whether a host name can take nothing from a neighbour. No name ends with a future task's ID. A numbered one can equal a
+ * later neighbour's, whose containers then hide it on the ingress network, as they do every name of their own networks.
+ */
+function isHarmless(neighbours: NeighbourNames, stack: string, hostname: string, network: string): boolean {
+  const [, stem, end] = GENERATED_HOSTNAME.exec(hostname) ?? [];
+  if (stem === undefined || end === 'ID') return stem !== undefined;
+  return network === INGRESS && !stem.includes('.') && !neighbours.hasNumberedOutside(stack, stem);
+}
+
 /**
  * What a host name needs that is new on a network with other stacks, such as the ingress network. The engine answers for
  * it before swarmd's DNS server is asked, so it would take any name from the tasks on its node, even a private one.
@@ -95,7 +110,7 @@ export function hostnameNeeds(
     ...(routes !== undefined ||
     unpublishedPorts(endpoint).length > 0 ||
     endpoint.ports.some(({ publishMode }) => publishMode === 'ingress')
-      ? ['the ingress network']
+      ? [INGRESS]
       : []),
     ...task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
   ];
@@ -104,7 +119,9 @@ export function hostnameNeeds(
   if (hostname === '') return [];
   const kept =
     before !== null && taskSpecOf(before.spec).container.hostname === hostname ? networksOf(before.spec) : [];
-  const network = networksOf(spec).find((one) => !kept.includes(one));
+  const network = networksOf(spec).find(
+    (one) => !kept.includes(one) && !isHarmless(neighbours, stack, hostname, one),
+  );
   const isOwn = isOwnDnsName(state, stack, name);
   if (network === undefined || (isOwn && !neighbours.isUsedOutside(stack, name))) return [];
   const advice = isOwn ? 'choose one that no other stack uses' : `start it with ${stack}_`;

@@ -68,16 +68,18 @@ export class NeighbourNames {
   readonly #unattached = lazy(() => new Set(this.#state.view.derived(stackIndex).unattached.values()));
   /** The names of all services and containers, on any network. */
   readonly #everywhere = lazy(() => [
-    ...[...this.#containers().byNetwork.values()]
-      .flat()
-      .map(({ names = [] }) => ({ stack: '', names: names.map((name) => canonicalName(name)) })),
+    ...[...this.#containers().byNetwork.values()].flat().map(({ names = [] }) => ({
+      stack: '',
+      names: names.map((name) => canonicalName(name)),
+      hostnames: [],
+    })),
     ...[...this.#state.view.all('service')].map((service) => ({
       stack: stackOf(service.spec),
       names: [
         ...serviceNames(claimantOf(service.spec)),
         ...networkNamesOf(service).flatMap(({ names }) => names),
-        ...this.#expandedHostnames(service).map(([name]) => name),
       ],
+      hostnames: this.#expandedHostnames(service).map(([name]) => name),
     })),
   ]);
 
@@ -91,8 +93,17 @@ export class NeighbourNames {
    */
   isUsedOutside(stack: string, pattern: string): boolean {
     return this.#everywhere().some(
-      (one) => one.stack !== stack && one.names.some((name) => mayOverlap(`${name}.*`, `${pattern}.*`)),
+      (one) =>
+        one.stack !== stack &&
+        [...one.names, ...one.hostnames].some((name) => mayOverlap(`${name}.*`, `${pattern}.*`)),
     );
+  }
+
+  /** Whether anything outside the stack is named `stem` and a number. Numbered tasks of several stacks may be namesakes. */
+  hasNumberedOutside(stack: string, stem: string): boolean {
+    const isNumbered = (name: string): boolean =>
+      name.startsWith(stem) && /^\d+$/.test(name.slice(stem.length));
+    return this.#everywhere().some((one) => one.stack !== stack && one.names.some(isNumbered));
   }
 
   /** Whether, with `name` on that network, the service could answer where another stack now gets something else. */

@@ -1,6 +1,7 @@
 /** What the leader asks of git and the compose loader. The daemon implements it. */
 import type { Result } from '../../base/result.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
+import type { StackManifests } from '../../model/stack/manifests.ts';
 import type { GitCredentials } from '../../model/follow/git-names.ts';
 import type { Commit, SourceProblem, SourceSpec } from '../../model/follow/source.ts';
 
@@ -9,6 +10,8 @@ export interface Remote {
   readonly credentials: GitCredentials | null;
   /** Whether its files have Compose's meaning, and not Swarm's. */
   readonly isProject?: boolean;
+  /** The cluster's feature level, if it may be lower than this program's. */
+  readonly level?: number;
 }
 
 /** The stack that a commit's files describe. Its images are not pinned yet. */
@@ -17,9 +20,14 @@ export interface LoadedFiles {
   readonly warnings: readonly string[];
 }
 
-export interface LoadedCommit extends LoadedFiles {
-  readonly commit: Commit;
+/** Kubernetes manifests, from which the leader derives the services. */
+export interface LoadedManifests {
+  readonly definition: null;
+  readonly manifests: StackManifests;
+  readonly warnings: readonly string[];
 }
+
+export type LoadedCommit = (LoadedFiles | LoadedManifests) & { readonly commit: Commit };
 
 /** Both methods reject only when their signal aborts, or if the host fails. */
 export interface Repositories {

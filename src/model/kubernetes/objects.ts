@@ -8,6 +8,7 @@ import type { Random } from '../../base/random.ts';
 import type { Caller } from '../access/caller.ts';
 import { utcText } from '../cron.ts';
 import type { Meta } from '../meta.ts';
+import type { Placement } from '../spec.ts';
 import type { KubernetesDocument } from './document.ts';
 import { storedKinds } from './kinds.ts';
 
@@ -35,6 +36,12 @@ export interface TemplateRevision {
   readonly changeCause?: string;
 }
 
+/** Digests of a workload's service and of its tasks, as they were derived when the object was first stored. */
+export interface FormerTranslation {
+  readonly spec: string;
+  readonly task: string;
+}
+
 export interface KubernetesObject extends ObjectName {
   /** @see objectId */
   readonly id: string;
@@ -50,6 +57,8 @@ export interface KubernetesObject extends ObjectName {
   readonly documentVersion?: number;
   /** Its name within the stack. It never changes, because the names of services and volumes follow from it. */
   readonly key: string;
+  /** Its place among the objects that were created with it. Their order decides who gets a port or a route. */
+  readonly rank?: number;
   /** The full name of the service that is derived from it. */
   readonly service?: string;
   /** Identifies that derivation. A service is written only when it changes, so `service update` lasts until then. */
@@ -58,6 +67,10 @@ export interface KubernetesObject extends ObjectName {
   readonly fromFiles?: { readonly json?: string };
   /** The pinned image for each image that it names. */
   readonly images?: Readonly<Record<string, string>>;
+  /** The platforms that those images run on. */
+  readonly platforms?: Placement['platforms'];
+  /** Set while its service has the tasks that 0.2.0 made of it. */
+  readonly former?: FormerTranslation;
   /** The non-admin who wrote it, within whose rights its service is derived. */
   readonly by?: Caller;
   /** Its writer's stacks do not include its namespace, so other stacks do not get it by that name. */

@@ -1,16 +1,19 @@
 /** The API methods of stacks. */
 import type { SourceView } from '../follow/source.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from './definition.ts';
+import type { ManifestsOutcome, ManifestSummary, StackManifests } from './manifests.ts';
 import type { RevisionCause, Stack } from './objects.ts';
 
-/** The state to take a stack to. Exactly one of `definition` and `revision` is set. */
+/** The state to take a stack to. Exactly one of `definition`, `revision` and `manifests` is set. */
 export interface StackTarget {
   /** The stack's name. */
   readonly stack: string;
   readonly definition: StackDefinition | null;
   /** An earlier revision to return to. Services that it does not have are removed. */
   readonly revision: number | null;
-  /** Removes the services that the definition does not have, and unused versions of secrets and configs. */
+  /** Kubernetes objects to store beside those that the stack has. Its services are derived from all of them. */
+  readonly manifests?: StackManifests;
+  /** Removes the services and objects that the files do not have, and unused versions of secrets and configs. */
   readonly prune: boolean;
   /** Also runs again the services whose tasks have ended for good, and resumes paused updates. */
   readonly retry?: boolean;
@@ -48,6 +51,8 @@ export interface StackChanges {
   readonly digest: string;
   readonly changes: readonly ObjectChange[];
   readonly warnings: readonly string[];
+  /** Set if the target has manifests. */
+  readonly manifests?: ManifestsOutcome;
 }
 
 export interface RevisionSummary {
@@ -64,6 +69,8 @@ export interface RevisionSummary {
 export interface StackView extends Stack {
   /** The names of its objects. */
   readonly objects: Readonly<Record<`${StackObjectKind}s`, readonly string[]>>;
+  /** Its stored Kubernetes objects, if it has any. A list leaves them out. */
+  readonly manifests?: readonly ManifestSummary[];
   /** The services that differ from the current revision, for example after `service update`. */
   readonly drifted: readonly string[];
   /** The git repository that it follows. */

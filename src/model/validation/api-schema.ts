@@ -106,6 +106,13 @@ const stackTarget = {
   stack: stackName,
   definition: spec('StackDefinition').nullable().default(null),
   revision: z.number().nullable().default(null).describe('A revision to return to, instead of a definition.'),
+  manifests: anyObject
+    .meta({
+      description:
+        'Kubernetes objects to store, instead of a definition: `documents`, each with `document`, `file` and `lines`.',
+      type: 'object',
+    })
+    .optional(),
   prune: flag(
     'Remove the services that the definition does not have, and unused versions of secrets and configs.',
   ),

@@ -4,6 +4,7 @@
  *
  * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
+import type { PlannedManifests } from '../../model/stack/manifests.ts';
 import { STACK_NAME, STACK_NAME_RULE } from '../../model/stack/definition.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type {
@@ -118,6 +119,8 @@ export interface StackPlan
   readonly formerValues: readonly FormerValue[];
   readonly formerPayloads: readonly FormerPayload[];
   readonly warnings: readonly StackWarning[];
+  /** Set if the managers derive the services. The plan then has only those, and its warnings. */
+  readonly manifests?: PlannedManifests;
 }
 
 /**

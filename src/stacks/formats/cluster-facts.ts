@@ -1,4 +1,5 @@
 /** Derives what the front ends need to know of a cluster from its objects. */
+import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { type Cluster, type Service, STACK_LABEL } from '../../model/objects.ts';
 import { routerDefaults } from '../../model/routes/settings.ts';
 import type { Annotations } from '../../model/spec.ts';
@@ -7,7 +8,7 @@ import type { ClusterFacts } from './stack-builder.ts';
 interface Objects {
   /** The services of all stacks. */
   readonly all: readonly Service[];
-  readonly cluster: Pick<Cluster, 'spec'> | undefined;
+  readonly cluster: Pick<Cluster, 'spec' | 'featureLevel'> | undefined;
   readonly configs: readonly { readonly spec: Annotations }[];
   readonly secrets: readonly { readonly spec: Annotations }[];
 }
@@ -30,6 +31,7 @@ export function clusterFacts(stack: string, { all, cluster, configs, secrets }: 
     isUpgrade: others.length < services.length,
     ports,
     routerPorts,
+    ...(cluster && { level: cluster.featureLevel ?? BASE_FEATURE_LEVEL }),
     secrets: namesOf(secrets),
     configs: namesOf(configs),
   };

@@ -1,5 +1,7 @@
 /** Turns Kubernetes manifests or Marathon definitions into a stack, or into the equivalent compose file. */
 import { SwarmdError } from '../../base/errors.ts';
+import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import { markAdditions, withoutAdditions } from '../../compat/stacks/translations.ts';
 import { exportStack, type StackExport } from '../compose/export/export-stack.ts';
 import { checkStackName, type StackPlan } from '../compose/load-stack.ts';
 import type { Format, Manifests } from './detect.ts';
@@ -10,13 +12,19 @@ import { translate } from './translate.ts';
 
 const frontEnds: Readonly<Record<Format, FrontEnd>> = { kubernetes: readKubernetes, marathon: readMarathon };
 
-/** Throws a COMPOSE error that lists all errors found. */
+/**
+ * Throws a COMPOSE error that lists all errors found.
+ * @param level the feature level of the cluster that gets the services.
+ */
 export function loadManifests(
   { format, documents }: Manifests,
   name: string,
   cluster?: ClusterFacts,
+  level = cluster?.level ?? LEVEL_0_3,
 ): StackPlan {
-  return translate(frontEnds[format], documents, name, cluster);
+  const plan = translate(frontEnds[format], documents, name, cluster);
+  if (level < LEVEL_0_3) return { ...plan, services: plan.services.map(withoutAdditions) };
+  return format === 'marathon' ? { ...plan, services: plan.services.map(markAdditions) } : plan;
 }
 
 /** These formats do not name their stack. Throws INVALID_ARGUMENT. */

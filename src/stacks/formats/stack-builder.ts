@@ -30,6 +30,8 @@ export interface ClusterFacts {
   readonly neighbours?: Neighbours;
   /** The Secret or ConfigMap of another stack that the object of `user` may use. */
   borrow?(name: ObjectName, user: Field): { readonly manifest: Manifest; readonly stack: string } | undefined;
+  /** Its feature level. */
+  readonly level?: number;
 }
 
 /** Reads the documents of one format into the builder, and ends by calling `warnOfUnread` on each. */

@@ -16,6 +16,7 @@ import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
 import { isOfProject } from '../../model/stack/project.ts';
+import { keepUnmarkedTask } from '../../compat/stacks/translations.ts';
 import { keepEquivalent } from './equivalent.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
@@ -172,7 +173,10 @@ export function planServices(
     // Keep the fields stored for Docker clients, so that they do not count as a change.
     const { dockerEcho } = found.spec;
     const echo = dockerEcho === undefined ? {} : { dockerEcho };
-    const stated = keepEquivalent({ ...resolved.value, task, ...echo }, found.spec);
+    const stated = keepEquivalent(
+      keepUnmarkedTask({ ...resolved.value, task, ...echo }, found.spec),
+      found.spec,
+    );
     const spec = rescaled?.has(named.name) === true ? stated : keepScaledReplicas(stated, found.spec);
     changes.push({ kind: deepEqual(spec, found.spec) ? 'unchanged' : 'update', spec, existing: found });
   }

@@ -14,7 +14,7 @@ import { partOf } from './selection.ts';
 
 /** Adds the labels of a timeout to the services whose tasks the deployment replaces. */
 export function withTimeout(plan: StackPlan, options: DeployOptions, timeout: Labels): DeployOptions {
-  if (Object.keys(timeout).length === 0) return options;
+  if (Object.keys(timeout).length === 0 || plan.manifests !== undefined) return options;
   const withImages: DeployOptions['withImages'] = async (api, written, existing) => {
     const services = await options.withImages(api, written, existing);
     const definition = toDefinition({ ...plan, services });

@@ -24,9 +24,10 @@ export async function loadSelection(
   cli: CliEnv,
   command: SwarmdCommand,
   keys: readonly string[],
+  isDeployed = false,
 ): Promise<Selection> {
   const { input, files } = await findProject(cli, command.opts<ProjectFlags>());
-  const plan = await loadAnyFormat(cli, command, input, files);
+  const plan = await loadAnyFormat(cli, command, input, files, isDeployed);
   const enabled = plan.services.map(({ name }) => name);
   const known = [...enabled, ...plan.disabledServices];
   const names = keys.length === 0 ? enabled : keys.map((key) => nameOf(plan.name, known, key));

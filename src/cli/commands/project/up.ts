@@ -101,15 +101,16 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       cli,
       'warning: a node still pulls an image that it lacks, unless the service has "pull_policy: never"',
     );
-  const { plan: written, names } = await loadSelection(cli, command, keys);
+  const { plan: written, names } = await loadSelection(cli, command, keys, true);
   const loaded = flags.scale.reduce((plan, text) => scaled(command, plan, text), written);
   reportWarnings(cli, loaded, options.strict);
   hintAtTraefikLabels(cli, loaded, flags);
   const endpoint = endpointOf(command, cli);
   return await withApi(command, cli, async (api) => {
     const timeout = await timeoutLabels(api, loaded.name, flags.t);
-    if (!prune) await warnOfOrphans(cli, api, loaded);
-    const whole = await keepWithData(cli, api, endpoint, loaded, options);
+    if (!prune && loaded.manifests === undefined) await warnOfOrphans(cli, api, loaded);
+    const whole =
+      loaded.manifests === undefined ? await keepWithData(cli, api, endpoint, loaded, options) : loaded;
     const placed = flags.deps
       ? partOf(whole, withPrerequisites(whole.services, names))
       : await withoutAbsentDependencies(api, partOf(whole, names));

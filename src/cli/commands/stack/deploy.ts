@@ -28,9 +28,13 @@ export function withStackFiles(command: SwarmdCommand): SwarmdCommand {
     .list('--env-file <file>', ENV_FILE)
     .list('--profile <name>', PROFILE)
     .flag(...TRAEFIK_FLAG)
+    .list(
+      '--change-secret <name>',
+      'let this Secret of a Helm chart change, although a workload with a volume uses it',
+    )
     .flag(
       '--prune',
-      'remove services that are no longer in the file, and unused versions of its secrets and configs',
+      'remove services and objects that are no longer in the file, and unused versions of its secrets and configs',
     );
 }
 

@@ -11,12 +11,18 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
+import { withChoices } from '../../../model/stack/manifests.ts';
 import { hasPriority } from '../../../model/placement/priority.ts';
 import { CONFLICT_RETRIES_MAX } from '../../../presentation/conflict-retry.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
-import { appliedLines, dryRunLines, victimLines } from '../../../presentation/stack-changes.ts';
+import {
+  appliedLines,
+  dryRunLines,
+  manifestLines,
+  victimLines,
+} from '../../../presentation/stack-changes.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { warningLines } from './warning-lines.ts';
@@ -89,12 +95,12 @@ export async function targetOf(
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, existing);
   const services = await withImages(api, plan.services, existing);
-  const definition = {
-    ...toDefinition({ ...plan, services }),
-    ...(from === undefined ? {} : { package: from }),
-  };
   const retries = retry === true && (await prepareRetry(cli, api, services, existing));
-  return { stack: plan.name, definition, revision: null, prune, ...(retries && { retry: true }) };
+  const target = { stack: plan.name, revision: null, prune, ...(retries && { retry: true }) };
+  if (plan.manifests !== undefined)
+    return { ...target, definition: null, manifests: withChoices(plan.manifests, services) };
+  const definition = toDefinition({ ...plan, services });
+  return { ...target, definition: from === undefined ? definition : { ...definition, package: from } };
 }
 
 /** Takes the stack to `target`, whose services are `services`, from `existing`. Resolves to null in a dry run. */
@@ -117,22 +123,31 @@ export async function applyTarget(
     warnOfPlan(cli, plan);
     if (options.showDiff === true) printDiff(cli, plan);
     print(await preemptionLines(api, target, services));
-    print(options.showDiff === true ? ['nothing was changed'] : dryRunLines(plan.changes));
+    print(
+      options.showDiff === true
+        ? ['nothing was changed']
+        : [...manifestLines(plan, true), ...dryRunLines(plan.changes)],
+    );
     return null;
   }
   const { plan, revision, changes } = await planAndApply(cli, api, target, services, options);
-  if (!options.quiet && !showsDiff) print(appliedLines(changes));
+  if (!options.quiet && !showsDiff) print([...manifestLines(plan, false), ...appliedLines(changes)]);
   const changed = changes.filter(({ kind, action }) => kind === 'service' && action !== 'keep');
+  // An object of the files may change the service of one that is only stored.
+  const reached = plan.manifests === undefined ? [] : changed.filter(({ action }) => action !== 'remove');
   return {
     stack: target.stack,
-    services: services.map(({ name }) => name),
+    services: [...new Set([...services, ...reached].map(({ name }) => name))],
     changed: new Set(changed.map(({ name }) => name)),
     before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
     revision: revision === plan.revision ? null : revision,
     hasSharedBundles: [...services, ...existing.map(({ spec }) => spec)].some(
       ({ task }) => sharedBundles(task).size > 0,
     ),
-    hasRoutes: services.some(({ routes }) => routes !== undefined),
+    hasRoutes:
+      services.some(({ routes }) => routes !== undefined) ||
+      reached.some(({ fields }) => fields.some(({ path }) => path[0] === 'routes')),
+    mayWait: plan.manifests !== undefined,
   };
 }
 

@@ -1,4 +1,6 @@
 /** Loads a stack in whichever format its files have. */
+import { assertDefined } from '../../../base/assert.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { clusterFacts } from '../../../stacks/formats/cluster-facts.ts';
 import type { Manifests } from '../../../stacks/formats/detect.ts';
@@ -10,29 +12,58 @@ import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources, readSources, type StackFiles } from './compose-files.ts';
+import { clusterLevel } from './managers.ts';
 
-/** Reads and loads the stack `name`. Throws COMPOSE. */
+/** The flags that decide what the managers make of manifests. */
+interface ManifestFlags {
+  readonly prune?: boolean;
+  readonly removeOrphans?: boolean;
+  readonly changeSecret?: readonly string[];
+}
+
+/** Reads and loads the stack `name`, to deploy it. Throws COMPOSE. */
 export async function readStack(
   cli: CliEnv,
   command: SwarmdCommand,
   name: string | null,
   files: StackFiles,
 ): Promise<StackPlan> {
-  return await loadAnyFormat(cli, command, await readSources(cli, name, files), files);
+  return await loadAnyFormat(cli, command, await readSources(cli, name, files), files, true);
 }
 
-/** Compose files are loaded without a connection; the other formats ask the cluster what it has. */
+/**
+ * Compose files are loaded without a connection; the other formats ask the cluster what it has.
+ * @param isDeployed the managers plan Kubernetes manifests together with the objects that the stack has.
+ */
 export async function loadAnyFormat(
   cli: CliEnv,
   command: SwarmdCommand,
   input: LoadStackInput,
   files: StackFiles,
+  isDeployed = false,
 ): Promise<StackPlan> {
   const manifests = await manifestsOf(cli, input, files);
   if (manifests === null) return await loadSources(cli, input, files);
   const { loadManifests, requireStackName } = await import('../../../stacks/formats/load.ts');
   const name = requireStackName(input.stack ?? input.fallbackName);
-  return loadManifests(manifests, name, await withApi(command, cli, (api) => factsOf(api, name)));
+  return await withApi(command, cli, async (api) => {
+    if (!isDeployed || manifests.format !== 'kubernetes' || (await clusterLevel(api)) < LEVEL_0_3)
+      return loadManifests(manifests, name, await factsOf(api, name));
+    const { givenManifests } = await import('../../../stacks/formats/kubernetes/given.ts');
+    const { prune, removeOrphans, changeSecret = [] } = command.opts<ManifestFlags>();
+    const given = { ...givenManifests(manifests.documents, input.sources), changeSecrets: changeSecret };
+    const target = {
+      stack: name,
+      definition: null,
+      revision: null,
+      prune: (prune ?? removeOrphans) === true,
+    };
+    const planned = await api.call('stack.plan', { ...target, manifests: given });
+    const { workloads, warnings } = assertDefined(planned.manifests, 'a plan of manifests has their outcome');
+    const { StackBuilder } = await import('../../../stacks/formats/stack-builder.ts');
+    const services = workloads.map(({ spec }) => spec);
+    return { ...new StackBuilder(name).plan(warnings), services, manifests: { given, workloads } };
+  });
 }
 
 /** Null for compose files. */

@@ -1,5 +1,6 @@
 /** Waits for the services of a deployed stack and, for `--atomic`, for the managers' verdict. */
 import { sleep } from '../../../base/clock.ts';
+import { escapeValue } from '../../../base/control-characters.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { UpdateStatus } from '../../../model/objects.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
@@ -36,6 +37,8 @@ export interface Deployed {
   /** Whether a service of the stack has a route. */
   readonly hasRoutes?: boolean;
   readonly hasSharedBundles?: boolean;
+  /** Whether its services may wait for objects that are not stored yet. */
+  readonly mayWait?: boolean;
 }
 
 /** Waits unless the options say not to, or nothing was deployed. Resolves to the exit code. */
@@ -67,11 +70,30 @@ async function waitForOutcome(
 ): Promise<number> {
   const revision = options.atomic ? await watchedRevision(api, deployed) : null;
   if (revision !== null) return await waitForAtomic(cli, api, { ...deployed, revision }, options);
+  if (deployed.mayWait === true && (await reportWaiting(cli, api, deployed))) return 1;
   const results = await watch(cli, api, deployed, options);
   const isUp = results.every(({ outcome }) => outcome.kind === 'converged');
   const services = isUp && options.retry === true ? await unsettled(api, deployed) : [];
   const again = await watch(cli, api, { ...deployed, services }, options);
   return report(cli, deployed.stack, [...results, ...again], options.strict);
+}
+
+/** Resolves to whether a service lacks an object, which only another deployment can bring. */
+async function reportWaiting(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack, services }: Deployed,
+): Promise<boolean> {
+  const waiting = (await api.call('service.list', { stack })).filter(
+    ({ spec, pendingDelete }) =>
+      !pendingDelete && spec.task.waitsFor !== undefined && services.includes(spec.name),
+  );
+  for (const { spec } of waiting)
+    printError(
+      cli,
+      escapeValue(`Error: service ${spec.name} ${spec.task.waitsFor}, and starts once that is deployed`),
+    );
+  return waiting.length > 0;
 }
 
 /** What is left to wait for once the deployed services have come up. */

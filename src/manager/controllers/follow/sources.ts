@@ -23,6 +23,7 @@ import {
 import type { ServiceId } from '../../../model/ids.ts';
 import { registryOf } from '../../../model/image-reference.ts';
 import { NEW_META } from '../../../model/meta.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges } from '../../../model/stack/api.ts';
 import { parseSourceSpec } from '../../../model/validation/source.ts';
 import { hasPriority } from '../../../model/placement/priority.ts';
@@ -35,10 +36,12 @@ import type { DeploymentRequest } from '../stacks/deployment.ts';
 import { deploy, forecastStack, parseTarget, planStack } from '../stacks/methods.ts';
 import { revisionsOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { storedAuth } from './core/auto-update.ts';
-import { definitionDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
-import { isProject, placeProject } from './project.ts';
+import { filesDigest, nextStep, revisionNote, type SyncMode } from './core/source.ts';
+import { isProject } from './project.ts';
+import { servicesOfCommit } from './commit-services.ts';
 import { lookUpImage } from './image-lookup.ts';
 import type { LoadedCommit, Remote, Repositories } from '../../calls/repositories.ts';
 import { revisionDigest } from './source-view.ts';
@@ -85,18 +88,25 @@ export async function followSource(
   // This names a missing branch more plainly than a fetch does.
   orThrow(await repositoriesOf(context).head(remote, signal));
   const loaded = orThrow(
-    await repositoriesOf(context).load({ ...remote, isProject: isProject(view, stack) }, stack, null, signal),
+    await repositoriesOf(context).load(
+      { ...remote, isProject: isProject(view, stack), level: clusterLevel(view) },
+      stack,
+      null,
+      signal,
+    ),
   );
-  const { request, warnings } = await prepare(context, target, loaded, signal);
+  const { request, warnings, written } = await prepare(context, target, loaded, signal);
   const result = (changes: StackChanges): ApiResult<'source.follow'> => ({
     commit: loaded.commit,
     changes: { ...changes, warnings: [...transportWarnings(spec), ...warnings, ...changes.warnings] },
-    images: [...new Set(loaded.definition.services.map(({ task }) => task.container.image))],
+    images: [...new Set(written.map(({ task }) => task.container.image))],
   });
   if (dryRun) {
-    const planned = result(planStack(context, request));
-    const specs = [...loaded.definition.services, ...Array.from(view.all('service'), (one) => one.spec)];
-    return specs.some(hasPriority) ? { ...planned, forecast: forecastStack(context, request) } : planned;
+    const planned = result(await planStack(context, request));
+    const specs = [...written, ...Array.from(view.all('service'), (one) => one.spec)];
+    return specs.some(hasPriority)
+      ? { ...planned, forecast: await forecastStack(context, request) }
+      : planned;
   }
   return await context.withLocks('all', async () => {
     const changes = await deploy(context, parseTarget(request), null, signal);
@@ -174,7 +184,7 @@ export async function syncSource(
   if (step.kind === 'current') return await record(healthy, unchanged);
   if (step.kind === 'wait') return unchanged;
   const load = await repositoriesOf(context).load(
-    { ...remote.value, isProject: isProject(view, source.id) },
+    { ...remote.value, isProject: isProject(view, source.id), level: clusterLevel(view) },
     source.id,
     step.ancestor,
     signal,
@@ -211,10 +221,15 @@ function withoutDeployment(
   loaded: LoadedCommit,
 ): FollowedSource | null {
   // Deploying the same files again would pin newer images, and undo a rollback of them.
-  if (definitionDigest(loaded.definition) === source.digests.files)
+  if (filesDigest(loaded) === source.digests.files)
     return {
       ...source,
-      applied: { ...source.applied, ...loaded.commit, at: context.nowMs(), warnings: loaded.warnings },
+      applied: {
+        ...source.applied,
+        ...loaded.commit,
+        at: context.nowMs(),
+        warnings: loaded.definition === null ? source.applied.warnings : loaded.warnings,
+      },
     };
   // A leader that was lost may have deployed it without recording that.
   const made = revisionsOf(context.view, source.id).findLast(
@@ -238,7 +253,7 @@ function appliedSource(
     ...(by === undefined ? {} : { by }),
     registryAuth,
     applied: { ...loaded.commit, at: nowMs(), revision, warnings: warnings.slice(0, WARNINGS_MAX) },
-    digests: { files: definitionDigest(loaded.definition), revision: revisionDigest(view, id, revision) },
+    digests: { files: filesDigest(loaded), revision: revisionDigest(view, id, revision) },
   };
 }
 
@@ -251,13 +266,20 @@ async function store(context: FollowContext, source: FollowedSource, signal: Abo
   await commit(context, [action], signal);
 }
 
+interface Prepared {
+  readonly request: DeploymentRequest;
+  readonly warnings: readonly string[];
+  /** The services, with their images as the files name them. */
+  readonly written: readonly ServiceSpec[];
+}
+
 /** The deployment of a commit, with its images pinned as `stack deploy` pins them. */
 async function prepare(
   context: FollowContext,
   { id: stack, spec, registryAuth, by }: Target,
   loaded: LoadedCommit,
   signal: AbortSignal,
-): Promise<{ readonly request: DeploymentRequest; readonly warnings: readonly string[] }> {
+): Promise<Prepared> {
   const { view } = context;
   const existing = objectsOf(view, stack).services;
   const auths = new Map(Object.entries(registryAuth));
@@ -265,12 +287,13 @@ async function prepare(
   for (const { id } of existing)
     for (const registry of Object.keys(view.get('credential', id)?.auths ?? {}))
       holdersByRegistry.getOrInsert(registry, []).push(id);
-  const placed = await placeProject(context, loaded, by, signal);
-  const warnings = [...placed.warnings];
+  const target = { stack, revision: null, prune: spec.prune, isFromSource: true, ...(by && { by }) } as const;
+  const files = await servicesOfCommit(context, target, loaded, spec.strict, signal);
+  const warnings = [...files.warnings];
   const lookups = new Semaphore(LOOKUPS_MAX);
   const services = await pinServices(
     spec.resolveImage,
-    placed.definition.services,
+    files.services,
     { existing, pushed: [...view.all('image')] },
     async (image) => {
       if (image === '') return { image };
@@ -294,17 +317,13 @@ async function prepare(
     return auth === undefined || task.container.image === '' ? [] : [[name, auth] as const];
   });
   const request: DeploymentRequest = {
-    stack,
-    definition: { ...placed.definition, services },
-    revision: null,
-    prune: spec.prune,
+    ...target,
+    ...files.withServices(services),
     note: revisionNote(loaded.commit),
-    isFromSource: true,
-    ...(by === undefined ? {} : { by }),
     registryAuth: Object.fromEntries(serviceAuths),
     ...(spec.atomicTimeoutMs === undefined ? {} : { atomicTimeoutMs: spec.atomicTimeoutMs }),
   };
-  return { request, warnings };
+  return { request, warnings, written: files.services };
 }
 
 /** The secret is read at every poll, so that replacing it rotates the credentials. */

@@ -18,15 +18,15 @@ import {
   objectId,
 } from '../../../model/kubernetes/objects.ts';
 import type { Service } from '../../../model/objects.ts';
-import { mapContainers } from '../../../model/pod.ts';
 import type { ConfigSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
+import type { ManifestsOutcome } from '../../../model/stack/manifests.ts';
 import { toDefinition } from '../../../stacks/compose/definition.ts';
 import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
 import { type Derivation, deriveStack, STORED } from '../../../stacks/formats/kubernetes/derive.ts';
 import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
-import { admitDelegated } from '../../admission/confinement.ts';
 import { reachActions } from '../../admission/reach-grants.ts';
+import { admitDelegated, admitPlanning } from '../../admission/confinement.ts';
 import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
 import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
@@ -40,12 +40,13 @@ import {
 } from '../stacks/deployment.ts';
 import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { networkWarnings } from './network-warnings.ts';
+import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
 import { pullCredentials } from './pull-secrets.ts';
 import { podSpecOf, sharedObjects, surroundingsOf } from './surroundings.ts';
 
 export interface ObjectDeployment extends Deployment {
-  /** Of the written objects. */
-  readonly derived: { readonly services: readonly ServiceSpec[]; readonly warnings: readonly StackWarning[] };
+  /** Of the written objects, with their images as they name them. */
+  readonly derived: Pick<ManifestsOutcome, 'workloads'> & { readonly warnings: readonly StackWarning[] };
 }
 
 /** One change, with the stack's objects after it. */
@@ -134,14 +135,24 @@ function prepareChange(
     }
     if (outcome === undefined) return object;
     const derived = specs.get(outcome.service ?? '');
-    const spec = derived && withPins(derived, object);
+    const running = view.byName('service', outcome.service ?? '');
+    const pinned = derived && withPins(derived, object);
+    const spec = pinned && (request.manifests ? pinned : withHookOrder(pinned, running, specs));
     const auth = spec && pullCredentials(objects, object, spec);
     const derivation = spec && digestOf(spec, contents, auth);
     const isWritten = written.has(object.id);
-    const running = view.byName('service', outcome.service ?? '');
-    if (spec !== undefined && (isWritten || derivation !== object.derivation)) {
+    let { former } = object;
+    if (spec !== undefined && (isWritten || (derivation !== object.derivation && !hasRun(object, running)))) {
       requireOwn(view, object, running);
-      services.push(specToWrite(change, object, spec, running));
+      const kept = withFormerTasks(
+        view,
+        object,
+        specToWrite(change, object, spec, running),
+        running,
+        contents,
+      );
+      services.push(kept.spec);
+      former = kept.former;
       if (auth !== undefined) registryAuth[spec.name] = auth;
     }
     // Another object has taken one of its ports, or has left one.
@@ -155,6 +166,7 @@ function prepareChange(
       ...object,
       service: outcome.service,
       derivation,
+      former,
       boundTo: outcome.boundTo ?? object.boundTo,
       pending: outcome.waits.length === 0 ? undefined : outcome.waits.map((one) => `waits for ${one}`),
       uses: outcome.uses.length === 0 ? undefined : outcome.uses,
@@ -179,9 +191,12 @@ function prepareChange(
     ...next.flatMap((one) => objectWrite(view, one, planned, context.nowMs())),
     ...(next.some(({ service }) => service !== undefined) ? reachActions(view, stack, writer) : []),
   ];
+  services.sort((a, b) => (a.name < b.name ? -1 : 1));
+  const definition = { ...definitionFor(whole, services), disabledServices: staying };
+  if (request.by !== undefined) admitPlanning(view, request.by, { ...request, definition });
   const deployment = prepareDeployment(context, {
     ...request,
-    definition: { ...definitionFor(whole, services), disabledServices: staying },
+    definition,
     prune: true,
     registryAuth: { ...registryAuth, ...request.registryAuth },
     with: {
@@ -190,8 +205,11 @@ function prepareChange(
       stack: formerKeysAfter(view.get('stack', stack), removals),
     },
   });
-  const ofWritten = new Set(next.filter(({ id }) => written.has(id)).map(({ service }) => service));
-  const derived = { services: services.filter(({ name }) => ofWritten.has(name)), warnings };
+  const workloads = next.flatMap(({ id, kind, namespace, name, service = '' }) => {
+    const spec = written.has(id) ? specs.get(service) : undefined;
+    return spec === undefined ? [] : { kind, namespace, name, spec };
+  });
+  const derived = { workloads: workloads.sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1)), warnings };
   return { deployment: { ...deployment, derived }, next };
 }
 
@@ -212,15 +230,6 @@ function requireOwn(view: StateView, object: KubernetesObject, running: Service 
     'ALREADY_EXISTS',
     `${object.kind} ${object.name} would replace the service ${running.spec.name}, which has no stored object; deploy the files of its stack once with \`swarmd stack deploy\`, or choose another name`,
   );
-}
-
-function withPins(spec: ServiceSpec, { images }: KubernetesObject): ServiceSpec {
-  if (images === undefined) return spec;
-  const pinned = new Map(Object.entries(images));
-  return {
-    ...spec,
-    task: mapContainers(spec.task, (one) => ({ ...one, image: pinned.get(one.image) ?? one.image })),
-  };
 }
 
 function digestOf(spec: ServiceSpec, contents: ReadonlyMap<string, string>, auth = ''): string {

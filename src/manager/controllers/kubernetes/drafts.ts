@@ -29,7 +29,9 @@ import { payloadsLength } from '../../state/payload-length.ts';
 import type { StateView } from '../../state/view.ts';
 
 /** A document to store. Without `fromFiles` and `images`, an existing object keeps its own. */
-export interface ObjectDraft extends ObjectName, Pick<KubernetesObject, 'fromFiles' | 'images'> {
+export interface ObjectDraft
+  extends ObjectName,
+    Pick<KubernetesObject, 'fromFiles' | 'images' | 'platforms'> {
   readonly document: KubernetesDocument;
   /** The same document with the files' lines, for messages. */
   readonly node?: YamlNode;
@@ -58,15 +60,18 @@ export function objectsAfter(
   const objects = new Map(
     stored
       .filter(({ id }) => !leaving.has(id))
-      .sort((a, b) => a.meta.createdAt - b.meta.createdAt || (a.id < b.id ? -1 : 1))
+      .sort(
+        (a, b) =>
+          a.meta.createdAt - b.meta.createdAt || (a.rank ?? 0) - (b.rank ?? 0) || (a.id < b.id ? -1 : 1),
+      )
       .map((one) => [one.id, one]),
   );
   const chooseKey = keyChooser(view.get('stack', stack), [...stored, ...writes]);
   let growth = 0;
-  for (const draft of writes) {
+  for (const [rank, draft] of writes.entries()) {
     const id = objectId(stack, draft);
     const before = objects.get(id);
-    const { kind, namespace, name, fromFiles, images } = draft;
+    const { kind, namespace, name, fromFiles, images, platforms } = draft;
     const next = succession(before, jsonOf(draft), () => newUid(random));
     // An object that is only scaled or labelled stays within the rights of whoever wrote what it does.
     const writer = before === undefined || changesEffect(before, draft.document) ? by : before.by;
@@ -77,10 +82,10 @@ export function objectsAfter(
     objects.set(
       id,
       compact({
-        ...before,
+        ...(before ?? (rank > 0 && { rank })),
         ...{ id, stack, kind, namespace, name, key: before?.key ?? chooseKey(draft) },
         ...next,
-        ...compact({ fromFiles, images }),
+        ...compact({ fromFiles: fromFiles ?? lastFiles(before, next.json), images, platforms }),
         by: writer,
         isPrivate: isPrivate || undefined,
       }) as KubernetesObject,
@@ -92,6 +97,12 @@ export function objectsAfter(
   if (bytes > PAYLOADS_BYTES_MAX)
     throw new SwarmdError('RESOURCE_EXHAUSTED', noRoomText(bytes, PAYLOADS_BYTES_MAX));
   return [...objects.values()];
+}
+
+/** The next deployment of files must still know what they had before this change. */
+function lastFiles(before: KubernetesObject | undefined, json: string): KubernetesObject['fromFiles'] {
+  if (before?.fromFiles === undefined || before.json === json) return before?.fromFiles;
+  return { json: before.fromFiles.json ?? before.json };
 }
 
 function changesEffect(before: KubernetesObject, document: KubernetesDocument): boolean {

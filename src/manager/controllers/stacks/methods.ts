@@ -1,16 +1,21 @@
 /** The API methods that plan, apply and remove stacks. Callers of those that write hold the lock on everything. */
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { Forecast } from '../../../model/forecast.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
+import { STACK_NAME, STACK_NAME_RULE } from '../../../model/stack/definition.ts';
+import { parseManifests } from '../../../model/validation/manifests.ts';
 import { parseStackDefinition } from '../../../model/validation/stack.ts';
 import { admit } from '../../admission/admission.ts';
 import { admitDelegated, admitPlanning, delegationOf } from '../../admission/confinement.ts';
 import { rejectionError } from '../../calls/commit.ts';
 import type { StackContext } from '../../calls/context.ts';
 import { forecastChange } from '../../planning/forecast/forecast.ts';
+import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
-import { type Deployment, type DeploymentRequest, prepareDeployment } from './deployment.ts';
+import type { Deployment, DeploymentContext, DeploymentRequest } from './deployment.ts';
+import { prepareDefinition } from './displaced-objects.ts';
 import { loadDerivation } from '../kubernetes/load.ts';
 import { planRemoval } from './removal.ts';
 import { commitPrepared, type Prepared } from './staging.ts';
@@ -20,6 +25,7 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import { required } from '../../calls/required.ts';
 
 export function parseTarget<T extends StackTarget>(target: T): T {
+  if (target.manifests !== undefined) return withManifests(target);
   if ((target.definition === null) === (target.revision === null))
     throw invalidArgument('give either the parameter definition or the parameter revision');
   if (target.definition === null) return target;
@@ -30,29 +36,55 @@ export function parseTarget<T extends StackTarget>(target: T): T {
   return { ...target, definition };
 }
 
+function withManifests<T extends StackTarget>(target: T): T {
+  if (target.definition !== null || target.revision !== null)
+    throw invalidArgument('the parameter manifests excludes the parameters definition and revision');
+  if (!STACK_NAME.test(target.stack)) throw invalidArgument(`invalid stack name: ${STACK_NAME_RULE}`);
+  const parsed = parseManifests(target.manifests);
+  const manifests = required(
+    parsed.ok ? parsed : { ...parsed, reason: `invalid manifests: ${parsed.reason}` },
+  );
+  return { ...target, manifests };
+}
+
+type Preparer = (context: DeploymentContext, request: DeploymentRequest) => Deployment;
+
 /** The function that prepares the request. Only Kubernetes' objects need code that is loaded on demand. */
-async function preparer({ objects }: DeploymentRequest): Promise<typeof prepareDeployment> {
-  if (objects === undefined) return prepareDeployment;
+async function preparer(view: StateView, { objects, manifests }: DeploymentRequest): Promise<Preparer> {
+  if (manifests !== undefined) {
+    requireLevel(view, LEVEL_0_3, 'storing Kubernetes objects');
+    const { prepareManifests } = await loadDerivation();
+    return (context, request) => prepareManifests(context, request, manifests);
+  }
+  if (objects === undefined) return prepareDefinition;
   const { prepareObjects } = await loadDerivation();
   return (context, request) => prepareObjects(context, request, objects);
 }
 
-export function planStack(context: StackContext, target: StackTarget): StackChanges {
-  return admitted(context, target).plan;
+export async function planStack(context: StackContext, target: StackTarget): Promise<StackChanges> {
+  return admitted(context, ...(await planner(context, target))).plan;
 }
 
-export function forecastStack(context: StackContext, target: StackTarget): Forecast {
-  const actions = admitted(context, target).objectActions();
+export async function forecastStack(context: StackContext, target: StackTarget): Promise<Forecast> {
+  const actions = admitted(context, ...(await planner(context, target))).objectActions();
   const outcome = forecastChange(context.view, actions, { random: context.random, nowMs: context.nowMs() });
   if (outcome.kind === 'refused') throw rejectionError(outcome.refusal);
   return outcome.forecast;
 }
 
-/** The deployment of a target, if the caller could apply it. */
-function admitted(context: StackContext, target: StackTarget): Deployment {
-  const request = parseTarget(target);
+/** What the objects may use depends on the rights of their writer, so a plan has those too. */
+async function planner(
+  { view, caller }: StackContext,
+  target: StackTarget,
+): Promise<[DeploymentRequest, Preparer]> {
+  const request = { ...(target.manifests && delegationOf(caller)), ...parseTarget(target) };
+  return [request, await preparer(view, request)];
+}
+
+/** The deployment of a request, if the caller could apply it. */
+function admitted(context: StackContext, request: DeploymentRequest, prepare: Preparer): Deployment {
   admitPlanning(context.view, context.caller, request);
-  const deployment = prepareDeployment(context, request);
+  const deployment = prepare(context, request);
   try {
     admit(context, deployment.objectActions());
   } catch (error) {
@@ -104,7 +136,7 @@ export async function deploy(
   digest: string | null,
   signal: AbortSignal,
 ): Promise<StackChanges> {
-  const prepareRequest = await preparer(request);
+  const prepareRequest = await preparer(context.view, request);
   const prepare = (): Prepared<StackChanges> => {
     admitPlanning(context.view, request.by ?? context.caller, request);
     requireBase(context.view, request);

@@ -1,4 +1,5 @@
 /** The API methods that read stacks. Invariant: none returns the payload of a secret. */
+import { compact } from '../../../base/compact.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { didYouMean } from '../../../base/nearest-name.ts';
 import { withoutAutoUpdates } from '../../../model/follow/auto-update.ts';
@@ -71,7 +72,7 @@ export function listStacks(view: StateView): StackView[] {
 }
 
 export function inspectStack(view: StateView, stack: string): StackView {
-  return viewOf(view, stack, findStack(view, stack));
+  return { ...viewOf(view, stack, findStack(view, stack)), ...manifestsOf(view, stack) };
 }
 
 function viewOf(view: StateView, name: string, objects: StackObjects): StackView {
@@ -94,6 +95,17 @@ function viewOf(view: StateView, name: string, objects: StackObjects): StackView
     ...sourceOf(view, name, drifted),
     ...packageSummary(view, current),
   };
+}
+
+function manifestsOf(view: StateView, stack: string): Pick<StackView, 'manifests'> {
+  const objects = view.count('kubernetesObject') === 0 ? [] : view.derived(kubernetesIndex).ofStack(stack);
+  const manifests = objects
+    .sort((a, b) => (a.id < b.id ? -1 : 1))
+    .map(({ kind, namespace, name, fromFiles, service, pending }) => ({
+      ...{ kind, namespace, name, isFromFiles: fromFiles !== undefined },
+      ...compact({ service, pending }),
+    }));
+  return manifests.length === 0 ? {} : { manifests };
 }
 
 /** Only the audit log tells who deployed, and from where. */

@@ -32,8 +32,10 @@ export const READ_KINDS: ReadonlySet<string> = new Set([
 export const readKubernetes: FrontEnd = (documents, stack) => {
   const [first] = documents;
   if (first === undefined) return;
-  const manifests = readManifests(documents, READ_KINDS, (object) => isDeployed(object, stack));
-  if (!first.report.hasErrors && !manifests.some(({ kind }) => workloadKinds.has(kind))) {
+  const manifests = readManifests(documents, READ_KINDS, (object) =>
+    isDeployed(object, stack.cluster?.isUpgrade),
+  );
+  if (!first.report.hasErrors && !stack.isStored && !manifests.some(({ kind }) => workloadKinds.has(kind))) {
     throw first.error(
       'the files have no workload, so nothing would run; deploy them in one call with the Deployments, StatefulSets, DaemonSets, Jobs or Pods that they belong to',
     );

@@ -40,14 +40,23 @@ function reasons(table: Readonly<Record<string, string>>): ReadonlyMap<string, s
   );
 }
 
-const NO_API = 'there is no Kubernetes API server';
+export const NO_API = "pods have no access to Kubernetes' API";
+export const NO_RIGHTS =
+  "it gives no rights: swarmd's own roles apply, and pods have no access to Kubernetes' API";
+
+/** What would extend Kubernetes' API. An application that brings one of these expects something that it does not get. */
+const EXTENSIONS = reasons({
+  'CustomResourceDefinition ThirdPartyResource': 'swarmd has no custom resources, so no operator can use it',
+  'MutatingWebhookConfiguration ValidatingWebhookConfiguration': 'swarmd calls no admission webhooks',
+  'ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding MutatingAdmissionPolicy MutatingAdmissionPolicyBinding':
+    'swarmd enforces no admission policies; limit deployers with `swarmd grant`',
+  APIService: 'swarmd serves no further API groups',
+});
 
 const NOT_APPLICABLE = reasons({
-  'Role ClusterRole': NO_API,
-  'CustomResourceDefinition APIService FlowSchema PriorityLevelConfiguration Lease': NO_API,
-  'MutatingWebhookConfiguration ValidatingWebhookConfiguration CertificateSigningRequest': NO_API,
-  'ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding PodSecurityPolicy': NO_API,
-  'MutatingAdmissionPolicy MutatingAdmissionPolicyBinding': NO_API,
+  'Role ClusterRole': NO_RIGHTS,
+  'FlowSchema PriorityLevelConfiguration Lease CertificateSigningRequest ClusterTrustBundle': NO_API,
+  PodSecurityPolicy: 'grants decide what a pod may do',
   'Event ControllerRevision ComponentStatus Node CSINode VolumeAttachment':
     'it records the state of another cluster',
   'StorageClass CSIDriver CSIStorageCapacity VolumeAttributesClass':
@@ -55,7 +64,6 @@ const NOT_APPLICABLE = reasons({
   'IngressClass GatewayClass ReferenceGrant': "swarmd's own router serves all routes",
   'ResourceClaim ResourceClaimTemplate ResourceSlice DeviceClass': 'swarmd allocates no devices by claims',
   'ServiceCIDR IPAddress': "the stack's network has its own subnet",
-  'ClusterTrustBundle ThirdPartyResource': NO_API,
   'Workload PodGroup': 'tasks are placed one by one',
   RuntimeClass: "a pod's runtimeClassName names a runtime of the engine",
   PodTemplate: 'it runs nothing',
@@ -130,19 +138,21 @@ export function dismissObject(
 ): void {
   const reason = isBuiltIn(apiVersion) ? NOT_APPLICABLE.get(kind) : undefined;
   const addOn = addOnOf(groupOf(apiVersion));
+  const extension = isBuiltIn(apiVersion) ? EXTENSIONS.get(kind) : undefined;
   if (reason !== undefined) field.notApplicable(reason);
+  else if (extension !== undefined) field.ignore(extension);
   else if (kind === 'LimitRange')
     field.ignore('its defaults are not applied; set requests and limits on the containers');
   else if (kind === 'PodPreset') field.ignore('it is not applied; put its settings into the pods');
   else if (addOn !== undefined && !RUNS_PODS.has(kind))
     field.ignore(`it configures ${addOn}, which swarmd does not have`);
   else if (isBuiltIn(apiVersion)) {
-    const meant = nearestName(kind, [...readKinds, ...NOT_APPLICABLE.keys()]);
+    const meant = nearestName(kind, [...readKinds, ...NOT_APPLICABLE.keys(), ...EXTENSIONS.keys()]);
     const advice = meant === null ? 'remove it from the files' : `did you mean ${meant}?`;
     throw field.error(`swarmd does not know the kind ${kind} of ${apiVersion}; ${advice}`);
   } else {
     throw field.error(
-      `${kind} of ${apiVersion} is a custom resource, which needs its operator and a Kubernetes API server; remove it, or replace it with the Deployments and StatefulSets that the operator would create`,
+      `${kind} of ${apiVersion} is a custom resource, and swarmd has neither those nor their operators; remove it, or replace it with the Deployments and StatefulSets that the operator would create`,
     );
   }
 }

@@ -85,7 +85,7 @@ export function readObject(
   const namespace = metadata.get('namespace');
   const stated = metadata.get('name');
   // The names of RBAC objects may have any character, as `system:auth-delegator` has, and name nothing in the stack.
-  for (const one of kind.endsWith('RoleBinding') ? [namespace] : [stated, namespace]) {
+  for (const one of /Role(?:Binding)?$/.test(kind) ? [namespace] : [stated, namespace]) {
     if (one === undefined || /^(?:[A-Za-z0-9](?:[\w.-]*[A-Za-z0-9])?)?$/.test(one.text())) continue;
     throw one.error(`invalid name "${one.text()}": use letters, digits, '-' and '.'`);
   }

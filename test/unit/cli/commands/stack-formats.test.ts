@@ -87,8 +87,8 @@ test('a Secret that is not in the files takes its keys from the cluster', async 
   const { cli, write, run, services } = await start(t);
   write({ 'web.yaml': DEPLOYMENT });
   assert.match(
-    (await run('stack deploy -c web.yaml shop', 1)).stderr,
-    /web\.yaml:13: .*swarmd secret create db\./s,
+    (await run('stack deploy --detach=false -c web.yaml shop', 1)).stderr,
+    /web\.yaml:13: .*waits for Secret db.*Error: service shop_web waits for Secret db/s,
   );
   cli.stdin = 'sesame';
   await run('secret create db.PASSWORD -');
@@ -127,8 +127,6 @@ test('bad input names its cause and place, and deploys nothing', async (t) => {
     'apiVersion: v1\nkind: Pod\nmetadata: { name: db }\nspec:\n  containers:\n    - name: db\n      image: db\n';
   const cases = [
     [pod.replace('image: db', 'image: {{ .Values.image }}'), /bad:7: the file is a template/],
-    [SERVICE.replace('"app": "web"', '"app": "wbe"'), /bad:2: Service\/web\.spec\.selector: /],
-    [`${pod}      env: [{ name: A, valueFrom: { secretKeyRef: { name: db, key: PW } } }]`, /bad:8: .*PW/],
     [
       'apiVersion: example.com/v1\nkind: Database\nmetadata: { name: db }',
       /bad:[12]: Database\/db.*custom resource/,
@@ -145,6 +143,14 @@ test('bad input names its cause and place, and deploys nothing', async (t) => {
   for (const [bad, expected] of cases) {
     write({ bad });
     assert.match((await run('stack deploy -c web.yaml -c db.yaml -c bad shop', 1)).stderr, expected);
+  }
+  const waiting = [
+    [SERVICE.replace('"app": "web"', '"app": "wbe"'), /bad:2: Service\/web\.spec\.selector: /],
+    [`${pod}      env: [{ name: A, valueFrom: { secretKeyRef: { name: db, key: PW } } }]`, /bad:8: .*PW/],
+  ] as const;
+  for (const [bad, expected] of waiting) {
+    write({ bad });
+    assert.match((await run('stack deploy --strict -c web.yaml -c db.yaml -c bad shop', 1)).stderr, expected);
   }
   assert.match((await run('stack deploy -c chart shop', 1)).stderr, /helm template NAME chart \| swarmd/);
   assert.match((await run('stack deploy -c base shop', 1)).stderr, /kustomize build base \| swarmd/);

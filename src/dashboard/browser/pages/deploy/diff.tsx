@@ -1,7 +1,13 @@
 /** What a deployment changes, by object and field. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { fieldValues, keyText, restartsText, shownChanges } from '../../../../presentation/stack-changes.ts';
+import {
+  fieldValues,
+  keyText,
+  restartsText,
+  type ShownChange,
+  shownChanges,
+} from '../../../../presentation/stack-changes.ts';
 import type { FieldChange, ObjectChange } from '../../../../model/stack/api.ts';
 import { call } from '../../api/client.ts';
 import { useRead } from '../../api/query.ts';
@@ -18,11 +24,17 @@ const ACTIONS = {
   keep: <Badge>kept</Badge>,
 } as const;
 
+interface ChangeListProps {
+  readonly changes: readonly ObjectChange[];
+  /** Stored Kubernetes objects. */
+  readonly objects?: readonly ShownChange[];
+}
+
 /** The values of variables are hidden until they are asked for. */
-export function ChangeList({ changes }: { readonly changes: readonly ObjectChange[] }): JSX.Element {
+export function ChangeList({ changes, objects = [] }: ChangeListProps): JSX.Element {
   const [isRevealed, setRevealed] = useState(false);
   const [limit, setLimit] = useState(OBJECTS_SHOWN);
-  const shown = shownChanges(changes);
+  const shown: readonly (ShownChange | ObjectChange)[] = [...objects, ...shownChanges(changes)];
   if (shown.length === 0) return <Empty title="No changes" />;
   const hasVariables = shown.some(({ fields }) => fields.some((one) => isVariable(one) && !one.masked));
   return (
@@ -33,7 +45,7 @@ export function ChangeList({ changes }: { readonly changes: readonly ObjectChang
             {ACTIONS[change.action]}
             <span class="soft">{change.kind}</span>
             <strong class="spacer">{change.name}</strong>
-            {change.restarts !== undefined && <span class="soft small">{restartsText(change)}</span>}
+            {'restarts' in change && <span class="soft small">{restartsText(change)}</span>}
           </div>
           {change.fields.length > 0 && (
             <dl>

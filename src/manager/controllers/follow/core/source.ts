@@ -9,6 +9,7 @@ import {
   type SourceView,
 } from '../../../../model/follow/source.ts';
 import type { StackDefinition } from '../../../../model/stack/definition.ts';
+import type { StackManifests } from '../../../../model/stack/manifests.ts';
 import type { StackRevision } from '../../../../model/stack/objects.ts';
 import { canonicalText } from '../../../state/digest.ts';
 
@@ -59,6 +60,17 @@ export function definitionDigest({
   const digestOf = (object: unknown): string => hash('sha256', canonicalText(object));
   const lists = [services, networks, secrets, configs, external.networks, external.secrets, external.configs];
   return digestOf(lists.map((objects) => objects.map(digestOf).sort()));
+}
+
+/** Like {@link definitionDigest}, for whatever a commit's files hold. */
+export function filesDigest(
+  files:
+    | { readonly definition: StackDefinition }
+    | { readonly definition: null; readonly manifests: StackManifests },
+): string {
+  if (files.definition !== null) return definitionDigest(files.definition);
+  const documents = files.manifests.documents.map(({ document }) => canonicalText(document));
+  return hash('sha256', documents.sort().join());
 }
 
 /** Equal for revisions that differ only in what the cluster changes by itself: digests, scaled counts and restarts. */

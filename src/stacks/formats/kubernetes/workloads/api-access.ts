@@ -1,4 +1,5 @@
-/** Service accounts and role bindings. They grant nothing here, but show which programs expect a Kubernetes API server. */
+/** Service accounts and role bindings. They grant nothing here, but show which programs expect to call Kubernetes' API. */
+import { NO_RIGHTS } from '../kinds.ts';
 import { idOf } from '../manifests.ts';
 import type { Manifest } from '../objects.ts';
 import { serviceAccountOf } from '../pod/downward.ts';
@@ -16,7 +17,7 @@ export function warnOfApiClients(manifests: readonly Manifest[], workloads: read
   for (const manifest of manifests) {
     const { kind, field } = manifest;
     if (!accessKinds.has(kind)) continue;
-    field.notApplicable('there is no Kubernetes API server');
+    field.notApplicable(NO_RIGHTS);
     field.report.attempt(() => {
       if (field.get('automountServiceAccountToken')?.boolean() === false) withoutToken.add(idOf(manifest));
       for (const subject of field.list('subjects')) {
@@ -39,7 +40,7 @@ export function warnOfApiClients(manifests: readonly Manifest[], workloads: read
     const hasToken = podSpec.get('automountServiceAccountToken')?.boolean() ?? !withoutToken.has(id);
     if (roles.has(id) && hasToken)
       manifest.field.warn(
-        `its service account has the role ${roles.get(id)}, so it may call the Kubernetes API, which swarmd does not have`,
+        `its service account has the role ${roles.get(id)}, so it may call the Kubernetes API, to which pods have no access; an operator or controller does not work`,
       );
   }
 }

@@ -123,6 +123,7 @@ function Editing(props: {
           stack={stack}
           base={base}
           onBase={setBase}
+          isPartial={check.data?.format === 'kubernetes'}
           prepare={() => prepare({ ...draft, name: stack }, check.data?.format !== 'compose')}
           command={commandOf(draft, stack)}
           files={draft.sources}
@@ -188,10 +189,10 @@ function Editing(props: {
 
 async function prepare(project: Draft, isManifest: boolean): Promise<Prepared> {
   const facts = isManifest ? await readFacts(project.name) : undefined;
-  const { checked, definition } = await runJob('load', { project, facts });
+  const { checked, definition, manifests } = await runJob('load', { project, facts });
   // The last check may have been of an earlier text.
   if (!isManifest && checked.format !== 'compose') return await prepare(project, true);
-  if (definition !== null) return { definition, problems: checked.problems };
+  if (definition !== null) return { definition, manifests, problems: checked.problems };
   const errors = checked.problems.filter(({ level }) => level === 'error');
   throw new SwarmdError('INVALID_ARGUMENT', errors.map(problemText).join('\n'));
 }

@@ -8,6 +8,7 @@ import { type Package, readPackage } from '../../../../../stacks/compose/package
 import { notesOf, planPackage } from '../../../../../stacks/compose/package/plan.ts';
 import { storedRelease } from '../../../../../stacks/compose/package/release.ts';
 import type { StackDefinition, StackPackage } from '../../../../../model/stack/definition.ts';
+import type { StackManifests } from '../../../../../model/stack/manifests.ts';
 import { specWarnings } from '../../../../../model/workload/warnings.ts';
 import { type Checked, type LoadRequest, loadProject } from './project.ts';
 import { type Problem, problemOf } from './problems.ts';
@@ -21,6 +22,8 @@ interface PackageRequest extends PackageSource {
 
 export interface Prepared {
   readonly definition: StackDefinition;
+  /** They are applied instead of the definition. */
+  readonly manifests?: StackManifests | undefined;
   readonly problems: readonly Problem[];
 }
 

@@ -1,5 +1,6 @@
 /** Loads the files of the editor with the loaders of `stack deploy`, and reports what else they ask for. */
 import { SwarmdError } from '../../../../../base/errors.ts';
+import { LEVEL_0_3 } from '../../../../../base/feature-level.ts';
 import { ok, refuse } from '../../../../../base/result.ts';
 import { decodeText } from '../../../../../base/text-file.ts';
 import { toDefinition } from '../../../../../stacks/compose/definition.ts';
@@ -7,9 +8,12 @@ import { type LoadStackInput, loadStack, type StackPlan } from '../../../../../s
 import { withVariableFiles } from '../../../../../stacks/compose/variables.ts';
 import type { StackWarning } from '../../../../../stacks/compose/yaml/reader.ts';
 import { type Format, readManifests } from '../../../../../stacks/formats/detect.ts';
+import { givenManifests } from '../../../../../stacks/formats/kubernetes/given.ts';
+import type { Neighbours } from '../../../../../stacks/formats/kubernetes/objects.ts';
 import { loadManifests, requireStackName } from '../../../../../stacks/formats/load.ts';
 import type { ClusterFacts } from '../../../../../stacks/formats/stack-builder.ts';
 import type { StackDefinition } from '../../../../../model/stack/definition.ts';
+import type { StackManifests } from '../../../../../model/stack/manifests.ts';
 import { attachmentFor, ENV_FILE, NOT_KEPT, type Project } from '../editor/draft.ts';
 import { type Problem, problemOf, problemsIn } from './problems.ts';
 
@@ -17,6 +21,8 @@ import { type Problem, problemOf, problemsIn } from './problems.ts';
 const DIRECTORY = '/swarmd-editor-has-no-directory';
 const HOME = `${DIRECTORY}/~`;
 const UNNAMED = 'unnamed-stack';
+/** With these, an object that is not in the files is no error: the stack may have it. */
+const NO_NEIGHBOURS: Neighbours = { workloads: () => [], namespaces: () => new Map() };
 
 export interface LoadRequest {
   readonly project: Project;
@@ -39,6 +45,8 @@ export interface Checked {
 export interface LoadedProject {
   readonly checked: Checked;
   readonly definition: StackDefinition | null;
+  /** Set if the managers translate the files, with the objects that the stack has. The definition is then not theirs. */
+  readonly manifests?: StackManifests;
 }
 
 export function loadProject({ project, facts }: LoadRequest): LoadedProject {
@@ -46,6 +54,7 @@ export function loadProject({ project, facts }: LoadRequest): LoadedProject {
   const problems = omittedSecrets(project);
   let format: Checked['format'] = 'compose';
   let plan: StackPlan | null = null;
+  let given: StackManifests | undefined;
   try {
     const manifests = readManifests(project.sources);
     if (manifests === null) {
@@ -54,7 +63,10 @@ export function loadProject({ project, facts }: LoadRequest): LoadedProject {
       plan = loadStack(input);
     } else {
       format = manifests.format;
-      plan = loadManifests(manifests, requireStackName(project.name || UNNAMED), facts);
+      if (format === 'kubernetes' && facts !== undefined && (facts.level ?? 0) >= LEVEL_0_3)
+        given = givenManifests(manifests.documents, project.sources);
+      const cluster = facts && { ...facts, ...(given && { neighbours: NO_NEIGHBOURS }) };
+      plan = loadManifests(manifests, requireStackName(project.name || UNNAMED), cluster);
     }
     problems.push(...localDependencies(plan), ...plan.warnings.map(problemOf));
   } catch (error) {
@@ -77,7 +89,11 @@ export function loadProject({ project, facts }: LoadRequest): LoadedProject {
     hasProfiles: project.profiles !== '' || (plan?.disabledServices.length ?? 0) > 0,
     plain: valid === null ? null : plainInputs(project, valid, asked.files),
   };
-  return { checked, definition: valid === null ? null : toDefinition(valid) };
+  return {
+    checked,
+    definition: valid === null ? null : toDefinition(valid),
+    ...(given && { manifests: given }),
+  };
 }
 
 function relative(text: string): string {

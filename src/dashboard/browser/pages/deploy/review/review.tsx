@@ -7,9 +7,10 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { counted } from '../../../../../base/counted.ts';
 import { type SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
-import { hasChanges } from '../../../../../presentation/stack-changes.ts';
+import { hasChanges, manifestChanges } from '../../../../../presentation/stack-changes.ts';
 import type { StackSource } from '../../../../../stacks/compose/load-stack.ts';
 import type { StackChanges, StackTarget } from '../../../../../model/stack/api.ts';
+import { withChoices } from '../../../../../model/stack/manifests.ts';
 import { call } from '../../../api/client.ts';
 import { useRead } from '../../../api/query.ts';
 import { href } from '../../../app/location.ts';
@@ -23,7 +24,7 @@ import { Conflict, isConflict, useStack } from '../conflict.tsx';
 import { ChangeList } from '../diff.tsx';
 import type { Base } from '../editor/draft.ts';
 import type { Prepared } from '../loader/jobs.ts';
-import { problemText } from '../loader/problems.ts';
+import { problemOf, problemText } from '../loader/problems.ts';
 import { withImages } from '../reads.ts';
 import { Placement } from './placement.tsx';
 
@@ -38,6 +39,8 @@ interface ReviewProps {
   readonly prepare: () => Promise<Prepared>;
   /** A package always prunes, and records its options even if no object changes. */
   readonly isPackage?: boolean;
+  /** The files may be only some of the stack's, as Kubernetes manifests may. */
+  readonly isPartial?: boolean;
   /** The equivalent command without the flags of the options, and the files and the variables that it reads. */
   readonly command: readonly string[];
   readonly files: readonly StackSource[];
@@ -59,16 +62,26 @@ async function review(
   updatesImages: boolean,
 ): Promise<Reviewed> {
   const loaded = await prepare();
-  const { definition, warnings } = await withImages(loaded.definition, updatesImages ? 'always' : 'changed');
-  const target = { stack: definition.name, definition, revision: null, prune };
+  const { manifests: given } = loaded;
+  const base = { stack: loaded.definition.name, definition: null, revision: null, prune };
+  const derived = given && (await call('stack.plan', { ...base, manifests: given })).manifests;
+  const services = derived?.workloads.map(({ spec }) => spec) ?? loaded.definition.services;
+  const { definition, warnings } = await withImages(
+    { ...loaded.definition, services },
+    updatesImages ? 'always' : 'changed',
+  );
+  const manifests =
+    given && derived && withChoices({ given, workloads: derived.workloads }, definition.services);
+  const target = { ...base, ...(manifests === undefined ? { definition } : { manifests }) };
   const plan = await call('stack.plan', target);
-  const own = loaded.problems.filter(({ level }) => level === 'warning').map(problemText);
+  const problems = derived?.warnings.map(problemOf) ?? loaded.problems;
+  const own = problems.filter(({ level }) => level === 'warning').map(problemText);
   return { target, plan, warnings: [...plan.warnings, ...warnings, ...own], once: newKey() };
 }
 
 export function Review(props: ReviewProps): JSX.Element {
   const { stack, base, onBase, prepare, isPackage = false, onBack, onApplied } = props;
-  const [prune, setPrune] = useState(isPackage || base !== null);
+  const [prune, setPrune] = useState(isPackage || (base !== null && !props.isPartial));
   const [atomic, setAtomic] = useState(false);
   const [updatesImages, setUpdatesImages] = useState(false);
   const [round, setRound] = useState(0);
@@ -99,7 +112,9 @@ export function Review(props: ReviewProps): JSX.Element {
       setBusy(false);
     }
   };
-  const hasWork = data !== undefined && (isPackage || hasChanges(data.plan));
+  const hasWork =
+    data !== undefined &&
+    (isPackage || hasChanges(data.plan) || (data.plan.manifests?.changes.length ?? 0) > 0);
   const isCurrent = isUnknown || (view !== undefined && !isConflict(view, base));
   const flags = [
     ...(prune && !isPackage ? ['--prune'] : []),
@@ -161,9 +176,12 @@ export function Review(props: ReviewProps): JSX.Element {
   );
 }
 
-function Plan({ target, plan: { changes, digest }, warnings }: Reviewed): JSX.Element {
+function Plan({ target, plan, warnings }: Reviewed): JSX.Element {
+  const { changes, digest } = plan;
+  const objects = manifestChanges(plan);
   const counts = (['create', 'update', 'remove'] as const).map(
-    (action) => `${changes.filter((change) => change.action === action).length} to ${action}`,
+    (action) =>
+      `${[...objects, ...changes].filter((change) => change.action === action).length} to ${action}`,
   );
   return (
     <>
@@ -176,7 +194,7 @@ function Plan({ target, plan: { changes, digest }, warnings }: Reviewed): JSX.El
         </Notice>
       )}
       <Card title="Changes" actions={<span class="soft">{counts.join(', ')}</span>}>
-        <ChangeList changes={changes} />
+        <ChangeList changes={changes} objects={objects} />
       </Card>
       <Card title="Placement">
         <Placement target={target} digest={digest} changes={changes} />
