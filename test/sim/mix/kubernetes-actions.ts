@@ -7,6 +7,7 @@ import type { KubernetesDocument } from '../../../src/model/kubernetes/document.
 import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts';
 import type { Dice } from '../draws.ts';
 import type { Ledger } from './ledger.ts';
+import { changeReach, unrouted } from './reach-actions.ts';
 
 // An import takes real time, which a run must not wait for.
 const { prepareObjects } = await loadDerivation();
@@ -14,7 +15,11 @@ const { prepareObjects } = await loadDerivation();
 const NAMESPACE = 'kube';
 const DEPLOYER: Caller = { name: 'ci', role: 'deployer', stacks: [NAMESPACE], via: 'socket', from: 'sim' };
 
-type Call = <M extends ApiMethod>(method: M, params: ApiParams<M>, caller?: Caller) => Promise<ApiResult<M>>;
+export type Call = <M extends ApiMethod>(
+  method: M,
+  params: ApiParams<M>,
+  caller?: Caller,
+) => Promise<ApiResult<M>>;
 
 function anyDocument(dice: Dice): object {
   const env = [{ name: 'PASSWORD', valueFrom: { secretKeyRef: { name: 'login', key: 'password' } } }];
@@ -34,6 +39,7 @@ function anyDocument(dice: Dice): object {
 
 export async function changeObject(ledger: Ledger, call: Call): Promise<void> {
   const { dice } = ledger.world;
+  if (dice.chance(150)) return changeReach(ledger, call, NAMESPACE);
   const caller = dice.chance(300) ? DEPLOYER : undefined;
   const document = anyDocument(dice) as KubernetesDocument;
   const { kind, metadata } = document;
@@ -75,6 +81,7 @@ export function underived(ledger: Ledger, store: Store, nowMs: number): string[]
   const { changes } = prepareObjects(context, request, { writes: [], removals: [] }).plan;
   return [
     ...strays,
+    ...unrouted(store),
     ...[...owned].flatMap((name) =>
       name && !store.byName('service', name) ? `objects: ${name} is missing` : [],
     ),

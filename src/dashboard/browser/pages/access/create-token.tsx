@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { toSwarmdError } from '../../../../base/errors.ts';
 import { type Role, roles } from '../../../../model/access/caller.ts';
-import type { ApiParams } from '../../../../model/api.ts';
+import type { ApiParams, ApiResult } from '../../../../model/api.ts';
 import { useOnce } from '../../api/actions.ts';
 import { call } from '../../api/client.ts';
 import { Copyable } from '../../ui/command.tsx';
@@ -28,36 +28,44 @@ const LIFETIMES = [
 ] as const;
 
 /** If a repeated call finds that the response with the token was lost, replaces that token. */
-async function createToken(params: ApiParams<'identity.create'>, once: string): Promise<string> {
+async function createToken(
+  params: ApiParams<'identity.create'>,
+  once: string,
+): Promise<ApiResult<'identity.create'>> {
   try {
-    return (await call('identity.create', { ...params, once })).token;
+    return await call('identity.create', { ...params, once });
   } catch (error) {
     const ref = toSwarmdError(error).details['lostIdentity'];
     if (typeof ref !== 'string') throw error;
     await call('identity.remove', { ref, force: true });
-    return (await call('identity.create', params)).token;
+    return await call('identity.create', params);
   }
 }
 
 export function CreateTokenDialog({ onClose }: { readonly onClose: () => void }): JSX.Element {
   const [form, setForm] = useState<TokenForm>({ name: '', role: 'viewer', stacks: '', days: 90 });
-  const [token, setToken] = useState('');
+  const [created, setCreated] = useState<ApiResult<'identity.create'> | null>(null);
   // The form closes itself on success, and the token must then stay on screen.
   const isCreated = useRef(false);
   const { params, command } = tokenRequest(form);
   const once = useOnce(form);
   const change = (part: Partial<TokenForm>): void => setForm({ ...form, ...part });
   const apply = async (): Promise<void> => {
-    setToken(await createToken(params, once));
+    setCreated(await createToken(params, once));
     isCreated.current = true;
   };
-  if (token !== '')
+  if (created !== null)
     return (
       <Dialog title={`Token ${params.name}`} onClose={onClose}>
         <Notice severity="troubled" title="Copy it now">
           It is shown only once. The cluster keeps only its hash.
         </Notice>
-        <Copyable text={token} label="the token" />
+        <Copyable text={created.token} label="the token" />
+        {created.warnings?.map((text) => (
+          <Notice severity="troubled" title="Its stacks reach further">
+            {text}
+          </Notice>
+        ))}
         <p class="soft">
           Enter it on the sign-in page, or set <code>SWARMD_TOKEN</code> for the command line.
         </p>
