@@ -93,7 +93,9 @@ function isAlwaysThere(key: string, { shape, presence }: Member): boolean {
   return shape.kind === 'struct' && presence !== 'if-set' && key !== 'status';
 }
 
-function isLeftOut(value: unknown, { shape, presence }: Member): boolean {
+function isLeftOut(value: unknown, { shape, presence, isRequired }: Member): boolean {
+  // Go's clients send such a string, as a StatefulSet's `serviceName`, whether or not they got it.
+  if (presence === 'always' && !isRequired && value === '') return true;
   if (presence !== 'unless-zero' || shape.kind === 'struct' || shape.kind === 'any') return false;
   return typeof value === 'object' ? Object.keys(value as object).length === 0 : !value;
 }

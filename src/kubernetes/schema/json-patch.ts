@@ -39,14 +39,18 @@ function read(place: Place): unknown {
 }
 
 /** @param root has the document under the key ''. */
-function placeOf(root: object, pointer: unknown): Place {
+function placeOf(root: object, pointer: unknown, isInsertion = false): Place {
   if (typeof pointer !== 'string' || !/^(?:\/|$)/.test(pointer))
     throw rejected('a path must be a string that starts with /');
   let place: Place = { pointer, parent: root, key: '' };
-  for (const token of pointer.split('/').slice(1)) {
+  const tokens = pointer.split('/').slice(1);
+  for (const [depth, token] of tokens.entries()) {
     const parent = read(place);
     if (typeof parent !== 'object' || parent === null) throw rejected(`the object has nothing at ${pointer}`);
-    place = { pointer, parent, key: token.replaceAll('~1', '/').replaceAll('~0', '~') };
+    const isFromEnd = Array.isArray(parent) && /^-\d+$/.test(token);
+    const extra = Number(isInsertion && depth === tokens.length - 1);
+    const key = isFromEnd ? String(parent.length + extra + Number(token)) : token;
+    place = { pointer, parent, key: key.replaceAll('~1', '/').replaceAll('~0', '~') };
   }
   return place;
 }
@@ -73,7 +77,10 @@ function shallow(value: unknown): unknown {
   return value;
 }
 
-/** As in Kubernetes, `replace` also sets a member that an object lacks, and `test` takes such a member for null. */
+/**
+ * As in Kubernetes, `replace` also sets a member that an object lacks, `test` takes such a member for null, and a negative
+ * index counts from the end.
+ */
 export function jsonPatch(target: JsonObject, patch: unknown): unknown {
   if (!Array.isArray(patch) || !patch.every(isObject))
     throw badRequest('a JSON patch must be a list of operations');
@@ -85,7 +92,7 @@ export function jsonPatch(target: JsonObject, patch: unknown): unknown {
   let copiedBytes = 0;
   for (const { op, path, from, value = null } of structuredClone(patch)) {
     const moved = op === 'move' ? remove(placeOf(root, from)) : undefined;
-    const place = placeOf(root, path);
+    const place = placeOf(root, path, op === 'add');
     if (op === 'remove' || (op === 'replace' && Array.isArray(place.parent))) remove(place);
     if (op === 'add' || op === 'replace') add(place, value);
     else if (op === 'move') add(place, moved);

@@ -28,6 +28,7 @@ export interface Manager {
 /** The author of one write. */
 export type Writer = Omit<Manager, 'fields' | 'operation'>;
 
+export const MANAGED_FIELDS = ['metadata', 'managedFields'] as const;
 const UPDATERS_MAX = 10;
 
 const SERVER_METADATA = [
@@ -51,7 +52,7 @@ export const UNOWNED = parseFields({
 /** Null if an entry is malformed. */
 export function managersOf(document: JsonObject): Manager[] | null {
   const managers: Manager[] = [];
-  for (const entry of listOf(valueAt(document, 'metadata', 'managedFields'))) {
+  for (const entry of listOf(valueAt(document, ...MANAGED_FIELDS))) {
     const { manager = '', operation, apiVersion, subresource = '', time } = entry as Partial<Manager>;
     const fields = parseFields(valueAt(entry, 'fieldsV1') ?? {});
     if (fields === null || apiVersion === undefined || (operation !== 'Apply' && operation !== 'Update'))
@@ -97,12 +98,12 @@ export function withManagers(document: JsonObject, managers: readonly Manager[])
       ...(time !== undefined && { time }),
     }),
   );
-  return withValue(document, ['metadata', 'managedFields'], entries.length === 0 ? undefined : entries);
+  return withValue(document, MANAGED_FIELDS, entries.length === 0 ? undefined : entries);
 }
 
 /** @param before null for a creation. */
 export function objectChanges(before: JsonObject | null, after: JsonObject, shape: StructShape): Changes {
-  const bare = (one: JsonObject): JsonObject => withValue(one, ['metadata', 'managedFields'], undefined);
+  const bare = (one: JsonObject): JsonObject => withValue(one, MANAGED_FIELDS, undefined);
   const { written, removed } = changesOf(
     bare(before ?? conform({}, shape, 'object').value),
     bare(after),
@@ -135,7 +136,7 @@ export function trackUpdate(
   shape: StructShape,
   writer: Writer,
 ): JsonObject {
-  const stated = listOf(valueAt(after, 'metadata', 'managedFields'));
+  const stated = listOf(valueAt(after, ...MANAGED_FIELDS));
   const isCleared = stated.length === 1 && Object.keys(objectOf(stated[0])).length === 0;
   const given = stated.length === 0 ? null : managersOf(after);
   const managers = isCleared ? [] : (given ?? managersOf(before ?? {}) ?? []);

@@ -10,7 +10,7 @@ import { decodeBody, duplicatesOf, mediaTypeOf } from './decode.ts';
 import { withDefaults } from './defaults.ts';
 import { type JsonObject, objectOf, without, withValue } from './json.ts';
 import { jsonPatch, mergePatch } from './json-patch.ts';
-import { trackUpdate, type Writer } from './managers.ts';
+import { MANAGED_FIELDS, trackUpdate, type Writer } from './managers.ts';
 import { PATCH_TYPES, patchTypesOf } from './open-api.ts';
 import { apiVersionOf, type Resource } from './resources.ts';
 import { SCALE, scaleOf } from './scale.ts';
@@ -110,8 +110,9 @@ function requested(
 }
 
 interface Read {
+  /** As the client wrote it, without a status; `value` if it has unknown fields. */
   readonly given: JsonObject;
-  /** With the schema's types, and without a status. */
+  /** With the schema's types. */
   readonly value: JsonObject;
   readonly warnings: readonly string[];
 }
@@ -126,11 +127,8 @@ function readInput(request: WriteRequest, current: JsonObject, target: Target): 
     if (stated !== expected)
       throw badRequest(`the ${key} in the data does not match the expected ${key} (${expected})`);
   }
-  const { value, unknown, mistyped } = conform(
-    { ...without(given, 'status'), ...type },
-    shapeOfKind(target.kind),
-    reading,
-  );
+  const typed = { ...without(given, 'status'), ...type };
+  const { value, unknown, mistyped } = conform(typed, shapeOfKind(target.kind), reading);
   const refuse = (why: string): Error => {
     if (input.kind === 'replace')
       return badRequest(
@@ -150,7 +148,13 @@ function readInput(request: WriteRequest, current: JsonObject, target: Target): 
   ];
   if (fieldValidation === 'Strict' && findings.length > 0)
     throw refuse(`strict decoding error: ${findings.join(', ')}`);
-  return { given, value, warnings: fieldValidation === 'Ignore' ? [] : findings };
+  // An empty list would be left out, and so mean no change. One empty entry clears the managers too.
+  const clears = reading === 'object' && deepEqual(valueAt(given, ...MANAGED_FIELDS), []);
+  return {
+    given: unknown.length === 0 ? typed : value,
+    value: clears ? withValue(value, MANAGED_FIELDS, [{}]) : value,
+    warnings: fieldValidation === 'Ignore' ? [] : findings,
+  };
 }
 
 function nameOf(document: JsonObject): string {
@@ -219,7 +223,7 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
     stated = conform(document, shape, 'object').value;
     return completed(document, before, resource);
   };
-  if (isApply(request) && valueAt(wanted, 'metadata', 'managedFields') !== undefined)
+  if (isApply(request) && valueAt(wanted, ...MANAGED_FIELDS) !== undefined)
     throw badRequest('metadata.managedFields must be nil');
   const after = isApply(request)
     ? serverSideApply({ before, given, intent: wanted, shape, writer, force, complete })
@@ -227,7 +231,7 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
   check(before, after, resource);
   const outcome = { after: after as KubernetesDocument, stated };
   const document = (deepEqual(after, before) ? view : after) as KubernetesDocument;
-  if (before === null) return { document, stored: createdForm(outcome), warnings };
+  if (before === null) return { document, stored: createdForm({ ...outcome, stated: given }), warnings };
   return {
     document,
     stored: request.given ? updatedForm(outcome, before, request.given) : document,
