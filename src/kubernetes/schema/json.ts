@@ -9,6 +9,9 @@ export type JsonObject = Readonly<Record<string, unknown>>;
 /** The deepest nesting of a body, which the readers follow by recursion. */
 export const DEPTH_MAX = 100;
 
+/** The most values in an object that a client writes. The work on it holds up the manager's thread. */
+export const VALUES_MAX = 100_000;
+
 /** The value if it is an object, or else an empty one. */
 export function objectOf(value: unknown): JsonObject {
   return isObject(value) ? value : {};
@@ -36,4 +39,10 @@ export function withValue(object: unknown, [key, ...rest]: readonly string[], va
 export function isDeeperThan(value: unknown, levels: number): boolean {
   if (typeof value !== 'object' || value === null) return false;
   return levels === 0 || Object.values(value).some((member) => isDeeperThan(member, levels - 1));
+}
+
+/** The number of values in it, with itself. */
+export function countOf(value: unknown): number {
+  if (typeof value !== 'object' || value === null) return 1;
+  return Object.values(value).reduce((sum: number, member) => sum + countOf(member), 1);
 }

@@ -30,6 +30,8 @@ export type Writer = Omit<Manager, 'fields' | 'operation'>;
 
 export const MANAGED_FIELDS = ['metadata', 'managedFields'] as const;
 const UPDATERS_MAX = 10;
+/** A longer list from a client is ignored, as a malformed one is. */
+const STATED_MAX = 100;
 
 const SERVER_METADATA = [
   'name',
@@ -138,7 +140,7 @@ export function trackUpdate(
 ): JsonObject {
   const stated = listOf(valueAt(after, ...MANAGED_FIELDS));
   const isCleared = stated.length === 1 && Object.keys(objectOf(stated[0])).length === 0;
-  const given = stated.length === 0 ? null : managersOf(after);
+  const given = stated.length === 0 || stated.length > STATED_MAX ? null : managersOf(after);
   const managers = isCleared ? [] : (given ?? managersOf(before ?? {}) ?? []);
   if (before !== null && managers.length === 0) return withManagers(after, []);
   return withManagers(after, afterUpdate(managers, objectChanges(before, after, shape), writer));

@@ -8,14 +8,21 @@ import { forbiddenField, invalidValue, required, tooLong, unsupported } from './
 import { conform, type Reading } from './conform.ts';
 import { decodeBody, duplicatesOf, mediaTypeOf } from './decode.ts';
 import { withDefaults } from './defaults.ts';
-import { type JsonObject, objectOf, without, withValue } from './json.ts';
+import { countOf, type JsonObject, objectOf, VALUES_MAX, without, withValue } from './json.ts';
 import { jsonPatch, mergePatch } from './json-patch.ts';
 import { MANAGED_FIELDS, trackUpdate, type Writer } from './managers.ts';
 import { PATCH_TYPES, patchTypesOf } from './open-api.ts';
 import { apiVersionOf, type Resource } from './resources.ts';
 import { SCALE, scaleOf } from './scale.ts';
 import { shapeOfKind } from './shapes.ts';
-import { badRequest, invalid, type StatusCause, type Subject, unsupportedMediaType } from './status.ts';
+import {
+  badRequest,
+  invalid,
+  type StatusCause,
+  type Subject,
+  tooLarge,
+  unsupportedMediaType,
+} from './status.ts';
 import { createdForm, updatedForm } from './stored-form.ts';
 import { strategicPatch } from './strategic-patch.ts';
 import { checkUpdate, withAllocations } from './updates.ts';
@@ -91,6 +98,11 @@ function checkOptions(request: WriteRequest): void {
     throw invalid({ kind: `${verb}Options`, group: 'meta.k8s.io', plural: '' }, '', causes);
 }
 
+function bounded<T>(value: T): T {
+  if (countOf(value) > VALUES_MAX) throw tooLarge(`an object has at most ${VALUES_MAX} values`);
+  return value;
+}
+
 /** The object that the input asks for, or an apply patch itself, and the paths of the body's duplicate fields. */
 function requested(
   input: WriteInput,
@@ -99,14 +111,14 @@ function requested(
 ): [JsonObject, readonly string[]] {
   const type = input.kind === 'patch' ? mediaTypeOf(input.contentType) : null;
   if (type !== null && !patchTypesOf(kind).includes(type)) throw unsupportedMediaType(patchTypesOf(kind));
-  const body = input.kind === 'patch' ? decodeBody(type ?? '', input.body) : input.document;
+  const body = bounded(input.kind === 'patch' ? decodeBody(type ?? '', input.body) : input.document);
   let result = body;
   if (type === PATCH_TYPES.json) result = jsonPatch(current, body);
   if (type === PATCH_TYPES.merge) result = mergePatch(current, body);
   if (type === PATCH_TYPES.strategic && isObject(body))
     result = strategicPatch(current, body, shapeOfKind(kind));
   if (!isObject(result)) throw badRequest(`the body of the request must describe a ${kind}, as an object`);
-  return [result, duplicatesOf(body as object)];
+  return [bounded(result), duplicatesOf(body as object)];
 }
 
 interface Read {
@@ -228,7 +240,7 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
   const after = isApply(request)
     ? serverSideApply({ before, given, intent: wanted, shape, writer, force, complete })
     : trackUpdate(before, complete(wanted), shape, writer);
-  check(before, after, resource);
+  check(before, bounded(after), resource);
   const outcome = { after: after as KubernetesDocument, stated };
   const document = (deepEqual(after, before) ? view : after) as KubernetesDocument;
   if (before === null) return { document, stored: createdForm({ ...outcome, stated: given }), warnings };

@@ -10,6 +10,8 @@ import { badRequest } from './status.ts';
 
 const ORDER = '$setElementOrder/';
 const DELETE = '$deleteFromPrimitiveList/';
+/** Each repetition of a key copies its item again. */
+const REPEATS_MAX = 10;
 
 function directiveOf(patch: unknown): unknown {
   const directive = valueAt(patch, '$patch');
@@ -76,6 +78,14 @@ function mergeList(
     throw badRequest(`invalid patch: an item of a list does not contain declared merge key: ${mergeKey}`);
   const deleted = new Set(patch.filter((item) => directiveOf(item) === 'delete').map(idOf));
   const changes = patch.filter((item) => directiveOf(item) !== 'delete');
+  if (
+    Map.groupBy(changes, idOf)
+      .values()
+      .some(({ length }) => length > REPEATS_MAX)
+  )
+    throw badRequest(
+      `invalid patch: a list has more than ${REPEATS_MAX} items with one ${mergeKey || 'value'}`,
+    );
   const remaining = current.filter((item) => !deleted.has(idOf(item)));
   const items = [...remaining];
   const positions = positionsOf(items.map(idOf));

@@ -119,6 +119,19 @@ test('a JSON patch cannot multiply the object', () => {
   );
 });
 
+test('a patch that would take long is refused', () => {
+  const repeated = Array.from({ length: 11 }, () => WEB);
+  assert.equal(
+    refusalText(() => patch(before, 'strategic', inPod({ containers: repeated }))),
+    '400',
+  );
+  const many = Array.from({ length: 100_000 }, () => ({}));
+  assert.equal(
+    refusalText(() => patch(before, 'merge', inPod({ containers: many }))),
+    '413',
+  );
+});
+
 test("the names of an object's prototype are keys like any other", () => {
   const map = replace(anObject('v1', 'ConfigMap', { data: { a: '1' } })).document;
   for (const key of ['__proto__', 'constructor']) {
