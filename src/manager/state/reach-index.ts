@@ -38,11 +38,17 @@ export function reachOf(grants: Iterable<StackGrant>, stack: string): Reach {
 }
 
 /** Of a Service. */
-export function offerOf({ name, namespace, meta, isPrivate, by }: KubernetesObject): ServiceOffer {
+export function offerOf({
+  name,
+  namespace,
+  meta,
+  isPrivate,
+  privateTo = [],
+}: KubernetesObject): ServiceOffer {
   return {
     name: serviceDomainName(name, namespace).toLowerCase(),
     createdAt: meta.createdAt,
-    ...(isPrivate && { onlyTo: by?.stacks ?? [] }),
+    ...(isPrivate && { onlyTo: privateTo }),
   };
 }
 

@@ -75,6 +75,8 @@ export interface KubernetesObject extends ObjectName {
   readonly by?: Caller;
   /** Its writer's stacks do not include its namespace, so other stacks do not get it by that name. */
   readonly isPrivate?: true;
+  /** Of a private object: the patterns of its last writer who had some. The pods of those stacks still find it. */
+  readonly privateTo?: readonly string[];
   /** Of a claim that is in use: its PersistentVolume, or '' for a local volume. */
   readonly boundTo?: string;
   /** Why it has no effect yet, or not its whole effect: `waits for ConfigMap app`. */

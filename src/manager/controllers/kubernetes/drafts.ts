@@ -88,6 +88,7 @@ export function objectsAfter(
         ...compact({ fromFiles: fromFiles ?? lastFiles(before, next.json), images, platforms }),
         by: writer,
         isPrivate: isPrivate || undefined,
+        privateTo: isPrivate ? (writer?.stacks ?? before?.privateTo) : undefined,
       }) as KubernetesObject,
     );
   }

@@ -16,8 +16,8 @@ export function surroundingsOf(
 ): Pick<DerivationInput, 'facts' | 'neighbours' | 'borrow'> {
   const index = view.derived(kubernetesIndex);
   const isOffered = (one: KubernetesObject): boolean => one.stack !== stack && one.isPrivate !== true;
-  const isOfSameDeployer = ({ stack: other, by }: KubernetesObject): boolean =>
-    other !== stack && isInScope({ stacks: by?.stacks ?? [] }, stack);
+  const isOfSameDeployer = ({ stack: other, privateTo = [] }: KubernetesObject): boolean =>
+    other !== stack && isInScope({ stacks: privateTo }, stack);
   const [cluster] = view.all('cluster');
   return {
     facts: clusterFacts(stack, {
