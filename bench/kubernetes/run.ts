@@ -79,7 +79,7 @@ async function measure(client: ApiClient): Promise<string[]> {
 }
 
 async function serveApi(daemon: Daemon): Promise<ApiClient> {
-  const { token } = await daemon.call('token.create', { name: `bench-${daemon.pid}`, role: 'admin' });
+  const { token } = await daemon.call('identity.create', { name: `bench-${daemon.pid}`, role: 'admin' });
   const port = await freePort();
   await daemon.stop();
   await daemon.start('daemon', '--engine-host', 'none', '--kube-api-addr', `127.0.0.1:${port}`);
