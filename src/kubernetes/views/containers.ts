@@ -29,9 +29,10 @@ export function creationProblem(
 ): { readonly reason: string; readonly message: string } | undefined {
   const { status, origin, spec } = task;
   if (spec.waitsFor !== undefined) return { reason: 'CreateContainerConfigError', message: spec.waitsFor };
-  if (compareTaskStates(status.state, 'starting') >= 0) return undefined;
+  const isRejected = findCondition(task, 'Failed')?.reason === 'Rejected';
+  if (!isRejected && compareTaskStates(status.state, 'starting') >= 0) return undefined;
   const blocked = findCondition(task, 'Blocked');
-  const own = blocked?.reason === 'Retrying' ? blocked.message : '';
+  const own = isRejected || blocked?.reason === 'Retrying' ? status.error : '';
   const message = own || (origin?.kind === 'ended' && origin.state === 'rejected' ? origin.error : '');
   if (message === '') return undefined;
   return { reason: isPullError(message) ? 'ImagePullBackOff' : 'CreateContainerError', message };
@@ -46,6 +47,7 @@ function memberOfTask(task: Task, name: string, runsToEnd: boolean): MemberStatu
   const exitCode = exitIn(failed?.error ?? '')?.code ?? 0;
   const previous = isCulprit && { previousRun: { startedAt: at, finishedAt: at, exitCode } };
   const common = { name, restarts, isReady: false, ...previous };
+  if (status.state === 'rejected' && task.eviction === undefined) return { ...common, state: 'waiting' };
   const run = { startedAt: status.at };
   const hasRun = status.state === 'running' || status.container !== undefined;
   if (hasEnded(task) || (runsToEnd && hasRun && compareTaskStates(status.state, 'starting') >= 0)) {

@@ -2,7 +2,7 @@
 import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { findCondition } from '../../model/status/conditions.ts';
-import { exitsOf, isBackingOff } from '../../model/status/restarts.ts';
+import { exitsOf } from '../../model/status/restarts.ts';
 import { creationProblem } from './containers.ts';
 import type { Pod } from './pod-set.ts';
 import { podReference, schedulingProblem } from './pods.ts';
@@ -98,7 +98,7 @@ export function podEvents(pod: Pod): View[] {
   else if (unscheduled.reason === 'Unschedulable' || task.spec.waitsFor !== undefined)
     note('Warning', 'FailedScheduling', unscheduled.message);
   const waiting = findCondition(task, 'Waiting');
-  if (waiting?.reason === 'Preparing') note('Normal', 'Pulling', waiting.message);
+  if (waiting?.reason === 'Preparing' && task.status.error === '') note('Normal', 'Pulling', waiting.message);
   if (task.status.state === 'running') note('Normal', 'Started', 'Started the containers');
   const own = task.spec.waitsFor === undefined ? creationProblem(task)?.message : undefined;
   const inherited = task.origin?.kind === 'ended' && !pod.isReady ? task.origin.error : undefined;
@@ -109,7 +109,7 @@ export function podEvents(pod: Pod): View[] {
     'Unhealthy',
     blocked?.reason === 'NotReady' ? blocked.message : findCondition(task, 'Unhealthy')?.message,
   );
-  const failing = members.find(isBackingOff);
+  const failing = members.find((member) => member.state === 'backoff');
   if (failing !== undefined)
     note(
       'Warning',

@@ -7,7 +7,7 @@ import { tally } from '../../base/tally.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isFailedAttempt } from '../../model/status/job-status.ts';
-import { hasEnded, isDesired, isServing, isStopped } from '../../model/task-state.ts';
+import { hasEnded, isActive, isDesired, isServing, isStopped } from '../../model/task-state.ts';
 import { taskOrdinal } from '../../model/workload/identity.ts';
 import { isIndexed } from '../../model/workload/jobs.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
@@ -156,9 +156,14 @@ export class PodSet {
     const isLeaving = this.isOrphan || !isDesired(task) || task.removedAt !== undefined;
     if (!isStopped(task)) return isLeaving ? (isCutOff ? undefined : 'terminating') : 'active';
     if (this.isOrphan || task.desiredState === 'remove' || task.removedAt !== undefined) return undefined;
+    // It has its slot until the restart delay is over, however long ago it ended.
+    const { condition } = task.spec.restart;
+    const isRestarted =
+      condition === 'any' || (condition === 'on-failure' && task.status.state !== 'complete');
+    if (isActive(task) && isRestarted && !isJob(service.spec)) return 'active';
     const isKept = isJob(service.spec)
       ? owner.kind === 'CronJob' || task.jobIteration === service.jobIteration
-      : task.finished === true && !this.#isDirty(task);
+      : (task.finished === true || isActive(task)) && !this.#isDirty(task);
     if (!isKept || !hasEnded(task)) return undefined;
     return task.status.state === 'complete' ? 'succeeded' : isFailedAttempt(task) ? 'failed' : undefined;
   }

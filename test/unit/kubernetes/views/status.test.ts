@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
 import type { Task, TaskStatus } from '../../../../src/model/objects.ts';
+import { isLive } from '../../../../src/model/task-state.ts';
 import { pullError } from '../../../../src/worker/runtime/docker/errors.ts';
 import { object, podSpec, workload } from '../../../support/fixtures/kubernetes.ts';
 import { at, ReadCluster, running } from '../../../support/fixtures/kubernetes-reader.ts';
@@ -243,6 +244,18 @@ test('a pod says why it does not run', async () => {
   assert.match(warnings, /pod\/e-\w+ BackOff/);
 });
 
+test('a pod that its node rejects during the restart delay stays, with the reason', async () => {
+  const cluster = new ReadCluster();
+  await cluster.put(running('Deployment', 'web', 'stuck'));
+  for (const error of ['no command specified', pullError('stuck', 'manifest unknown').message]) {
+    await cluster.run(1);
+    report(cluster, cluster.store.all('task').find(isLive) as Task, { state: 'rejected', error });
+  }
+  await cluster.run(1);
+  assert.equal(cluster.store.all('task').find(isLive), undefined);
+  assert.deepEqual(await cluster.rows('Pod', 'Ready', 'Status'), ['0/1 ImagePullBackOff']);
+});
+
 test('a Job keeps its pods, and is complete or has failed only at its end', async () => {
   for (const [image, spec, row, pods] of [
     ['app:1', { completions: 3 }, 'Complete 3/3', Array<string>(3).fill('Completed')],
@@ -296,7 +309,12 @@ test('a stored Pod is its task', async () => {
   const pod = object('Pod', 'one', { spec: podSpec({ image: 'once' }, { restartPolicy: 'Never' }) });
   const { document } = await cluster.put(pod);
   assert.deepEqual(await cluster.rows('Pod', 'Name', 'Status'), ['one Pending']);
+  const take = cluster.watch('Pod', cluster.store.index);
   await cluster.run(5);
+  assert.match(
+    (await take()).map((event) => String(at(event, 'object.status.phase'))).join(),
+    /^(Pending,)*Succeeded$/,
+  );
   assert.deepEqual(await cluster.rows('Pod', 'Name', 'Status'), ['one Completed']);
   assert.equal((await cluster.get('Pod', 'one')).metadata.uid, document.metadata.uid);
   await cluster.delete(pod);
