@@ -268,7 +268,7 @@ export class ClusterChecks {
     if (state !== 'updating' && state !== 'rollback_started') return;
     const { parallelism, maxSurge, maxUnavailable } =
       state === 'updating' ? service.spec.update : (service.previousSpec ?? service.spec).rollback;
-    if ((maxSurge ?? maxUnavailable ?? service.spec.identity) !== undefined) return;
+    if ((maxSurge ?? maxUnavailable ?? service.spec.identity ?? service.spec.rollout) !== undefined) return;
     const { updateStatus } = service;
     // A resumed update counts as a new one; tasks that were in progress before the pause do not count.
     const created = [...store.tasksOfService(service.id)].filter(
