@@ -41,7 +41,6 @@ import { registerVolume } from './commands/volume/index.ts';
 import { registerFileObjects } from './commands/secret-config.ts';
 import { registerServiceCreate } from './commands/service/create.ts';
 import { registerServiceLogs } from './commands/service/logs.ts';
-import { registerServiceReplaceTask } from './commands/service/replace-task.ts';
 import { registerServiceRun } from './commands/service/run.ts';
 import {
   registerServicePromote,
@@ -153,7 +152,6 @@ function registerService(program: SwarmdCommand, run: Run): void {
   registerServicePromote(service, run);
   registerServiceRollback(service, run);
   registerServiceRun(service, run);
-  registerServiceReplaceTask(service, run);
   registerServiceLogs(service, run);
   registerServiceExplain(service, run);
   registerServiceRemove(service, run);

@@ -54,9 +54,10 @@ function updateLine(kind: 'update' | 'rollback', spec: ServiceSpec): Line {
   const order = limitsText(spec, config) === undefined ? `, ${config.order}` : '';
   const parallelism = config.parallelism === 0 ? 'all at once' : `${config.parallelism} at a time`;
   const delay = config.delayMs === 0 ? '' : `, ${formatDuration(config.delayMs)} between`;
+  const isPatient = spec.rollout !== undefined && config.failureAction !== 'rollback';
   return line(
     serviceSettings[kind],
-    `${limitsText(spec, config) ?? parallelism}${delay}${order}, monitor ${formatDuration(config.monitorMs)}, on failure ${config.failureAction} (ratio ${config.maxFailureRatio})`,
+    `${limitsText(spec, config) ?? parallelism}${delay}${order}, monitor ${formatDuration(config.monitorMs)}, on failure ${isPatient ? 'wait' : `${config.failureAction} (ratio ${config.maxFailureRatio})`}`,
   );
 }
 

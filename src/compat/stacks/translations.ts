@@ -18,7 +18,6 @@ import {
 } from '../../model/settings/entries.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
 import { ANNOTATIONS_LABEL } from '../../model/workload/rollout.ts';
-import { isJob } from '../../model/workload/service-mode.ts';
 import { normalForm } from '../../stacks/plan/equivalent.ts';
 import { mapServiceFiles } from '../../stacks/plan/resolve.ts';
 
@@ -137,7 +136,6 @@ export function keepFormerTasks(
   const now = { spec: digestOf(whole), task: digestOf(programOf(whole)) };
   const task = { ...running.spec.task, placement: reduced.task.placement };
   if (former === undefined || now.spec === former.spec) return { spec: { ...reduced, task }, former: now };
-  // Any change runs a job again.
-  if (now.task !== former.task || (isJob(reduced) && reduced.schedule === undefined)) return null;
+  if (now.task !== former.task) return null;
   return { spec: { ...derived.spec, task }, former };
 }

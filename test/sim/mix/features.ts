@@ -127,7 +127,7 @@ export function drawFeatures(
   const theme: readonly Feature[] = [
     ...drawn,
     ...(hasPressure ? (['pressure'] as const) : []),
-    ...(hasControllers ? controllerFeatures : []),
+    ...(hasControllers ? ([...controllerFeatures, 'job', 'schedule', 'runJob'] as const) : []),
   ];
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
     all

@@ -171,12 +171,12 @@ export const controllerSettings = {
       deadlineMs: maybe(dice, dice.oneOf(6_000, 90_000)),
       suspended: dice.chance(150) || undefined,
       ttlMs: dice.chance(200) ? 30_000 : undefined,
-      overlap: dice.chance(300) || undefined,
       keepCompleted: maybe(dice, dice.below(2)),
       keepFailed: maybe(dice, dice.below(2)),
       templateDigest: maybe(dice, dice.oneOf('one', 'two')),
     },
   }),
+  overlappingRuns: () => ({ job: { overlap: true }, schedule: { cron: '* * * * *' } }),
   taskDeadline: (dice) => ({ taskDeadlineMs: dice.chance(200) ? dice.oneOf(3_000, 40_000) : undefined }),
 } satisfies Record<string, Setting>;
 

@@ -12,7 +12,7 @@ import { shortId } from '../../../presentation/format.ts';
 import { scheduleFacts, scheduleHelp } from '../../../presentation/schedule.ts';
 import { verdictText } from '../../../presentation/verdict.ts';
 import { viewService } from './list.ts';
-import { runWithApi } from '../../connection/run.ts';
+import { runForEach, runWithApi } from '../../connection/run.ts';
 
 function withFormat(command: SwarmdCommand): SwarmdCommand {
   return withConnectionFlags(command.oneOf('--format <format>', 'table or json', ['table', 'json']));
@@ -49,7 +49,7 @@ export function registerServiceExplain(parent: SwarmdCommand, run: Run): void {
 
 /** The `task` commands. */
 export function registerTask(program: SwarmdCommand, run: Run): void {
-  const task = program.sub('task', 'examine a single task');
+  const task = program.sub('task', 'examine or replace a single task');
   const command = task
     .sub('explain', 'why a task runs where it does, or does not run')
     .argument('<task>', 'id, or name such as web.1');
@@ -57,6 +57,13 @@ export function registerTask(program: SwarmdCommand, run: Run): void {
     const found = await api.call('task.explain', { ref });
     if (isJson(command)) printLine(cli, JSON.stringify(found));
     else printExplanation(cli, [found.task], found.nodes, `Task ${found.task.name}, placed now,`);
+  });
+  const removal = task
+    .sub('rm', 'stop tasks, which their services replace in the same slots')
+    .argument('<task...>', 'id, or name such as web.1');
+  runForEach(removal, run, async (api, cli, ref) => {
+    await api.call('task.remove', { ref });
+    printLine(cli, ref);
   });
 }
 

@@ -189,8 +189,8 @@ test('the history keeps the newest runs of each outcome with their tasks, until 
   assert.deepEqual(
     cluster
       .tasks()
-      .map(({ jobIteration }) => jobIteration)
-      .sort(),
+      .map(({ jobIteration = 0 }) => jobIteration)
+      .sort((a, b) => a - b),
     kept,
   );
   assert.equal(cluster.service().scheduleStatus?.lastRun?.outcome, 'failed');
@@ -216,4 +216,17 @@ test('a finished job is removed after its time to live, but not while a service 
   cluster.remove('web');
   cluster.advance(MINUTE);
   assert.deepEqual(names(), []);
+});
+
+test('a drain moves each of two overlapping runs, and counts no failure', () => {
+  const cluster = cronCluster({ overlap: true, failureLimit: 0 });
+  cluster.advance(2 * MINUTE);
+  cluster.addNode('n3');
+  for (const id of ['n1', 'n2']) cluster.setNode(id, 'ready', 'drain');
+  cluster.advance(1_000);
+  assert.deepEqual(
+    up(cluster).map(({ jobIteration, nodeId }) => `${jobIteration} ${nodeId}`),
+    ['1 n3', '2 n3'],
+  );
+  assert.deepEqual(outcomes(cluster), ['active', 'active']);
 });

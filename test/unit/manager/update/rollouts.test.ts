@@ -176,3 +176,17 @@ test('members are updated from the highest down to the partition, below which a 
     ],
   );
 });
+
+test('a stuck rollout survives a drain, and can be rolled back', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 });
+  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  cluster.setNode('n3', 'ready', 'drain');
+  cluster.advance(20 * MINUTE);
+  cluster.rollback();
+  cluster.advance(MINUTE);
+  assert.deepEqual(live(cluster).map(imageOf), ['v1', 'v1', 'v1']);
+  assert.equal(cluster.service().updateStatus?.state, 'rollback_completed');
+  assert.equal(rolloutStall(cluster.service()), null);
+});
