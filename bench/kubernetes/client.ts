@@ -6,6 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
+import { waitFor } from '../../test/support/wait.ts';
 
 export class ApiClient {
   readonly #flags: readonly string[];
@@ -43,6 +44,11 @@ export class ApiClient {
     const answer = await text(response);
     if ((response.statusCode ?? 0) >= 300) throw new Error(`${method} ${path}: ${answer}`);
     return JSON.parse(answer);
+  }
+
+  async untilServed(path = '/version'): Promise<void> {
+    const isUp = (): Promise<boolean> => this.send('GET', path).then(Boolean, () => false);
+    await waitFor('the API to answer', isUp, { timeoutMs: 120_000, everyMs: 20 });
   }
 
   /** The lines that kubectl prints. Leaving the loop ends it. */

@@ -4,7 +4,6 @@ import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '../../test/support/free-port.ts';
-import { waitFor } from '../../test/support/wait.ts';
 import { ApiClient } from './client.ts';
 
 export const isInstalled = (program: string): boolean =>
@@ -54,8 +53,6 @@ export async function startPeer(directory: string): Promise<Peer> {
   };
   process.on('exit', stop);
   const client = new ApiClient(join(directory, 'peer.kubeconfig'), port, token);
-  const isUp = (): Promise<boolean> =>
-    client.send('GET', '/api/v1/namespaces/default').then(Boolean, () => false);
-  await waitFor('kube-apiserver to be ready', isUp, { timeoutMs: 120_000 });
+  await client.untilServed('/api/v1/namespaces/default');
   return { client, pids: children.map(({ pid = 0 }) => pid), [Symbol.dispose]: stop };
 }

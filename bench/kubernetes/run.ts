@@ -5,7 +5,6 @@
  * the simulated workers of lib/fleet.ts, and a follower serves the API. If kube-apiserver and etcd are in PATH, they get
  * the same pods afterwards.
  */
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { KubernetesDocument } from '../../src/model/kubernetes/document.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';
@@ -78,26 +77,35 @@ async function measure(client: ApiClient): Promise<string[]> {
   ];
 }
 
-async function serveApi(daemon: Daemon): Promise<ApiClient> {
+async function clientOf(daemon: Daemon, port: number): Promise<ApiClient> {
   const { token } = await daemon.call('identity.create', { name: `bench-${daemon.pid}`, role: 'admin' });
+  return new ApiClient(`${daemon.socketPath}.kubeconfig`, port, token);
+}
+
+async function serveApi(daemon: Daemon): Promise<ApiClient> {
   const port = await freePort();
+  const client = await clientOf(daemon, port);
   await daemon.stop();
   await daemon.start('daemon', '--engine-host', 'none', '--kube-api-addr', `127.0.0.1:${port}`);
-  return new ApiClient(`${daemon.socketPath}.kubeconfig`, port, token);
+  await client.untilServed();
+  return client;
 }
 
 async function costOfApi(): Promise<void> {
   const cluster = new LocalCluster();
+  const port = await freePort();
   const rows = [['one empty manager', 'start', 'memory']];
   for (const isOn of [false, true]) {
-    const flags = ['--engine-host', 'none', ...(isOn ? ['--kube-api-addr', '127.0.0.1:0'] : [])];
+    const flags = ['--engine-host', 'none', ...(isOn ? ['--kube-api-addr', `127.0.0.1:${port}`] : [])];
     const daemon = cluster.daemon(isOn ? 'on' : 'off');
     await daemon.start('init', ...NODE_FLAGS);
+    const client = await clientOf(daemon, port);
     const samples: number[] = [];
     while (samples.length < runs) {
       await daemon.stop();
       const start = performance.now();
       await daemon.start('daemon', ...flags);
+      if (isOn) await client.untilServed();
       samples.push(performance.now() - start);
     }
     rows.push([`API ${daemon.name}`, msText(spreadOf(samples)), mebibytes(memoryOf(daemon.pid).rss)]);
