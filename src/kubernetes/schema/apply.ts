@@ -153,6 +153,8 @@ function withLastApplied(document: JsonObject, given: JsonObject): JsonObject {
 
 export interface Application {
   readonly before: JsonObject | null;
+  /** `before` without what the cluster filled in. Nobody owns that, so no apply removes it. */
+  readonly unfilled: JsonObject | null;
   /** The patch as the client sent it. */
   readonly given: JsonObject;
   /** The same with the schema's types, and without a status. */
@@ -167,6 +169,7 @@ export interface Application {
 /** The object after the apply, with its managers. Throws a StatusError. */
 export function serverSideApply({
   before,
+  unfilled,
   given,
   intent,
   shape,
@@ -175,8 +178,8 @@ export function serverSideApply({
   complete,
 }: Application): JsonObject {
   let managers = managersOf(before ?? {}) ?? [];
-  if (before !== null && managers.length === 0)
-    managers = afterUpdate([], objectChanges(null, before, shape), {
+  if (unfilled !== null && managers.length === 0)
+    managers = afterUpdate([], objectChanges(null, unfilled, shape), {
       ...writer,
       manager: 'before-first-apply',
       subresource: '',

@@ -11,6 +11,7 @@ import { withDefaults } from './defaults.ts';
 import { countOf, type JsonObject, objectOf, VALUES_MAX, without, withValue } from './json.ts';
 import { jsonPatch, mergePatch } from './json-patch.ts';
 import { MANAGED_FIELDS, trackUpdate, type Writer } from './managers.ts';
+import { normalize } from './normalize.ts';
 import { PATCH_TYPES, patchTypesOf } from './open-api.ts';
 import { apiVersionOf, type Resource } from './resources.ts';
 import { SCALE, scaleOf } from './scale.ts';
@@ -230,6 +231,7 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
     subresource: isScale ? 'scale' : '',
     time: timestampOf(request.nowMs),
   };
+  const unfilled = request.given ? without(normalize(request.given), 'status') : before;
   let stated = wanted;
   const complete = (document: JsonObject): JsonObject => {
     stated = conform(document, shape, 'object').value;
@@ -238,7 +240,7 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
   if (isApply(request) && valueAt(wanted, ...MANAGED_FIELDS) !== undefined)
     throw badRequest('metadata.managedFields must be nil');
   const after = isApply(request)
-    ? serverSideApply({ before, given, intent: wanted, shape, writer, force, complete })
+    ? serverSideApply({ before, unfilled, given, intent: wanted, shape, writer, force, complete })
     : trackUpdate(before, complete(wanted), shape, writer);
   check(before, bounded(after), resource);
   const outcome = { after: after as KubernetesDocument, stated };

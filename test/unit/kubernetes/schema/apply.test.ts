@@ -131,6 +131,12 @@ test('an object without managers gets them at its first apply', () => {
   );
 });
 
+test('what the cluster filled in has no manager, from which an applier could inherit and then remove it', () => {
+  const given = anObject('v1', 'Pod', { spec: { containers: [WEB] } });
+  const view = { ...given, spec: { containers: [WEB], nodeName: 'node1' } };
+  assert.doesNotMatch(JSON.stringify(managers(apply(view, given, { given }))), /nodeName/);
+});
+
 test('kubectl takes over what it applied from the client, and keeps that record true', () => {
   const key = 'kubectl.kubernetes.io/last-applied-configuration';
   const metadata = { name: 'web', annotations: { [key]: JSON.stringify(withData({ a: '1' })) } };
