@@ -115,9 +115,14 @@ function volumesInUse({ visible }: CallerScope, { id }: NodeView): Set<string | 
 
 /** The messages about a repository's files may quote their values. */
 export function shownStack(scope: CallerScope, stack: StackView): StackView {
-  const { source, atomic } = stack;
-  const shown =
-    atomic === undefined ? stack : { ...stack, atomic: scope.messages({ stack: stack.id }, atomic) };
+  const { source, atomic, manifests } = stack;
+  const shown = {
+    ...stack,
+    ...(atomic && { atomic: scope.messages({ stack: stack.id }, atomic) }),
+    ...(manifests && {
+      manifests: manifests.map((one) => (one.pending ? { ...one, pending: scope.redact(one.pending) } : one)),
+    }),
+  };
   if (source === undefined) return shown;
   const text = (message: string): string => (scope.seesValues ? scope.redact(message) : MASK);
   const { applied, problem } = source;
@@ -143,7 +148,10 @@ export function shownChanges(scope: CallerScope, changes: StackChanges): StackCh
     ),
     warnings: scope.redact(changes.warnings),
     ...(changes.manifests && {
-      manifests: { ...changes.manifests, warnings: scope.redact(changes.manifests.warnings) },
+      manifests: {
+        ...changes.manifests,
+        warnings: changes.manifests.warnings.map((one) => ({ ...one, message: scope.redact(one.message) })),
+      },
     }),
   };
 }

@@ -199,6 +199,21 @@ describe('applying', () => {
     );
   });
 
+  test('`up` stores the workloads that it names, with their scale', async (t) => {
+    const { cli, run, stored, service: find } = await startManifestCli(t);
+    cli.stdin = textOf([web(), database(), policy]);
+    await run('up -f - -p shop --no-wait --resolve-image never --scale web=3 web');
+    assert.deepEqual(
+      stored()
+        .map(({ name }) => name)
+        .sort(),
+      ['closed', 'web'],
+    );
+    assert.deepEqual(find('shop_web').spec.mode, { kind: 'replicated', replicas: 3 });
+    await run('up -f - -p shop --no-wait --resolve-image never');
+    assert.deepEqual([stored().length, find('shop_web').spec.mode], [3, { kind: 'replicated', replicas: 1 }]);
+  });
+
   test('malformed manifests change nothing', async (t) => {
     const { api, stored } = await startManifestCli(t);
     const deep = JSON.parse(`${'{"a":'.repeat(600)}1${'}'.repeat(600)}`) as object;
@@ -444,6 +459,16 @@ describe("Helm's hooks", () => {
     assert.equal(find('shop_web').spec.dependsOn, undefined);
     await deploy(chart);
     assert.deepEqual(find('shop_init').spec, spec);
+  });
+
+  test('a hook that others wait for outlasts its time to live', async (t) => {
+    const { deploy, service: find } = await startManifestCli(t);
+    const annotations = { 'helm.sh/hook': 'pre-install' };
+    await deploy([
+      web(),
+      workload('Job', 'init', { ttlSecondsAfterFinished: 0 }, podSpec(), { annotations }),
+    ]);
+    assert.equal(find('shop_init').spec.job?.ttlMs, undefined);
   });
 
   test('Helm orders the hooks that it sends itself', async (t) => {

@@ -2,6 +2,7 @@
 import type { ConfigId, SecretId } from '../../../../model/ids.ts';
 import type { ContainerSpec, FileReference, Mount } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
+import { NO_API } from '../kinds.ts';
 import { digestOf } from '../names.ts';
 import type { PayloadKind } from '../payloads.ts';
 import type { Storage } from '../storage/volume-source.ts';
@@ -37,7 +38,7 @@ export function readMounts(
   const kept = new Map<string, string>();
   const read = (field: Field): void => {
     const target = absolutePath(field.required('mountPath').text());
-    if (TOKEN_DIRECTORY.test(target)) return field.notApplicable('there is no Kubernetes API server');
+    if (TOKEN_DIRECTORY.test(target)) return field.notApplicable(NO_API);
     if (targets.has(target))
       throw field.error(`another volume is mounted at ${target}; change one mountPath`);
     targets.add(target);

@@ -4,6 +4,7 @@ import { usesNodeKernel } from '../../../../model/network/engine-runtimes.ts';
 import { POD_CONTAINERS_MAX } from '../../../../model/pod.ts';
 import type { PodContainer, PodOptions, PortConfig, TaskSpec } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
+import { NO_API } from '../kinds.ts';
 import { type ContainerPort, NAMESPACE_LABEL } from '../objects.ts';
 import type { Claim } from '../storage/claims.ts';
 import { readContainer, type Shared } from './container.ts';
@@ -136,9 +137,8 @@ function reportInapplicable({ spec, payloads, manifest, stack }: PodContext): vo
     const field = spec.get(key);
     return field?.text() === usual || field?.text() === '' ? undefined : field;
   };
-  for (const key of ['serviceAccountName', 'serviceAccount'])
-    unless(key, 'default')?.notApplicable('there is no Kubernetes API server');
-  unless('automountServiceAccountToken', 'false')?.notApplicable('there is no Kubernetes API server');
+  for (const key of ['serviceAccountName', 'serviceAccount']) unless(key, 'default')?.notApplicable(NO_API);
+  unless('automountServiceAccountToken', 'false')?.notApplicable(NO_API);
   unless('schedulerName', 'default-scheduler')?.notApplicable("swarmd's scheduler places all tasks");
   unless('hostUsers', 'true')?.ignore("user namespaces are a setting of the node's engine");
   unless('hostnameOverride', '')?.ignore('use `hostname`');

@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { didYouMean } from '../../../../base/nearest-name.ts';
 import type { Mount } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
+import { NO_API } from '../kinds.ts';
 import { fitName } from '../names.ts';
 import { type PayloadKind, payloadKey, sourceText } from '../payloads.ts';
 import { readQuantity } from '../quantities.ts';
@@ -184,7 +185,7 @@ export class PodVolumes {
     if (object !== undefined)
       return this.#readObject(secret === undefined ? 'ConfigMap' : 'Secret', object, mode);
     for (const key of ['serviceAccountToken', 'clusterTrustBundle', 'podCertificate'])
-      source.get(key)?.ignore('there is no Kubernetes API server to issue it, so the file is missing');
+      source.get(key)?.ignore(`${NO_API}, so the file is missing`);
     const items = source.get('downwardAPI')?.list('items') ?? [];
     const read = items.flatMap((item) => this.#readDownward(volume, item, mode));
     const files = new Map(read.map(({ path, file }) => [path, file]));
@@ -200,7 +201,7 @@ export class PodVolumes {
     const name = (origin.get('secretName') ?? origin.required('name')).text();
     const isOptional = origin.get('optional')?.boolean() ?? false;
     if (name === 'kube-root-ca.crt') {
-      origin.notApplicable('there is no Kubernetes API server');
+      origin.notApplicable(NO_API);
       return { files: () => new Map() };
     }
     const reference = { kind, namespace: manifest.namespace, name, isOptional, origin };

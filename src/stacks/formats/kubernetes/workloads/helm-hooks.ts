@@ -60,6 +60,12 @@ export function orderHooks(all: readonly Workload[], stack: StackBuilder): void 
       .sort(({ manifest: a }, { manifest: b }) => weightOf(a) - weightOf(b) || (a.name < b.name ? -1 : 1));
   const before = hooksOf('pre');
   const early = new Set(before);
+  // Its removal would release the workloads that wait for it, even after a failure.
+  for (const hook of before) {
+    if (hook.spec.job?.ttlMs === undefined) continue;
+    const { ttlMs: _ttlMs, ...job } = hook.spec.job;
+    hook.spec = { ...hook.spec, job };
+  }
   const after = hooksOf('post').filter((hook) => {
     if (early.has(hook))
       hook.manifest.field.warn('the hook runs once, before the other workloads, and not again after them');
