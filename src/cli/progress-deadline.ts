@@ -15,7 +15,7 @@ import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
 import { crashingMember } from '../model/status/restarts.ts';
-import { isGlobal, isJob } from '../model/workload/service-mode.ts';
+import { isGlobal } from '../model/workload/service-mode.ts';
 import { isOverdue } from '../model/workload/slow-start.ts';
 
 /** Failures in one slot, or of one container that restarts in place, that end the wait. */
@@ -85,7 +85,7 @@ export class ProgressDeadline {
     }
     // Also during a rollout, which waits for such a task.
     const crashing = own.find((task) => isDesired(task) && crashingMember(task.status, SLOT_FAILURES_MAX));
-    if (crashing !== undefined && !isJob(service.spec))
+    if (crashing !== undefined)
       return taskProblem(
         crashing,
         `a container of task ${crashing.id.slice(0, 12)} keeps exiting: ${crashing.status.error}`,

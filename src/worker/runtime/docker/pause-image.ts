@@ -2,7 +2,7 @@
  * The image of pause containers, which is made on the node so that no registry is needed (ADR 119). Its only file is a
  * program that ignores SIGCHLD, so that the kernel reaps the orphans of a shared PID namespace, and then sleeps.
  *
- * Invariant: the image is on the engine only while a pause container is.
+ * It is loaded for the first pause container, and removed after the last.
  */
 import { hash } from 'node:crypto';
 import { Readable } from 'node:stream';
