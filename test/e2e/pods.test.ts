@@ -250,6 +250,11 @@ test('a container restarts in its pod, with a fresh file system, across a daemon
   await daemon.run('service', 'rm', 'p_app');
   await waitFor('nothing of it to be left', async () => {
     const images = await one.engine.callJson<unknown>({ method: 'GET', path: '/images/json' });
-    return !JSON.stringify([images, await containers('?all=1')]).match(/p_app|pause/);
+    const { Volumes } = await one.engine.callJson<{ Volumes: unknown[] | null }>({
+      method: 'GET',
+      path: '/volumes',
+    });
+    const names = JSON.stringify([images, await containers('?all=1')]);
+    return !/p_app|pause/.test(names) && (Volumes ?? []).length === 0;
   });
 });
