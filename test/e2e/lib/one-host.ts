@@ -12,7 +12,7 @@ export interface OneHost {
 }
 
 /** `bed.remove()` takes all of it away. */
-export async function startOneHost(): Promise<OneHost> {
+export async function startOneHost(...flags: readonly string[]): Promise<OneHost> {
   const bed = await makeTestBed({ hosts: 1 });
   const host = bed.hosts[0] as Host;
   const engine = new Engine(host);
@@ -26,6 +26,7 @@ export async function startOneHost(): Promise<OneHost> {
       host.address,
       '--engine-host',
       `unix://${engine.socketPath}`,
+      ...flags,
     );
   } catch (error) {
     bed.remove();

@@ -13,7 +13,7 @@ import { repositoryOf, volumePath } from '../../../src/model/volumes/target.ts';
 import { MASK } from '../../../src/model/access/masks.ts';
 import { isPermitted, contracts } from '../../../src/model/access/permissions.ts';
 import { sendSample } from '../../support/access/requests.ts';
-import { isRead, type Sample, samples } from '../../support/access/samples.ts';
+import { KUBERNETES_READS, isRead, type Sample, samples } from '../../support/access/samples.ts';
 import { assertUnmarked, authorities, base64 } from '../../support/access/scene.ts';
 import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -266,7 +266,11 @@ for (const name of ['viewer', 'scoped-viewer'] as const) {
       if (status === 200) answered.add(sample.operation);
     }
     const missed = Object.entries(contracts).filter(
-      ([one, { effect }]) => effect === 'read' && isPermitted(authorities[name], one) && !answered.has(one),
+      ([one, { effect }]) =>
+        effect === 'read' &&
+        isPermitted(authorities[name], one) &&
+        !answered.has(one) &&
+        !KUBERNETES_READS.includes(one),
     );
     assert.deepEqual(missed, [], 'every read needs a sample that succeeds');
   });

@@ -13,7 +13,13 @@ import {
   sendSample,
   startRecordingEngine,
 } from '../../support/access/requests.ts';
-import { isRead, type Sample, samples, type Subject } from '../../support/access/samples.ts';
+import {
+  isRead,
+  KUBERNETES_READS,
+  type Sample,
+  samples,
+  type Subject,
+} from '../../support/access/samples.ts';
 import {
   assertUnmarked,
   authorities,
@@ -98,7 +104,8 @@ function send(name: CallerName, sample: Omit<Sample, 'operation'>): Promise<Answ
 const titleOf = ({ method, path }: Sample): string => `${method} ${path}`;
 
 test('every operation of the table has a sample', () => {
-  assert.deepEqual(new Set(samples(own).map(({ operation }) => operation)), new Set(Object.keys(contracts)));
+  const sampled = [...samples(own).map(({ operation }) => operation), ...KUBERNETES_READS];
+  assert.deepEqual(new Set(sampled), new Set(Object.keys(contracts)));
 });
 
 for (const name of callerNames) {

@@ -9,6 +9,9 @@ import type { ApiMethod } from '../../../src/model/api.ts';
 import { methodShapes } from '../../../src/model/validation/api-schema.ts';
 import { markedService, markedStack } from './scene.ts';
 
+/** They are served on another port, whose routes test/integration/access/kubernetes.test.ts covers. */
+export const KUBERNETES_READS: readonly string[] = ['kubernetes.read', 'kubernetes.reveal'];
+
 export interface Sample {
   readonly operation: Operation;
   readonly method: string;

@@ -1,0 +1,2 @@
+image: ""
+page: one

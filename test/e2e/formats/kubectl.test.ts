@@ -1,0 +1,93 @@
+/**
+ * A chart's life under the real helm, and the streams of the real kubectl to its pod.
+ * @needs hosts kubectl helm
+ */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { waitFor } from '../../support/wait.ts';
+import { BUSYBOX_IMAGE } from '../lib/images.ts';
+import { type OneHost, startOneHost } from '../lib/one-host.ts';
+
+const CHART = join(import.meta.dirname, 'chart');
+let one: OneHost;
+let env: Record<string, string>;
+
+const run = (...argv: string[]): Promise<string> => one.host.run(argv, { env, timeoutMs: 60_000 });
+const helm = (...args: string[]): Promise<string> => run('helm', ...args, '--wait');
+
+/** The page of the one pod, once its predecessor is gone. */
+async function page(): Promise<string> {
+  await run('kubectl', 'rollout', 'status', 'deployment/site');
+  return await run('kubectl', 'exec', 'deployment/site', '--', 'cat', '/site/index.html');
+}
+
+before(async () => {
+  one = await startOneHost('--kube-api-addr', '127.0.0.1:6443');
+  env = { HOME: one.host.directory, KUBECONFIG: join(one.host.directory, 'kubeconfig') };
+  const file = await one.daemon.run('kubeconfig', '--role', 'deployer', '--stack', 'shop');
+  writeFileSync(env['KUBECONFIG'] as string, file, { mode: 0o600 });
+  await waitFor('the API', () => run('kubectl', 'get', 'pods'));
+  await helm('install', 'site', CHART, '--set', `image=${BUSYBOX_IMAGE}`);
+});
+after(() => one.bed.remove());
+
+for (const [transport, usesWebSocket, port] of [
+  ['WebSocket', 'true', 8081],
+  ['SPDY', 'false', 8082],
+] as const) {
+  test(`exec, cp and port-forward over ${transport}`, async () => {
+    const options = {
+      env: {
+        ...env,
+        KUBECTL_REMOTE_COMMAND_WEBSOCKETS: usesWebSocket,
+        KUBECTL_PORT_FORWARD_WEBSOCKETS: usesWebSocket,
+      },
+    };
+    const pod = await run('kubectl', 'get', 'pods', '-o', 'jsonpath={.items[0].metadata.name}');
+    const script = ['sh', '-c', 'cat; exit 3'];
+    const { code, stdout } = await one.host.exec(['kubectl', 'exec', '-i', pod, '--', ...script], {
+      ...options,
+      input: 'in',
+    });
+    assert.deepEqual([code, stdout], [3, 'in']);
+    const [sent, received] = [join(one.host.directory, 'sent'), join(one.host.directory, 'received')];
+    writeFileSync(sent, randomBytes(1_000_000));
+    await one.host.run(['kubectl', 'cp', sent, `${pod}:/site/file`], options);
+    const forwarder = one.host.spawn(
+      ['kubectl', 'port-forward', 'service/site', `${port}:80`],
+      transport,
+      options,
+    );
+    try {
+      await waitFor('the port', () => forwarder.output().includes('Forwarding from'));
+      await run('curl', '-fsS', '-o', received, `http://127.0.0.1:${port}/file`);
+    } finally {
+      await forwarder.stop();
+    }
+    assert.ok(readFileSync(received).equals(readFileSync(sent)));
+  });
+}
+
+test('a followed log ends with its pod, which is replaced', async () => {
+  const pod = (await run('kubectl', 'get', 'pods', '-o', 'name')).trim();
+  assert.match(await run('kubectl', 'logs', '--timestamps', pod), /^\d{4}-\S+\.\d{9}Z serving\n$/);
+  const follower = one.host.spawn(['kubectl', 'logs', '-f', pod], 'logs', { env });
+  await waitFor('the line', () => follower.output() !== '');
+  await run('kubectl', 'delete', pod);
+  assert.deepEqual([(await follower.ended).code, follower.output()], [0, 'serving\n']);
+  assert.match(await page(), /^one /);
+});
+
+test('an upgrade and a rollback keep the generated password, and uninstall removes the service', async () => {
+  const installed = await page();
+  assert.match(installed, /^one \w{16}\n$/);
+  await helm('upgrade', 'site', CHART, '--reuse-values', '--set', 'page=two');
+  assert.equal(await page(), installed.replace('one', 'two'));
+  await helm('rollback', 'site', '1');
+  assert.equal(await page(), installed);
+  await helm('uninstall', 'site');
+  assert.deepEqual(await one.daemon.call('service.list', { stack: 'shop' }), []);
+});

@@ -1,0 +1,272 @@
+/** Every role against every route of Kubernetes' API, and its bad input, through a manager that does not lead. */
+import assert from 'node:assert/strict';
+import { Agent } from 'node:https';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import { after, before, test } from 'node:test';
+import { apiVersionOf } from '../../../src/kubernetes/schema/resources.ts';
+import { type Route, routes } from '../../../src/kubernetes/server/routes.ts';
+import { includesRole, type Role } from '../../../src/model/access/caller.ts';
+import type { Daemon } from '../../e2e/lib/daemon.ts';
+import { type Body, KubernetesClient, type KubernetesRequest } from '../../support/access/kubernetes.ts';
+import {
+  authorities,
+  base64,
+  type CallerName,
+  callerNames,
+  OWN,
+  VALUE_MARK,
+} from '../../support/access/scene.ts';
+import { freePort } from '../../support/free-port.ts';
+import { waitFor } from '../../support/wait.ts';
+import { LocalCluster } from '../lib/cluster.ts';
+
+const cluster = new LocalCluster();
+const slow = { timeoutMs: 60_000 };
+const agent = new Agent({ keepAlive: true });
+const clients = {} as Record<CallerName, KubernetesClient>;
+let leader: Daemon;
+let to: { host: string; port: number; ca: string; agent: Agent };
+
+const CORE = `/api/v1/namespaces/${OWN}`;
+const DEPLOYMENTS = `/apis/apps/v1/namespaces/${OWN}/deployments`;
+
+function deployment(name: string, pod: object = {}): object {
+  const containers = [{ name: 'app', image: 'app:1', env: [{ name: 'PASSWORD', value: VALUE_MARK }] }];
+  const template = { metadata: { labels: { app: name } }, spec: { containers, ...pod } };
+  return { metadata: { name }, spec: { selector: { matchLabels: { app: name } }, template } };
+}
+
+async function created(path: string, body: object): Promise<Body> {
+  const answer = await clients.deployer.send({ method: 'POST', path, body });
+  assert.equal(answer.code, 201, answer.body.message);
+  return answer.body;
+}
+
+async function* eventsOf(
+  client: KubernetesClient,
+  path: string,
+): AsyncGenerator<{ type: string; object: Body }> {
+  const input = await client.open({ path });
+  try {
+    for await (const line of createInterface({ input }))
+      yield JSON.parse(line) as { type: string; object: Body };
+  } finally {
+    input.destroy();
+  }
+}
+
+before(async () => {
+  leader = await cluster.init('m1', '--dispatcher-heartbeat', '20s');
+  const port = await freePort();
+  await cluster.join('m2', leader, 'manager', '--kube-api-addr', `127.0.0.1:${port}`);
+  to = { host: '127.0.0.1', port, agent, ca: (await leader.call('cluster.inspect', {})).rootCertificatePem };
+  for (const name of callerNames) {
+    const { role, stacks } = authorities[name];
+    const create = () =>
+      leader.call('identity.create', { name, role, ...(stacks === null ? {} : { stacks }) });
+    clients[name] = new KubernetesClient(to, (await waitFor('the feature level', create, slow)).token);
+  }
+  const secret = { metadata: { name: 'key' }, data: { key: base64(VALUE_MARK) } };
+  await waitFor('the first write', () => created(`${CORE}/secrets`, secret), slow);
+  await created(DEPLOYMENTS, deployment('web'));
+});
+after(() => {
+  cluster.remove();
+  agent.destroy();
+});
+
+/** The least role by subresource and verb. It repeats the docs, not the server's table. */
+const LEAST: Readonly<Record<string, Role>> = Object.fromEntries([
+  ...['get', 'list', 'watch', 'status get', 'scale get', 'log get'].map((key) => [key, 'viewer']),
+  ...['create', 'update', 'patch', 'delete', 'deletecollection', 'scale update', 'scale patch']
+    .concat(['exec', 'attach', 'portforward'].flatMap((name) => [`${name} get`, `${name} create`]))
+    .map((key) => [key, 'deployer']),
+]);
+
+function leastRole({ resource, subresource, verb }: Route): Role {
+  const key = `${subresource} ${verb}`.trim();
+  const least = LEAST[key] ?? assert.fail(`the route ${resource.plural} ${key} needs a rule in this test`);
+  if (resource.kind.startsWith('SelfSubject')) return 'viewer';
+  return resource.kind === 'Secret' ? 'deployer' : least;
+}
+
+/** A request that changes nothing, in the callers' own namespace. */
+function sampleOf({ resource, subresource, verb }: Route): KubernetesRequest {
+  const methods: Record<string, string> = { create: 'POST', update: 'PUT', patch: 'PATCH' };
+  const isNamed = subresource !== '' || ['get', 'update', 'patch', 'delete'].includes(verb);
+  const parts = [
+    resource.group === '' ? 'api' : 'apis',
+    apiVersionOf(resource),
+    resource.isNamespaced && `namespaces/${OWN}`,
+    resource.plural,
+    isNamed && `${OWN}-missing`,
+    subresource,
+  ];
+  const method = verb.startsWith('delete') ? 'DELETE' : (methods[verb] ?? 'GET');
+  const query = `labelSelector=missing&watch=${verb === 'watch'}`;
+  return {
+    method,
+    path: `/${parts.filter(Boolean).join('/')}?${query}`,
+    ...(method !== 'GET' && { body: {} }),
+  };
+}
+
+async function codeOf(client: KubernetesClient, sample: KubernetesRequest): Promise<number> {
+  const response = await client.open(sample);
+  if (response.headers['content-length'] === undefined) response.destroy();
+  else await text(response);
+  return response.statusCode ?? 0;
+}
+
+async function mayDo(name: CallerName, resourceAttributes: object): Promise<boolean | undefined> {
+  const path = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
+  return (await clients[name].send({ method: 'POST', path, body: { spec: { resourceAttributes } } })).body
+    .status?.allowed;
+}
+
+for (const name of callerNames) {
+  test(`${name} is denied exactly the routes above its role, and access reviews agree`, async () => {
+    for (const same of Map.groupBy(routes, ({ resource }) => resource).values()) {
+      const check = async (route: Route): Promise<void> => {
+        const { resource, subresource, verb } = route;
+        const sample = sampleOf(route);
+        const isAllowed = includesRole(authorities[name].role, leastRole(route));
+        const code = await codeOf(clients[name], sample);
+        const seen = `${sample.method} ${sample.path}: ${code}`;
+        assert.ok(isAllowed ? [200, 201, 400, 404, 422].includes(code) : code === 403, seen);
+        if (!['Pod', 'Secret', 'Deployment'].includes(resource.kind)) return;
+        const asked = { group: resource.group, resource: resource.plural, subresource, verb, namespace: OWN };
+        assert.equal(await mayDo(name, asked), isAllowed, seen);
+      };
+      await Promise.all(same.map(check));
+    }
+  });
+}
+
+test('a client without credentials gets only the health checks', async () => {
+  const anonymous = new KubernetesClient(to);
+  const paths = ['/version', '/api', '/apis', '/openapi/v3', '/nothing'].map((path) => ({ path }));
+  const pods = routes.filter(({ resource }) => resource.kind === 'Pod').map(sampleOf);
+  for (const sample of [...paths, ...pods]) assert.equal(await codeOf(anonymous, sample), 401, sample.path);
+  for (const path of ['/healthz', '/livez', '/readyz']) assert.equal(await codeOf(anonymous, { path }), 200);
+});
+
+test('a viewer learns no hidden value, not by a test or a dry run either, and the denial is audited', async () => {
+  const path = `${DEPLOYMENTS}/web`;
+  const guess = [{ op: 'test', path: '/spec/template/spec/containers/0/env/0/value', value: VALUE_MARK }];
+  const headers = { 'content-type': 'application/json-patch+json' };
+  for (const [sample, expected] of [
+    [{ path }, 200],
+    [{ path: `${CORE}/secrets/key` }, 403],
+    [{ method: 'PATCH', path: `${path}?dryRun=All`, body: {} }, 403],
+    [{ method: 'PATCH', path: `${path}?dryRun=All`, body: guess, headers }, 403],
+  ] as const) {
+    const { code, body } = await clients.viewer.send(sample);
+    assert.equal(code, expected);
+    assert.doesNotMatch(JSON.stringify(body), new RegExp(`${VALUE_MARK}|${base64(VALUE_MARK)}`));
+  }
+  await waitFor(
+    'the record',
+    async () => /kubernetes\.reveal.*Secret\/shop\/key/.test(await leader.run('audit', '--denied')),
+    slow,
+  );
+});
+
+test("bad input gets Kubernetes' status and reason, and changes nothing", async () => {
+  const maps = `${CORE}/configmaps`;
+  const stale = await created(maps, { metadata: { name: 'app' }, data: { a: '1' } });
+  await clients.deployer.send({ method: 'PATCH', path: `${maps}/app`, body: { data: { a: '2' } } });
+  const state = async (): Promise<unknown> =>
+    await Promise.all(
+      ['/api/v1/configmaps', '/apis/apps/v1/deployments'].map(async (path) => {
+        const { items = [] } = (await clients.admin.send({ path })).body;
+        return items.map((one) => ({
+          ...one,
+          status: null,
+          metadata: { ...one.metadata, resourceVersion: '' },
+        }));
+      }),
+    );
+  const earlier = await state();
+  const { resourceVersion } = stale.metadata;
+  const named = (more: object): object => ({ metadata: { name: 'new' }, ...more });
+  const mount = [{ name: 'app', image: 'app:1', volumeMounts: [{ name: 'root', mountPath: '/host' }] }];
+  const onHost = deployment('host', {
+    containers: mount,
+    volumes: [{ name: 'root', hostPath: { path: '/' } }],
+  });
+  const cases: readonly (readonly [string, string, unknown, number, string])[] = [
+    ['PUT', `${maps}/app`, stale, 409, 'Conflict'],
+    ['PATCH', `${maps}/app`, { metadata: { resourceVersion }, data: { a: '3' } }, 409, 'Conflict'],
+    ['DELETE', `${maps}/app`, { preconditions: { resourceVersion } }, 409, 'Conflict'],
+    ['DELETE', `${maps}/app`, { preconditions: { uid: 'other' } }, 409, 'Conflict'],
+    ['POST', maps, { metadata: { name: 'app' } }, 409, 'AlreadyExists'],
+    ['PUT', `${maps}/new`, named({}), 404, 'NotFound'],
+    ['PUT', `${maps}/app`, named({}), 400, 'BadRequest'],
+    ['POST', maps, { metadata: { name: 'new', namespace: 'shop-2' } }, 400, 'BadRequest'],
+    ['POST', `${maps}?fieldValidation=Strict`, named({ dat: {} }), 400, 'BadRequest'],
+    ['POST', `${maps}?dryRun=yes`, named({}), 400, 'BadRequest'],
+    ['POST', maps, named({ data: { a: 'x'.repeat(4_000_000) } }), 413, 'RequestEntityTooLarge'],
+    ['PATCH', `${DEPLOYMENTS}/web`, { spec: { selector: { matchLabels: { app: null } } } }, 422, 'Invalid'],
+    ['POST', DEPLOYMENTS, onHost, 403, 'Forbidden'],
+    ['POST', '/api/v1/namespaces/bank/configmaps', named({}), 403, 'Forbidden'],
+    ['GET', '/api/v1/namespaces/bank/pods?watch=1&resourceVersion=1', undefined, 403, 'Forbidden'],
+    ['DELETE', `${DEPLOYMENTS}/web`, { propagationPolicy: 'Orphan' }, 403, 'Forbidden'],
+    ['PUT', `${DEPLOYMENTS}/web/status`, {}, 405, 'MethodNotAllowed'],
+    ['GET', `${maps}?labelSelector=a%20in`, undefined, 400, 'BadRequest'],
+    ['GET', `${maps}/%zz`, undefined, 400, 'BadRequest'],
+    ['GET', '/apis/example.com/v1/widgets', undefined, 404, 'NotFound'],
+  ];
+  for (const [method, path, sent, ...expected] of cases) {
+    const { code, body } = await clients.deployer.send({ method, path, body: sent });
+    assert.deepEqual([code, body.reason], expected, `${method} ${path}: ${body.message}`);
+  }
+  assert.equal(
+    (await clients.deployer.send({ method: 'DELETE', path: `${maps}/app`, body: { dryRun: ['All'] } })).code,
+    200,
+  );
+  await created(`${maps}?dryRun=All`, named({}));
+  assert.deepEqual(await state(), earlier);
+  assert.equal(await mayDo('deployer', { resource: 'configmaps', verb: 'create', namespace: 'bank' }), false);
+  const old = await Array.fromAsync(eventsOf(clients.admin, `${maps}?watch=1&resourceVersion=1`));
+  assert.deepEqual(
+    old.map(({ type, object }) => [type, object.reason]),
+    [['ERROR', 'Expired']],
+  );
+});
+
+test('patches that overtake each other all apply, and a collection is deleted by its selector', async () => {
+  const maps = `${CORE}/configmaps`;
+  const { metadata } = await created(maps, {
+    metadata: { generateName: 'shared-', labels: { shared: 'yes' } },
+  });
+  assert.match(metadata.name, /^shared-\w{5}$/);
+  const path = `${maps}/${metadata.name}`;
+  const data = { a: '1', b: '1', c: '1', d: '1', e: '1' };
+  await Promise.all(
+    Object.keys(data).map((key) =>
+      clients.deployer.send({ method: 'PATCH', path, body: { data: { [key]: '1' } } }),
+    ),
+  );
+  const { body } = await clients.deployer.send({ method: 'DELETE', path: `${maps}?labelSelector=shared` });
+  assert.deepEqual(
+    body.items?.map((one) => one.data),
+    [data],
+  );
+  assert.equal((await clients.deployer.send({ path })).code, 404);
+});
+
+test("a watch sends the state, a bookmark and the changes, and ends with its caller's token", async () => {
+  const { token } = await leader.call('identity.create', { name: 'leaver', role: 'viewer' });
+  const accounts = '/api/v1/namespaces/shop-watched/serviceaccounts';
+  await created(accounts, { metadata: { name: 'first', labels: { watched: '' } } });
+  const query = 'watch=1&labelSelector=watched&sendInitialEvents=true&allowWatchBookmarks=true';
+  const seen: string[] = [];
+  for await (const { type, object } of eventsOf(new KubernetesClient(to, token), `${accounts}?${query}`)) {
+    seen.push(`${type} ${object.reason ?? object.metadata.name ?? ''}`.trim());
+    if (seen.length === 2) await clients.deployer.send({ method: 'DELETE', path: `${accounts}/first` });
+    if (type === 'DELETED') await leader.call('identity.remove', { ref: 'leaver', force: false });
+  }
+  assert.deepEqual(seen, ['ADDED first', 'BOOKMARK', 'DELETED first', 'ERROR Unauthorized']);
+});

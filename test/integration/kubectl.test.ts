@@ -1,0 +1,136 @@
+/**
+ * The real kubectl with the files of `swarmd kubeconfig`, against three managers without an engine.
+ * @needs kubectl
+ */
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import type { Daemon } from '../e2e/lib/daemon.ts';
+import { execCommand, type ExecResult } from '../e2e/lib/processes.ts';
+import { freePort } from '../support/free-port.ts';
+import { waitFor } from '../support/wait.ts';
+import { LocalCluster } from './lib/cluster.ts';
+
+const cluster = new LocalCluster();
+const slow = { timeoutMs: 60_000 };
+let first: Daemon;
+let second: Daemon;
+let third: Daemon;
+let thirdAddress: string;
+let admin: Kubectl;
+
+type Kubectl = (args: string, input?: string) => Promise<ExecResult>;
+
+async function kubectlOf(
+  name: string,
+  daemon: Daemon,
+  flags: readonly string[] = [],
+  env = {},
+): Promise<Kubectl> {
+  const { code, stdout, stderr } = await daemon.cli(['kubeconfig', ...flags], { env });
+  assert.equal(code, 0, stderr);
+  const { directory: HOME } = cluster.place;
+  const KUBECONFIG = join(HOME, `${name}.yaml`);
+  writeFileSync(KUBECONFIG, stdout);
+  return (args, input = '') =>
+    execCommand(['kubectl', ...args.split(' ')], { input, env: { HOME, KUBECONFIG }, ...slow });
+}
+
+async function output(result: Promise<ExecResult>): Promise<string> {
+  const { code, stdout, stderr } = await result;
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+async function failure(result: Promise<ExecResult>): Promise<string> {
+  const { code, stderr } = await result;
+  assert.equal(code, 1, stderr);
+  return stderr;
+}
+
+const web = (image: string): string => `
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  selector: {matchLabels: {app: web}}
+  template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: "${image}"}]}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web}
+spec: {selector: {app: web}, ports: [{port: 80}]}
+`;
+
+before(async () => {
+  first = await cluster.init('m1');
+  second = await cluster.join('m2', first, 'manager', '--kube-api-addr', `127.0.0.1:${await freePort()}`);
+  thirdAddress = `127.0.0.1:${await freePort()}`;
+  third = await cluster.join('m3', first, 'manager', '--kube-api-addr', thirdAddress);
+  admin = await waitFor('the feature level', () => kubectlOf('admin', second), slow);
+  await waitFor('the first write', () => output(admin('create secret generic key --from-literal a=b')), slow);
+});
+after(() => cluster.remove());
+
+test('kubeconfig issues nothing while the API is off, and gives a deployer its own token', async () => {
+  const { token } = await first.call('identity.create', { name: 'ci', role: 'deployer', stacks: ['shop'] });
+  const identities = await first.call('identity.list', {});
+  assert.match(await failure(first.cli(['kubeconfig'])), /start it with --kube-api-addr/);
+  const deployer = await kubectlOf('ci', second, [], { SWARMD_TOKEN: token });
+  assert.deepEqual(await first.call('identity.list', {}), identities);
+  assert.match(await output(deployer('auth whoami')), /Username +ci\n/);
+  await output(deployer('create configmap app'));
+  assert.match(await output(admin('get configmaps -n shop')), /^app /m);
+  assert.match(await failure(deployer('get secrets -n default')), /Forbidden/);
+});
+
+test('apply, diff, scale, rollout, describe and delete change the services of a stack', async () => {
+  const spec = async () => (await first.call('service.inspect', { ref: 'default_web' })).spec;
+  await output(admin('apply -f -', web('web:1')));
+  assert.equal(await output(admin('diff -f -', web('web:1'))), '');
+  assert.match((await admin('diff -f -', web('web:2'))).stdout, /^- +- image: web:1\n\+ +- image: web:2$/m);
+  assert.equal((await spec()).task.container.image, 'web:1');
+  await output(admin('apply --server-side -f -', web('web:2')));
+  assert.equal((await spec()).task.container.image, 'web:2');
+  await output(admin('rollout undo deployment/web'));
+  assert.equal((await spec()).task.container.image, 'web:1');
+  await output(admin('scale deployment/web --replicas 3 --current-replicas 1'));
+  assert.match(await output(admin('get deployments')), /^NAME +READY .*\nweb +0\/3 /);
+  assert.match(await output(admin('describe deployment web')), /Replicas: +3 desired/);
+  assert.match(await failure(admin('delete replicasets --all')), /read-only: change its Deployment/);
+  await output(admin('delete -f -', web('web:1')));
+  await assert.rejects(spec, /not found/);
+});
+
+test('kubectl shows what swarmd lacks', async () => {
+  const objects = [
+    'apiextensions.k8s.io/v1, kind: CustomResourceDefinition',
+    'admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration',
+    'apiregistration.k8s.io/v1, kind: APIService',
+  ].map((type) => `---\n{apiVersion: ${type}, metadata: {name: a.example.com}}\n`);
+  const said = await failure(admin('apply -f -', objects.join('')));
+  assert.match(said, /no custom resources.*\n.*no admission webhooks.*\n.*no aggregated APIs/);
+  assert.match(await failure(admin('create token default')), /pods have no access to the API/);
+  assert.match((await admin('cordon -l !missing')).stderr, /swarmd node update/);
+});
+
+test('it works through the loss of the leader, and a demoted manager says what it is', async () => {
+  await waitFor(
+    'three voters',
+    async () =>
+      (await first.call('node.list', {})).every(({ managerStatus }) => managerStatus?.reachable === true),
+    slow,
+  );
+  await first.kill();
+  await output(admin('create configmap after'));
+  assert.match(await output(admin(`get configmaps --server https://${thirdAddress}`)), /^after /m);
+  await first.start('daemon');
+  const { nodeId } = await third.call('info', {});
+  await waitFor('the demotion', () => second.run('node', 'demote', nodeId), slow);
+  await waitFor('a worker', async () => (await third.call('info', {})).role === 'worker', slow);
+  assert.match(
+    await failure(admin(`get pods --server https://${thirdAddress}`)),
+    /this node is a worker.*use a manager/,
+  );
+});
