@@ -56,6 +56,8 @@ export class HeaderReader implements Disposable {
       this.#reject = reject;
       this.#inflate.write(compressed, (error) => (error ? reject(error) : resolve()));
     });
+    // zlib reports a write as done when its stream is destroyed.
+    if (this.#inflate.errored !== null) throw this.#inflate.errored;
     const block = this.#block;
     this.#block = Buffer.alloc(0);
     let offset = 4;
