@@ -6,7 +6,7 @@
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { errorMessage, invalidArgument, SwarmdError } from '../base/errors.ts';
+import { errorMessage, invalidArgument } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
 import { ok } from '../base/result.ts';
@@ -29,26 +29,13 @@ import { openKeepalive } from '../rpc/keepalive-connection.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { createRpcCounters } from '../rpc/counters.ts';
 import { RpcServer } from '../rpc/server.ts';
-import type {
-  ClientCredentials,
-  Queueing,
-  PeerIdentity,
-  RpcConnection,
-  RpcContext,
-  RpcHandlers,
-} from '../rpc/types.ts';
+import type { ClientCredentials, Queueing, RpcConnection, RpcHandlers } from '../rpc/types.ts';
 import type { NodeImages } from '../worker/images/node-images.ts';
 import type { TaskApi } from '../worker/runtime/api-socket.ts';
 import { ownListener } from './addresses.ts';
 import { addressesOfName, hostAddresses } from './host-addresses.ts';
 import { AddressWatcher } from './identity/address-watcher.ts';
-import {
-  MANAGER_MOVED_METHOD,
-  MANAGERS_METHOD,
-  type ManagerFinder,
-  memberFinder,
-  OBSERVED_METHOD,
-} from './manager-finder.ts';
+import { type ManagerFinder, memberFinder, OBSERVED_METHOD } from './manager-finder.ts';
 import { callManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
 import type { ConsensusSettings } from './consensus/messages.ts';
 import { ConsensusThread } from './consensus/thread.ts';
@@ -64,11 +51,11 @@ import { toManager } from './identity/client-credentials.ts';
 import { type Credentials, type Identity, removeIdentity, removeManagerData } from './identity/identity.ts';
 import { logKeysOf, UNLOCKED } from './identity/key-file.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
+import { MemberHandlers } from './member-handlers.ts';
 import { memberImages, withImageCalls } from './member-images.ts';
 import { memberMetrics, memberInfo } from './member-view.ts';
 import { MemberVolumes } from './member-volumes.ts';
 import { leaveRaftCluster, type Membership, membershipAt } from './membership.ts';
-import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
 import { rootDigest } from '../pki/join-token.ts';
 import { CertificateRenewal } from './identity/renewal.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
@@ -76,26 +63,9 @@ import { WorkerAssembly } from './worker-assembly.ts';
 import type { AuditSink } from './audit/auditor.ts';
 import { memberSink } from './audit/sinks.ts';
 import type { AccessObserver } from '../http/access/gate.ts';
-import { withFailedJoins } from './audit/failed-joins.ts';
 import { clusterArchive } from './recovery/archive.ts';
 import { clockWarnings, keepSteadyTime, type SteadyClock } from './steady-clock.ts';
 import { resticOf } from './restic.ts';
-
-/** Handlers that are added and removed as the node's role changes. */
-interface OpenHandlers extends RpcHandlers {
-  readonly calls: Record<string, RpcHandlers['calls'][string]>;
-  readonly streams: Record<string, RpcHandlers['streams'][string]>;
-  readonly notifications: Record<string, RpcHandlers['notifications'][string]>;
-}
-
-/** What a worker serves too. */
-const NODE_METHODS: readonly string[] = [
-  READ_METHOD,
-  MIRROR_METHOD,
-  MANAGER_MOVED_METHOD,
-  MANAGERS_METHOD,
-  OBSERVED_METHOD,
-];
 
 const random = systemRandom();
 
@@ -128,7 +98,7 @@ export class Member {
   readonly #pool: ConnectionPool;
   readonly #renewal: CertificateRenewal;
   readonly #counters = createRpcCounters();
-  readonly #handlers: OpenHandlers = { calls: {}, streams: {}, notifications: {} };
+  readonly #handlers = new MemberHandlers();
   readonly #stored: IdentityStore;
   readonly #autolock: Autolock;
   readonly #trust: RootTrust;
@@ -406,13 +376,7 @@ export class Member {
       if (changes !== null) this.#dependencies.events.publish(eventsOf(changes, clock.nowMs()));
     });
     this.#autolock.follow(manager);
-    const own = this.#manager.handlers();
-    Object.assign(this.#handlers.calls, withFailedJoins(own.calls, this.#dependencies.observer), {
-      [ENDPOINT_METHOD]: (_params: unknown, { connection }: RpcContext) =>
-        this.#consensusEndpoint(connection.peer),
-    });
-    Object.assign(this.#handlers.streams, own.streams);
-    Object.assign(this.#handlers.notifications, own.notifications);
+    this.#handlers.addManager(manager.handlers(), this.#dependencies.observer, () => this.#consensus?.port);
     if (this.#stored.identity.raftStart === undefined) return;
     const { raftStart: _done, ...identity } = this.#stored.identity;
     await this.#stored.save({ identity });
@@ -434,14 +398,6 @@ export class Member {
     };
     this.#consensus = await ConsensusThread.open(settings, events, this.#log);
     return this.#consensus.node;
-  }
-
-  /** Returns this manager's Raft port to another manager. */
-  async #consensusEndpoint(peer: PeerIdentity | null): Promise<{ readonly port: number }> {
-    if (peer?.role !== 'manager')
-      throw new SwarmdError('PERMISSION_DENIED', 'only managers take part in consensus');
-    if (this.#consensus !== null) return { port: this.#consensus.port };
-    throw new SwarmdError('UNAVAILABLE', 'Raft is not running on this node yet; try again');
   }
 
   /** Applies a promotion or demotion. Every new session repeats the role, which retries a failed change. */
@@ -476,9 +432,7 @@ export class Member {
   async #demote(): Promise<void> {
     const manager = this.#manager;
     this.#manager = null;
-    for (const part of [this.#handlers.calls, this.#handlers.streams, this.#handlers.notifications]) {
-      for (const method of Object.keys(part)) if (!NODE_METHODS.includes(method)) delete part[method];
-    }
+    this.#handlers.removeManager();
     await manager?.stop();
     this.#consensus = null;
     const managers = this.#managers.map((peer) => peer.address);
