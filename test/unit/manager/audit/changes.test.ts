@@ -13,6 +13,8 @@ import { contracts } from '../../../../src/model/access/permissions.ts';
 import { defaultContainerSpec } from '../../../../src/model/defaults.ts';
 import { tableNames } from '../../../../src/model/objects.ts';
 import { aServiceSpec, aTaskSpec } from '../../../support/fixtures/builders.ts';
+import { KubernetesCluster } from '../../../support/fixtures/kubernetes-cluster.ts';
+import { object as document, podSpec, workload } from '../../../support/fixtures/kubernetes.ts';
 import { makeTask } from '../../../support/fixtures/planner.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
 import { createCertificateAuthority } from '../../../../src/pki/certificate-authority.ts';
@@ -177,9 +179,10 @@ it('masks every field that a table does not list, with the keys inside it', () =
 
 /** Methods that change the state, but need more than a cluster in memory. Those with secrets are in following.test.ts and sign-in.test.ts;
  * canary-stacks.test.ts has the promotion, and ../frameworks/access.test.ts the calls of frameworks.
- * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. `task.remove` is above. */
+ * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. `task.remove` and
+ * `kubernetes.write` are below. */
 const ELSEWHERE =
-  /^(?:task\.remove|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
+  /^(?:task\.remove|kubernetes\.write|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
 
 it('records the removal of a task, once', async () => {
   const cluster = new StackCluster(8);
@@ -192,6 +195,24 @@ it('records the removal of a task, once', async () => {
     removals.map(({ objects }) => objects),
     [[{ kind: 'task', id: 't1', name: 'web.1', action: 'remove' }]],
   );
+});
+
+it('records each write of a Kubernetes object, once, without its values', async () => {
+  const cluster = new KubernetesCluster();
+  const objects = (value: string) => [
+    document('Secret', 'login', { stringData: { password: value } }),
+    document('ConfigMap', 'settings', { data: { url: value } }),
+    workload('Deployment', 'web', {}, podSpec({ env: [{ name: 'A', value }], args: ['--password', value] })),
+  ];
+  const [first, second] = [objects('planted-first'), objects('planted-second')];
+  for (const one of [...first, ...second]) await cluster.put(one);
+  for (const one of second.toReversed()) await cluster.delete(one);
+  const all = await records(cluster);
+  assert.deepEqual(
+    all.map(({ operation }) => operation),
+    Array(9).fill('kubernetes.write'),
+  );
+  assert.doesNotMatch(JSON.stringify(all), /planted|cGxhbnRlZC/);
 });
 
 it('every method leaves a record, and none has a secret that was sent or made', async () => {
