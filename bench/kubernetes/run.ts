@@ -1,7 +1,7 @@
 /**
  * Kubernetes' API: `kubectl get pods`, how soon a watch sees a change, and what the API costs a daemon.
  *
- * `node bench/kubernetes/run.ts [--pods 5000] [--nodes 50] [--runs 5]`. Needs kubectl. Three managers run one Deployment on
+ * `node bench/kubernetes/run.ts [--pods 5000] [--nodes 50] [--workloads 300] [--runs 5]`. Needs kubectl. Three managers run one Deployment on
  * the simulated workers of lib/fleet.ts, and a follower serves the API. If kube-apiserver and etcd are in PATH, they get
  * the same pods afterwards.
  */
@@ -19,10 +19,12 @@ const { values } = parseArgs({
   options: {
     pods: { type: 'string', default: '5000' },
     nodes: { type: 'string', default: '50' },
+    workloads: { type: 'string', default: '300' },
     runs: { type: 'string', default: '5' },
   },
 });
 const [pods, nodes, runs] = [Number(values.pods), Number(values.nodes), Number(values.runs)];
+const workloads = Number(values.workloads);
 const PODS = '/api/v1/namespaces/default/pods';
 const DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments';
 const podSpec = {
@@ -35,6 +37,16 @@ const podSpec = {
     },
   ],
 };
+
+function deployment(name: string, replicas: number): object {
+  const labels = { app: name };
+  const spec = {
+    replicas,
+    selector: { matchLabels: labels },
+    template: { metadata: { labels }, spec: podSpec },
+  };
+  return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name }, spec };
+}
 
 async function timed(times: number, run: (round: number) => Promise<unknown>): Promise<string> {
   const samples: number[] = [];
@@ -75,6 +87,21 @@ async function measure(client: ApiClient): Promise<string[]> {
     await timed(runs, () => listPods(client)),
     await watchDelay(client, create),
   ];
+}
+
+/** Creates Deployments one by one, as `kubectl apply` does. Returns the times of the first and the last twenty. */
+async function writeTimes(client: ApiClient): Promise<string[]> {
+  await client.send('POST', '/api/v1/namespaces', {
+    apiVersion: 'v1',
+    kind: 'Namespace',
+    metadata: { name: 'many' },
+  });
+  let count = 0;
+  const create = (): Promise<unknown> =>
+    client.send('POST', DEPLOYMENTS.replace('default', 'many'), deployment(`w${count++}`, 0));
+  const first = await timed(20, create);
+  while (count < workloads - 20) await create();
+  return [first, await timed(20, create)];
 }
 
 async function clientOf(daemon: Daemon, port: number): Promise<ApiClient> {
@@ -129,25 +156,15 @@ async function ofPeer(items: readonly KubernetesDocument[]): Promise<string[]> {
   };
   await Promise.all(Array.from({ length: 16 }, copy));
   const times = await measure(client);
-  return [...times, '', mebibytes(peer.pids.reduce((sum, pid) => sum + memoryOf(pid).rss, 0))];
+  const memory = mebibytes(peer.pids.reduce((sum, pid) => sum + memoryOf(pid).rss, 0));
+  return [...times, '', memory, ...(await writeTimes(client))];
 }
 
 async function ofSwarmd(): Promise<{ readonly cells: string[]; readonly items: KubernetesDocument[] }> {
   const { cluster, leader, followers } = await startManagers();
   const links = await startWorkers(leader, nodes, { pretends: true, describe: () => ({ runsPods: true }) });
   let client = await serveApi(followers[0]);
-  const labels = { app: 'web' };
-  const spec = {
-    replicas: pods,
-    selector: { matchLabels: labels },
-    template: { metadata: { labels }, spec: podSpec },
-  };
-  await client.send('POST', DEPLOYMENTS, {
-    apiVersion: 'apps/v1',
-    kind: 'Deployment',
-    metadata: { name: 'web' },
-    spec,
-  });
+  await client.send('POST', DEPLOYMENTS, deployment('web', pods));
   await Array.fromAsync(client.kubectl('rollout', 'status', 'deployment/web', '--timeout=5m'));
   const { items } = (await client.send('GET', PODS)) as { items: KubernetesDocument[] };
   // Its first list builds the views.
@@ -158,6 +175,7 @@ async function ofSwarmd(): Promise<{ readonly cells: string[]; readonly items: K
     client.send('PATCH', `${DEPLOYMENTS}/web/scale`, { spec: { replicas: pods + round + 1 } });
   const memory = followers.map(({ pid }) => mebibytes(memoryOf(pid).rss));
   const cells = [...times, await watchDelay(client, scale), `${memory[0]} (API off: ${memory[1]})`];
+  cells.push(...(await writeTimes(client)));
   await Promise.all(links.map((link) => link.stop()));
   cluster.remove();
   return { cells, items };
@@ -174,6 +192,8 @@ if (isInstalled('kubectl')) {
     'create a Pod, until a watch prints it',
     'scale by one, until a watch prints it',
     'memory',
+    'create a Deployment in an empty namespace',
+    `create a Deployment beside ${workloads} others`,
   ];
   printTable([
     ['', 'swarmd', 'kube-apiserver and etcd'],
