@@ -147,6 +147,7 @@ export function shownChanges(scope: CallerScope, changes: StackChanges): StackCh
         : { ...change, restarts: change.restarts.filter((task) => !isHidden(task)) },
     ),
     warnings: scope.redact(changes.warnings),
+    ...(changes.notes && { notes: scope.redact(changes.notes) }),
     ...(changes.manifests && {
       manifests: {
         ...changes.manifests,

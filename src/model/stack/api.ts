@@ -51,6 +51,8 @@ export interface StackChanges {
   readonly digest: string;
   readonly changes: readonly ObjectChange[];
   readonly warnings: readonly string[];
+  /** Of a removal, whose warnings are of what it could not remove: what the data that stays has lost. */
+  readonly notes?: readonly string[];
   /** Set if the target has manifests. */
   readonly manifests?: ManifestsOutcome;
 }

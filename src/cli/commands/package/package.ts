@@ -27,7 +27,7 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
   };
   const deploying = (command: SwarmdCommand): SwarmdCommand =>
     withDeployFlags(
-      command.flag('--prune', 'remove services that are no longer in the package (default)', true),
+      command.flag('--prune', 'remove services that the package does not have (default)', true),
     );
   const withOptions = (command: SwarmdCommand): SwarmdCommand =>
     withRepository(command)

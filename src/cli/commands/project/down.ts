@@ -58,7 +58,7 @@ async function down(cli: CliEnv, command: SwarmdCommand): Promise<number> {
         `warning: unlike under Compose, the services of inactive profiles are removed too: ${extra.join(', ')}`,
       );
     if (flags.timeout !== undefined) await applyTimeout(cli, api, name, flags.timeout);
-    const isRemoved = await removeProject(cli, api, name);
+    const isRemoved = await removeProject(cli, api, name, volumes.length === 0);
     return (await deleteVolumes(cli, api, name, volumes)) && isRemoved ? 0 : 1;
   });
 }
@@ -84,9 +84,14 @@ async function disabledServices({ input }: Project): Promise<readonly string[]> 
   }
 }
 
-async function removeProject(cli: CliEnv, api: ApiConnection, name: string): Promise<boolean> {
+async function removeProject(
+  cli: CliEnv,
+  api: ApiConnection,
+  name: string,
+  keepsData: boolean,
+): Promise<boolean> {
   try {
-    return await removeExisting(cli, api, name, false);
+    return await removeExisting(cli, api, name, false, keepsData);
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
     // Scripts run "down" before "up", and Compose lets that succeed.

@@ -34,7 +34,7 @@ export function withStackFiles(command: SwarmdCommand): SwarmdCommand {
     )
     .flag(
       '--prune',
-      'remove services and objects that are no longer in the file, and unused versions of its secrets and configs',
+      'remove services and objects that the files do not have, and unused versions of its secrets and configs',
     );
 }
 

@@ -6,7 +6,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printFailure } from '../../output/errors.ts';
-import { printError, printLine } from '../../output/format.ts';
+import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { appliedLines } from '../../../presentation/stack-changes.ts';
 import { POLL_MS } from '../../wait.ts';
 import { noStack } from './lookup.ts';
@@ -54,16 +54,24 @@ export async function removeExisting(
   api: ApiConnection,
   stack: string,
   detach: boolean,
+  keepsData = true,
 ): Promise<boolean> {
-  const remove = (await storesStacks(api)) ? removeAtOnce : removeCallByCall;
-  const isComplete = await remove(cli, api, stack);
+  const isComplete = (await storesStacks(api))
+    ? await removeAtOnce(cli, api, stack, keepsData)
+    : await removeCallByCall(cli, api, stack);
   if (!detach) await waitUntilStopped(cli, api, stack);
   return isComplete;
 }
 
-async function removeAtOnce(cli: CliEnv, api: ApiConnection, stack: string): Promise<boolean> {
-  const { changes, warnings } = await api.call('stack.remove', { stack });
+async function removeAtOnce(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  keepsData: boolean,
+): Promise<boolean> {
+  const { changes, warnings, notes = [] } = await api.call('stack.remove', { stack });
   for (const line of appliedLines(changes)) printLine(cli, escapeValue(line));
+  if (keepsData) printWarnings(cli, notes);
   // Each warning names an object that stays because something else uses it.
   for (const warning of warnings) printFailure(cli, new SwarmdError('FAILED_PRECONDITION', warning));
   return warnings.length === 0;

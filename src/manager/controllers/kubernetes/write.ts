@@ -190,7 +190,7 @@ function planNamespaceRemoval(context: StackContext, namespace: string): Planned
     const { actions, changes } = planRemoval(view, stack);
     const kept = removals.some(({ kind, boundTo }) => boundTo === '' || kind === 'StatefulSet');
     const advice = `the volumes of stack ${stack} stay, and workloads of the same names get them; see: swarmd volume ls`;
-    return { actions, warnings: [...changes.warnings, ...(kept ? [advice] : [])] };
+    return { actions, warnings: [...changes.warnings, ...(changes.notes ?? []), ...(kept ? [advice] : [])] };
   });
   // The idempotency key needs an object of this table first.
   const actions = plans.flatMap((one) => one.actions);

@@ -58,6 +58,7 @@ import { newUid } from '../../../model/kubernetes/objects.ts';
 import { restoreObjects } from '../../records/stacks/kubernetes-objects.ts';
 import type { ObjectChanges } from '../kubernetes/drafts.ts';
 import { retriedServices } from './retries.ts';
+import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
@@ -159,6 +160,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...left,
       ...higherKeepWarnings(stated, plan.definition.services),
       ...hostnameWarnings(view, [...written.values()]),
+      ...secretWarnings(view, request, [...written.values()], plan.secrets),
     ],
   };
   const { failure } = request;

@@ -10,6 +10,7 @@ import { objectRemoval } from '../../records/stacks/kubernetes-objects.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { serviceRemoval } from './changes.ts';
+import { lostSecretNotes } from './volume-secrets.ts';
 import { deleteRevisions, retainPayload, revisionsOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
@@ -60,7 +61,11 @@ export function planRemoval(
         actions.push(...retainPayload(view, object));
     }
   }
-  return { actions, changes: { stack, revision: 0, digest: '', changes, warnings } };
+  const notes = lostSecretNotes(view, stack);
+  return {
+    actions,
+    changes: { stack, revision: 0, digest: '', changes, warnings, ...(notes.length > 0 && { notes }) },
+  };
 }
 
 /** The services of other stacks and the standalone containers that use each object, by its id. */

@@ -31,8 +31,8 @@ export function RemoveStackDialog({ row, view, onClose }: RemoveProps): JSX.Elem
     const latest = await call('stack.inspect', { stack }).catch(() => view);
     if (latest.revision !== view.revision)
       throw new SwarmdError('CONFLICT', `revision ${latest.revision} was just deployed; check what it added`);
-    const { warnings } = await call('stack.remove', { stack, once });
-    toast(`Removed ${stack}`, warnings);
+    const { warnings, notes = [] } = await call('stack.remove', { stack, once });
+    toast(`Removed ${stack}`, [...warnings, ...notes]);
     location.hash = href(['stacks']);
   };
   return (
@@ -45,7 +45,8 @@ export function RemoveStackDialog({ row, view, onClose }: RemoveProps): JSX.Elem
       apply={typed === stack ? apply : null}
     >
       <Notice severity="troubled" title="This cannot be rolled back">
-        The stack's revisions are removed with it. Volumes stay, as does whatever another stack uses.
+        The stack's revisions and secrets are removed with it. Volumes stay, as does whatever another stack
+        uses.
       </Notice>
       <Facts
         facts={[

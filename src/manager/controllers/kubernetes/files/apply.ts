@@ -24,7 +24,7 @@ import type { Deployment, DeploymentContext, DeploymentRequest } from '../../sta
 import { prepareObjects } from '../deployment.ts';
 import type { ObjectDraft } from '../drafts.ts';
 import { checkWorkloads, formerServices, namesakeWarnings } from './checks.ts';
-import { keepSecrets } from './secrets.ts';
+import { keepSecrets, renamedUses } from './secrets.ts';
 
 const SCALED_KINDS = new Set(['Deployment', 'StatefulSet', 'ReplicaSet', 'ReplicationController']);
 
@@ -41,11 +41,21 @@ export function prepareManifests(
   const files = readFileObjects(documents, { isUpgrade, impliedNamespace: impliedNamespace(stored) });
   const choices = new Map(workloads.map((one) => [idOf(one), one]));
   const selected = files.objects.filter((one) => choices.get(idOf(one))?.isSkipped !== true);
-  const { objects, warnings: ofSecrets } = keepSecrets(view, stack, selected, changeSecrets);
   const named = new Set(files.objects.map(idOf));
   const removals = request.prune ? stored.filter((one) => one.fromFiles && !named.has(idOf(one))) : [];
-  const writes = objects.map((one) => draftOf(view, stack, one, choices.get(idOf(one))));
-  const deployment = prepareObjects(context, request, { writes, removals });
+  const prepare = (renamed?: ReturnType<typeof renamedUses>) => {
+    const kept = keepSecrets(view, stack, selected, changeSecrets, renamed);
+    const writes = kept.objects.map((one) => draftOf(view, stack, one, choices.get(idOf(one))));
+    return { ...kept, writes, deployment: prepareObjects(context, request, { writes, removals }) };
+  };
+  // Only the derived services show that a Secret takes the place of another.
+  const first = prepare();
+  const renamed = renamedUses(
+    view,
+    stack,
+    first.deployment.derived.workloads.map(({ spec }) => spec),
+  );
+  const { objects, warnings: ofSecrets, writes, deployment } = renamed.size === 0 ? first : prepare(renamed);
   const { derived } = deployment;
   const { workloads: own } = derived;
   const warnings = [

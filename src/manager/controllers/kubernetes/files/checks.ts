@@ -7,8 +7,6 @@ import {
 } from '../../../../model/kubernetes/objects.ts';
 import { isInScope } from '../../../../model/access/caller.ts';
 import type { Service } from '../../../../model/objects.ts';
-import { writtenSources } from '../../../../model/placement/local-volumes.ts';
-import { containersOf } from '../../../../model/pod.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { ManifestsOutcome } from '../../../../model/stack/manifests.ts';
 import { isOneOff } from '../../../../model/stack/one-off.ts';
@@ -25,6 +23,7 @@ import { objectsOf } from '../../../records/stacks/snapshot.ts';
 import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { DeploymentRequest } from '../../stacks/deployment.ts';
+import { storageOf } from '../../stacks/volume-secrets.ts';
 import { placeOf } from './places.ts';
 
 interface Applied {
@@ -128,13 +127,12 @@ function replacedService(
 /** Undefined unless the service leaves a volume and gets another. A claim that is waited for has none yet. */
 function volumeMove(before: ServiceSpec, after: ServiceSpec): string | undefined {
   if (before.task.waitsFor !== undefined || after.task.waitsFor !== undefined) return undefined;
-  const sourcesOf = ({ task }: ServiceSpec): Set<string> =>
-    new Set([
-      ...writtenSources(task).map(({ name }) => name.replace('{{.Task.Ordinal}}', 'N')),
-      ...containersOf(task).flatMap(({ mounts }) =>
-        mounts.flatMap(({ type, source = '', readOnly }) => (type === 'bind' && !readOnly ? source : [])),
-      ),
-    ]);
+  const sourcesOf = (spec: ServiceSpec): Set<string> =>
+    new Set(
+      storageOf(spec)
+        .values()
+        .map((name) => name.replace('{{.Task.Ordinal}}', 'N')),
+    );
   const [was, is] = [sourcesOf(before), sourcesOf(after)];
   const [left, added] = [
     [...was.difference(is)],

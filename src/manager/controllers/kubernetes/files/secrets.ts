@@ -5,12 +5,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { isObject } from '../../../../base/is-object.ts';
-import { secretIdsOf } from '../../../../model/file-references.ts';
 import { type KubernetesDocument, valueAt } from '../../../../model/kubernetes/document.ts';
-import { keyOf, objectId } from '../../../../model/kubernetes/objects.ts';
-import { writtenSources } from '../../../../model/placement/local-volumes.ts';
-import { containersOf } from '../../../../model/pod.ts';
-import type { ServiceSpec } from '../../../../model/spec.ts';
+import { documentOf, keyOf, objectId } from '../../../../model/kubernetes/objects.ts';
+import type { SecretSpec, ServiceSpec } from '../../../../model/spec.ts';
 import type { FileObject } from '../../../../stacks/formats/kubernetes/apply/file-objects.ts';
 import { withoutStringData } from '../../../../stacks/formats/kubernetes/apply/merge.ts';
 import { NAMESPACE_LABEL } from '../../../../stacks/formats/kubernetes/objects.ts';
@@ -18,7 +15,15 @@ import { payloadKey } from '../../../../stacks/formats/kubernetes/payloads.ts';
 import { StackBuilder } from '../../../../stacks/formats/stack-builder.ts';
 import { splitVersion } from '../../../../stacks/plan/file-versions.ts';
 import { stackOf } from '../../../admission/patterns.ts';
+import { lazy } from '../../../admission/proposed-state.ts';
 import type { StateView } from '../../../state/view.ts';
+import {
+  type Holder,
+  holdersOf,
+  predecessorOf,
+  runningHolders,
+  secretPlaces,
+} from '../../stacks/volume-secrets.ts';
 import { placeOf } from './places.ts';
 
 /** A shorter value may be part of another by chance. */
@@ -29,6 +34,8 @@ interface Use {
   readonly service: string;
   readonly stack: string;
   readonly value: string;
+  /** Set if it had the value from another secret: that one's name. */
+  readonly formerName?: string;
 }
 
 /** A key whose value in the files is not the one in use. */
@@ -40,17 +47,10 @@ interface Change extends Use {
 
 const decode = (base64: string): string => Buffer.from(base64, 'base64').toString('latin1');
 
-function valuesOf({ kind, document }: FileObject): [key: string, value: string][] {
+function valuesOf({ kind, document }: Pick<FileObject, 'kind' | 'document'>): [key: string, value: string][] {
   const data = kind === 'Secret' ? withoutStringData(document)['data'] : undefined;
   if (!isObject(data)) return [];
   return Object.entries(data).map(([key, value]) => [key, decode(String((value ?? '') as string))]);
-}
-
-function isStateful({ task }: ServiceSpec): boolean {
-  const writesPath = containersOf(task).some(({ mounts }) =>
-    mounts.some((one) => one.type === 'bind' && !one.readOnly),
-  );
-  return writesPath || writtenSources(task).length > 0;
 }
 
 function isRendered({ document, isFromChart }: FileObject): boolean {
@@ -64,39 +64,76 @@ function isRendered({ document, isFromChart }: FileObject): boolean {
   );
 }
 
-/** By the namespace and the secret's name without its version. It goes by what runs, so a stack needs no stored objects. */
-function usesOf(view: StateView): Map<string, Use> {
+const namespaceOf = ({ task }: ServiceSpec): string => task.container.labels[NAMESPACE_LABEL] ?? '';
+
+function useOf({ spec }: Holder, { data }: SecretSpec): Use {
+  return { service: spec.name, stack: stackOf(spec), value: decode(data) };
+}
+
+/** By the namespace and the secret's name without its version. It goes by services, so a stack needs no stored objects. */
+function usesOf(view: StateView, stack: string): Map<string, Use> {
   const uses = new Map<string, Use>();
-  for (const { spec, pendingDelete } of view.all('service')) {
-    const namespace = spec.task.container.labels[NAMESPACE_LABEL];
-    if (namespace === undefined || pendingDelete || !isStateful(spec)) continue;
-    for (const secret of secretIdsOf(spec.task).flatMap((id) => view.get('secret', id)?.spec ?? [])) {
-      const use = { service: spec.name, stack: stackOf(spec), value: decode(secret.data) };
+  for (const holder of [...holdersOf(view, stack).reverse(), ...runningHolders(view, view.all('service'))]) {
+    for (const secret of holder.secrets.values()) {
       // A key may itself end like a version.
-      for (const name of [secret.name, splitVersion(secret.name).stem]) uses.set(`${namespace}/${name}`, use);
+      for (const name of [secret.name, splitVersion(secret.name).stem])
+        uses.set(`${namespaceOf(holder.spec)}/${name}`, useOf(holder, secret));
     }
   }
   return uses;
 }
 
-function changesOf(view: StateView, stack: string, secrets: readonly FileObject[]): Change[] {
-  const uses = usesOf(view);
+/** The values that these derived services had from other secrets than they name, keyed as by {@link usesOf}. */
+export function renamedUses(view: StateView, stack: string, specs: readonly ServiceSpec[]): Map<string, Use> {
+  const holders = lazy(() => holdersOf(view, stack));
+  const uses = new Map<string, Use>();
+  for (const spec of specs) {
+    const places = secretPlaces(spec);
+    const earlier = places.size === 0 ? undefined : predecessorOf(spec, holders());
+    for (const [place, { name }] of places) {
+      const before = earlier?.secrets.get(place);
+      if (earlier && before && name !== before.name && name !== splitVersion(before.name).stem)
+        uses.set(`${namespaceOf(spec)}/${name}`, { ...useOf(earlier, before), formerName: before.name });
+    }
+  }
+  return uses;
+}
+
+function changesOf(
+  view: StateView,
+  stack: string,
+  secrets: readonly FileObject[],
+  renamed: ReadonlyMap<string, Use>,
+): Change[] {
+  const uses = new Map([...renamed, ...usesOf(view, stack)]);
   const others = [...new Set(uses.values().map((use) => use.stack))].filter((one) => one !== stack);
   const builders = new Map<string, StackBuilder>();
-  return secrets.flatMap((secret) => {
-    const stored = view.get('kubernetesObject', objectId(stack, secret))?.key;
-    const keys = stored === undefined ? [keyOf(secret, false), keyOf(secret, true)] : [stored];
+  const keys = secrets.flatMap((secret) => {
+    const stored = view.get('kubernetesObject', objectId(stack, secret));
+    const owners = stored === undefined ? [keyOf(secret, false), keyOf(secret, true)] : [stored.key];
     const holders = [
-      ...keys.map((owner) => [stack, owner] as const),
+      ...owners.map((owner) => [stack, owner] as const),
       ...others.map((other) => [other, `${stack}.${secret.name}`] as const),
     ];
-    return valuesOf(secret).flatMap(([key, given]) => {
-      const found = holders.flatMap(([holder, owner]) => {
+    const known = new Map(stored && valuesOf({ kind: secret.kind, document: documentOf(stored) }));
+    return valuesOf(secret).map(([key, given]) => {
+      const names = holders.map(([holder, owner]) => {
         const builder = builders.getOrInsertComputed(holder, () => new StackBuilder(holder));
-        return uses.get(`${secret.namespace}/${builder.fullName(payloadKey(owner, key, builder))}`) ?? [];
+        return builder.fullName(payloadKey(owner, key, builder));
       });
-      return found.slice(0, 1).flatMap((use) => (use.value === given ? [] : { ...use, secret, key, given }));
+      return { secret, key, given, names, isNew: !known.has(key) };
     });
+  });
+  const inFiles = new Set(keys.flatMap(({ names }) => names));
+  return keys.flatMap(({ secret, key, given, names, isNew }) => {
+    const [use] = names.flatMap((name) => uses.get(`${secret.namespace}/${name}`) ?? []);
+    if (use === undefined || use.value === given) return [];
+    // A workload that turns from one key to another, while both exist, has renamed nothing.
+    const { formerName } = use;
+    const isOther =
+      formerName !== undefined &&
+      (!isNew || inFiles.has(formerName) || inFiles.has(splitVersion(formerName).stem));
+    return isOther ? [] : { ...use, secret, key, given };
   });
 }
 
@@ -111,9 +148,10 @@ export function keepSecrets(
   stack: string,
   objects: readonly FileObject[],
   changeSecrets: readonly string[],
+  renamed: ReadonlyMap<string, Use> = new Map(),
 ): { readonly objects: readonly FileObject[]; readonly warnings: readonly string[] } {
   const secrets = objects.filter(({ kind }) => kind === 'Secret');
-  const changes = secrets.length === 0 ? [] : changesOf(view, stack, secrets);
+  const changes = secrets.length === 0 ? [] : changesOf(view, stack, secrets, renamed);
   const keeps = (secret: FileObject): boolean => isRendered(secret) && !changeSecrets.includes(secret.name);
   const kept = changes.filter(
     ({ secret, given, value }) => keeps(secret) && isToken(given) && isToken(value),
@@ -137,7 +175,9 @@ export function keepSecrets(
     const subject = `${placeOf(secret)}: the key "${key}"`;
     if (kept.includes(change))
       return `${subject} keeps its deployed value, because ${user} may have it in its volume and Helm may have drawn the new one at random; to change it: swarmd stack deploy --change-secret ${secret.name}`;
-    if (keeps(secret) && valueOf(secret, key, given) === value) return [];
+    // The deployment itself warns of another secret's value.
+    if (change.formerName !== undefined || (keeps(secret) && valueOf(secret, key, given) === value))
+      return [];
     return `${subject} changes, but ${user} may have the old value in its volume; change it there too, or return to it: swarmd stack rollback ${stack}`;
   });
   return { objects: objects.map((one) => (one.kind === 'Secret' ? withKept(one) : one)), warnings };
