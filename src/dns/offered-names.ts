@@ -4,7 +4,13 @@
  * - Only a Service's name under `svc.cluster.local` leads there, and the names below it.
  * - Of the namesakes that the pod's stack reaches, exactly one answers.
  */
-import { compareHolders, isOfferedTo, type NameHolder, reaches } from '../model/network/reach.ts';
+import {
+  compareHolders,
+  isOfferedTo,
+  isStrangerTo,
+  type NameHolder,
+  reaches,
+} from '../model/network/reach.ts';
 import type { AssignedNetwork, ServiceRecord } from '../model/session/messages.ts';
 import { RecordIndex } from './record-index.ts';
 
@@ -36,11 +42,13 @@ export class OfferedNames {
         .map(({ networkId }) => networks.get(networkId))
         .find((one) => one?.reach?.stack === stack);
       if (offer === undefined || network === undefined) return [];
-      const isReached = own.some(
-        (from) => reaches(from, network) && isOfferedTo(offer, from.reach?.stack ?? ''),
-      );
-      return isReached ? { service, network } : [];
+      const asker = own.find((from) => reaches(from, network) && isOfferedTo(offer, from.reach?.stack ?? ''));
+      if (asker?.reach === undefined) return [];
+      const yields = offer.onlyTo !== undefined || isStrangerTo(offer, asker.reach.stack);
+      return { service, network, yields };
     });
-    return found.sort((a, b) => compareHolders(holderOf(a), holderOf(b)))[0];
+    return found.sort(
+      (a, b) => Number(a.yields) - Number(b.yields) || compareHolders(holderOf(a), holderOf(b)),
+    )[0];
   }
 }

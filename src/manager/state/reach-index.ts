@@ -44,11 +44,13 @@ export function offerOf({
   meta,
   isPrivate,
   privateTo = [],
+  creatorStacks,
 }: KubernetesObject): ServiceOffer {
   return {
     name: serviceDomainName(name, namespace).toLowerCase(),
     createdAt: meta.createdAt,
     ...(isPrivate && { onlyTo: privateTo }),
+    ...(creatorStacks && { creatorStacks }),
   };
 }
 

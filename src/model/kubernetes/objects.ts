@@ -77,6 +77,8 @@ export interface KubernetesObject extends ObjectName {
   readonly isPrivate?: true;
   /** Of a private object: the patterns of its last writer who had some. The pods of those stacks still find it. */
   readonly privateTo?: readonly string[];
+  /** The patterns of whoever created it, if they had some. Unlike `by`, no edit changes which namesake others get. */
+  readonly creatorStacks?: readonly string[];
   /** Of a claim that is in use: its PersistentVolume, or '' for a local volume. */
   readonly boundTo?: string;
   /** Why it has no effect yet, or not its whole effect: `waits for ConfigMap app`. */

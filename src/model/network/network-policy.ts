@@ -11,7 +11,7 @@ export const ANY_POD = '**';
 
 /** The other end of a connection. Exactly one of `service` and `cidr` is set. */
 export interface PolicyPeer {
-  /** The full name of a service, {@link ANY_SERVICE} or {@link ANY_POD}. */
+  /** The full name or the id of a service, {@link ANY_SERVICE} or {@link ANY_POD}. */
   readonly service?: string;
   readonly cidr?: string;
   /** Ranges inside `cidr` that are left out. */
@@ -43,7 +43,7 @@ export interface NetworkPolicy {
 /** Of the rules, peers, excepted ranges and ports of one policy together. */
 export const POLICY_ENTRIES_MAX = 5_000;
 
-/** The services that the policy names. */
+/** The services that the policy has as peers, by name or id. */
 export function peerServices(policy: NetworkPolicy | undefined): Set<string> {
   const peers = DIRECTIONS.flatMap((direction) => policy?.[direction] ?? []).flatMap(
     (rule) => rule.peers ?? [],

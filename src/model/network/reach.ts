@@ -34,6 +34,8 @@ export interface ServiceOffer {
   readonly createdAt: number;
   /** Set if the namespace is not its writer's: only that writer's own stacks, these, resolve it. */
   readonly onlyTo?: readonly string[];
+  /** The patterns of whoever created it, if they had some. */
+  readonly creatorStacks?: readonly string[];
 }
 
 export function serviceDomainName(name: string, namespace: string): string {
@@ -42,6 +44,19 @@ export function serviceDomainName(name: string, namespace: string): string {
 
 export function isOfferedTo({ onlyTo }: ServiceOffer, stack: string): boolean {
   return onlyTo?.some((pattern) => matchesPattern(pattern, stack)) ?? true;
+}
+
+/** Whether a deployer who has no say in `stack` created the object. There it comes after its namesakes. */
+export function isStrangerTo({ creatorStacks }: Pick<ServiceOffer, 'creatorStacks'>, stack: string): boolean {
+  return creatorStacks?.some((pattern) => matchesPattern(pattern, stack)) === false;
+}
+
+/**
+ * Whether the object's DNS name could read as one in another namespace, or as that of a pod: `db-0.db.shop` is also
+ * the Service `db-0` in a namespace `db.shop`. Files may have such names, which Kubernetes refuses.
+ */
+export function isAmbiguous(kind: string, namespace: string, name: string): boolean {
+  return kind === 'Service' && (/[.A-Z]/.test(namespace) || name.includes('.'));
 }
 
 /** The order in which stacks hold a name that several have. */

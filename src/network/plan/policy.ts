@@ -52,7 +52,13 @@ const hook = (name: string): string => `type filter hook ${name} priority -20`;
 
 const taskIdOf = ({ taskId }: MemberRecord): string => taskId;
 const membersByNode = new Grouping<MemberRecord>((member) => [[member.nodeId, member]], taskIdOf);
-const membersByService = new Grouping<MemberRecord>((member) => [[member.service, member]], taskIdOf);
+const membersByService = new Grouping<MemberRecord>(
+  (member) => [
+    [member.service, member],
+    [member.serviceId, member],
+  ],
+  taskIdOf,
+);
 const selectorsByName = new Grouping<ServiceRecord>(
   (service) => (service.selector === undefined ? [] : [[service.name, service]]),
   ({ id }) => id,
@@ -106,7 +112,7 @@ function planSubjects(
   };
 }
 
-/** The tasks of the service with this name. A selector service stands for its endpoints. */
+/** The tasks of the service with this name or id. A selector service stands for its endpoints. */
 function groupsNamed(
   { members = NO_ENTRIES, endpoints, services }: RoutingState,
   name: string,

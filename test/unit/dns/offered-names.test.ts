@@ -26,11 +26,11 @@ function offered(
   more: Partial<SelectorRecord & ServiceOffer> = {},
 ): ServiceRecord {
   const [short = '', namespace = ''] = name.split('.');
-  const { onlyTo, createdAt = on.vni, ...selector } = more;
+  const { onlyTo, creatorStacks, createdAt = on.vni, ...selector } = more;
   return service(`${on.name}_${short}-svc`, {
     stack: on.name,
     namespace,
-    offer: { name, createdAt, ...(onlyTo && { onlyTo }) },
+    offer: { name, createdAt, ...(onlyTo && { onlyTo }), ...(creatorStacks && { creatorStacks }) },
     mode: host === 0 ? 'dnsrr' : 'vip',
     virtualIps: host === 0 ? [] : [{ networkId: on.id, address: `10.0.${on.vni}.${host}/24` }],
     selector: { networks: [{ networkId: on.id, aliases: [name, short] }], ports: [PORT], ...selector },
@@ -120,4 +120,11 @@ test('a bare name stays in its namespace', () => {
     '10.0.1.11',
   ]);
   assert.deepEqual(from('staging'), ['forward', 'forward', 'forward', 'forward', '10.0.1.100', '10.0.1.11']);
+});
+
+test("a deployer's older Service keeps the name in that deployer's stacks, and yields it in all others", () => {
+  const first = offered(guest, DB, 100, { creatorStacks: ['guest', 'web'], createdAt: 0 });
+  const lookUp = resolver([first, offered(old, DB, 100)]);
+  assert.deepEqual([lookUp(web, DB), lookUp(young, DB)], ['10.0.5.100', '10.0.2.100']);
+  assert.equal(resolver([first])(young, DB), '10.0.5.100');
 });

@@ -62,3 +62,8 @@ test('the address on the ingress network is restricted as a source only', () => 
   assert.deepEqual(keys('policy_egress'), ['10.0.1.5', '10.0.0.5']);
   assert.equal(rules('policy_node')?.at(-1), 'ip saddr vmap @policy_egress');
 });
+
+test('a peer may be given by the id of its service', () => {
+  const { keys } = planOf({ ingress: [{ peers: [{ service: service('web').id }] }] });
+  assert.deepEqual(keys('policy_ingress_svc-db_0'), ['10.0.1.6']);
+});

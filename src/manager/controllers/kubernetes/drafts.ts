@@ -26,6 +26,7 @@ import type { YamlNode } from '../../../stacks/compose/yaml/tree.ts';
 import { succession } from '../../records/stacks/kubernetes-objects.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { payloadsLength } from '../../state/payload-length.ts';
+import { isAmbiguous } from '../../../model/network/reach.ts';
 import type { StateView } from '../../state/view.ts';
 
 /** A document to store. Without `fromFiles` and `images`, an existing object keeps its own. */
@@ -75,7 +76,11 @@ export function objectsAfter(
     const next = succession(before, jsonOf(draft), () => newUid(random));
     // An object that is only scaled or labelled stays within the rights of whoever wrote what it does.
     const writer = before === undefined || changesEffect(before, draft.document) ? by : before.by;
-    const isForeign = by !== undefined && !isInScope(by, kind === 'Namespace' ? name : namespace);
+    const patterns = by?.stacks ?? undefined;
+    const isForeign =
+      patterns !== undefined &&
+      (!isInScope({ stacks: patterns }, kind === 'Namespace' ? name : namespace) ||
+        isAmbiguous(kind, namespace, name));
     const isPrivate =
       before === undefined ? isForeign : before.isPrivate === true && (isForeign || !fromFiles);
     growth += next.json.length - (before?.json.length ?? 0);
@@ -87,6 +92,7 @@ export function objectsAfter(
         ...next,
         ...compact({ fromFiles: fromFiles ?? lastFiles(before, next.json), images, platforms }),
         by: writer,
+        creatorStacks: before === undefined ? patterns : before.creatorStacks,
         isPrivate: isPrivate || undefined,
         privateTo: isPrivate ? (writer?.stacks ?? before?.privateTo) : undefined,
       }) as KubernetesObject,

@@ -2,6 +2,7 @@
 import { isInScope } from '../../../model/access/caller.ts';
 import { valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import { isStrangerTo } from '../../../model/network/reach.ts';
 import type { Labels, PortProtocol } from '../../../model/spec.ts';
 import { clusterFacts } from '../../../stacks/formats/cluster-facts.ts';
 import type { DerivationInput } from '../../../stacks/formats/kubernetes/derive.ts';
@@ -47,6 +48,7 @@ export function surroundingsOf(
     borrow: (name, { by }) =>
       index
         .namesakes(name)
+        .sort((a, b) => Number(isStrangerTo(a, stack)) - Number(isStrangerTo(b, stack)))
         .find(
           (one) => isOffered(one) && isDerivedFrom(one) && (by === undefined || isInScope(by, one.stack)),
         ),
@@ -67,14 +69,14 @@ export function sharedObjects(view: StateView, stack: string): KubernetesObject[
 
 /** Undefined for an object that runs no pods. */
 export function workloadOf(view: StateView, object: KubernetesObject): NeighbourWorkload | undefined {
-  const spec = view.byName('service', object.service ?? '')?.spec;
-  if (spec === undefined || spec.selector !== undefined) return undefined;
+  const service = view.byName('service', object.service ?? '');
+  if (service === undefined || service.spec.selector !== undefined) return undefined;
   const { stack, namespace } = object;
   return {
     stack,
     namespace,
-    service: spec.name,
-    podLabels: spec.task.container.labels,
+    service: service.id,
+    podLabels: service.spec.task.container.labels,
     ports: portsOf(object),
   };
 }

@@ -43,7 +43,7 @@ export interface Workload {
 export interface NeighbourWorkload {
   readonly stack: string;
   readonly namespace: string;
-  /** The full name of its service. */
+  /** The id of its service. A name would show in the policies that admit it, to whoever reads their stacks. */
   readonly service: string;
   readonly podLabels: Labels;
   readonly ports: readonly ContainerPort[];

@@ -141,11 +141,12 @@ test("a policy's peers follow the workloads and namespaces of other stacks", asy
       egress: [{ to: [{ namespaceSelector: named }], ports: [{ port: 'sql' }] }],
     }),
   );
+  const nameOf = ({ service = '' }): string => cluster.store.get('service', service)?.spec.name ?? service;
   const rules = (direction: 'ingress' | 'egress'): string[] | undefined =>
     cluster
       .service('data_db')
       .spec.networkPolicy?.[direction]?.map(
-        ({ peers = [], ports = [] }) => `${ports[0]?.port} ${peers.map((one) => one.service).join()}`,
+        ({ peers = [], ports = [] }) => `${ports[0]?.port} ${peers.map(nameOf).join()}`,
       );
   assert.deepEqual([rules('ingress'), rules('egress')], [['3 **'], []]);
   for (const one of [app('shop'), app('shop', 'cron'), app('tools', 'backup')]) await cluster.put(one);
@@ -156,7 +157,7 @@ test("a policy's peers follow the workloads and namespaces of other stacks", asy
   });
   await cluster.keep();
   assert.deepEqual(rules('ingress'), ['1 shop_web', '2 tools_backup', '3 **']);
-  assert.deepEqual(rules('egress'), ['5432 shop_cron', '5432 shop_web']);
+  assert.deepEqual(rules('egress')?.sort(), ['5432 shop_cron', '5432 shop_web']);
   await cluster.delete(app('shop'));
   await cluster.keep();
   assert.deepEqual(rules('ingress'), ['2 tools_backup', '3 **']);

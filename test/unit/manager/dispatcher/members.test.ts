@@ -48,6 +48,11 @@ test('nodes that know the kind get the tasks that policies concern, from assignm
     ...db,
     spec: { ...db.spec, networkPolicy: { ingress: [{ peers: [{ service: web.spec.name }] }] } },
   };
+  const byId = {
+    ...db,
+    spec: { ...db.spec, networkPolicy: { ingress: [{ peers: [{ service: 'other' }] }] } },
+  };
+  assert.deepEqual(put(byId), [['db', 'other'], []]);
   assert.deepEqual(put(guarded), [['db', 'web'], []]);
   assert.deepEqual(put(failed(tasks[1] as Task)), [['db'], []]);
   assert.deepEqual(put(db, failed(tasks[0] as Task)), [[], []]);

@@ -13,7 +13,7 @@ import type { StateView } from '../../../state/view.ts';
 import { hasSecondAddress } from './reach-records.ts';
 import { originOf } from '../../../../model/stack/one-off.ts';
 
-/** By the name of a service, the services whose policies concern it. */
+/** By the name or id of a service, the services whose policies concern it. */
 const policyIndex = reverseIndex('service', concernedBy, ['spec']);
 
 /** By the name of a service, the tasks of its one-offs. */
@@ -33,7 +33,8 @@ export function memberOf(view: StateView, task: Task | null): AssignmentItem | n
   const { id, serviceId, nodeId, serviceAnnotations: own } = task;
   const service = originOf(own) ?? own.name;
   const { ids } = view.derived(policyIndex);
-  if (!ids.has(service) && !ids.has(own.name) && !hasSecondAddress(view, task)) return null;
+  const isConcerned = ids.has(service) || ids.has(own.name) || ids.has(serviceId);
+  if (!isConcerned && !hasSecondAddress(view, task)) return null;
   const networks = task.networks.map(({ networkId, address, address6 }) => ({
     networkId,
     address,
@@ -50,7 +51,7 @@ export function changedMembers(view: StateView, changes: readonly Change[]): Tas
     for (const name of concernedBy(before).symmetricDifference(concernedBy(after))) names.add(name);
   }
   return [...names].flatMap((name) => {
-    const service = view.byName('service', name);
+    const service = view.byName('service', name) ?? view.get('service', name);
     const oneOffs = [...view.derived(oneOffIndex).ids.get(name)].flatMap((id) => view.get('task', id) ?? []);
     return [...(service === undefined ? [] : view.tasksOfService(service.id)), ...oneOffs].filter(holdsPlace);
   });
