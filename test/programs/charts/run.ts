@@ -1,9 +1,10 @@
 /**
  * `npm run test:charts -- [CHART-DIRECTORY...]`: real Helm 4 against three managers. Two releases with PostgreSQL keep
  * their data and password. Each named chart, with its dependencies in place, goes through its life with stand-ins.
+ * A chart that needs values has them in `values-test.yaml`.
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type EngineNode, startEngineCluster } from '../../e2e/lib/engine-cluster.ts';
@@ -19,8 +20,8 @@ const WAIT = ['--wait', '--timeout', '4m'];
 let bed: TestBed;
 let nodes: EngineNode[];
 
-/** Runs kubectl or Helm on the outside client, against the node. */
-function client({ host }: EngineNode, ...argv: string[]): Promise<string> {
+/** Runs kubectl or Helm on the outside client, against the node, and prints its warnings. */
+async function client({ host }: EngineNode, ...argv: string[]): Promise<string> {
   const env = {
     KUBECONFIG: join(host.directory, 'kubeconfig'),
     HOME: bed.directory,
@@ -28,7 +29,11 @@ function client({ host }: EngineNode, ...argv: string[]): Promise<string> {
     NODE: process.execPath,
     STAND_IN_IMAGE: BUSYBOX_IMAGE,
   };
-  return bed.client.run(argv, { env, timeoutMs: PATIENT.timeoutMs });
+  const { code, stdout, stderr } = await bed.client.exec(argv, { env, timeoutMs: PATIENT.timeoutMs });
+  const command = argv.slice(0, 4).join(' ');
+  assert.equal(code, 0, `${command}: ${stderr}`);
+  for (const line of stderr.split('\n')) if (/warn/i.test(line)) console.log(`${command}: ${line}`);
+  return stdout;
 }
 
 before(async () => {
@@ -55,12 +60,18 @@ for (const directory of process.argv.slice(2))
     const namespace = basename(directory);
     const run = (program: string, ...args: string[]) =>
       client(nodes[0] as EngineNode, program, '-n', namespace, ...args);
-    const chart = ['r', resolve(directory), '--post-renderer', 'stand-ins', ...WAIT];
+    const values = [resolve(directory, 'values-test.yaml')]
+      .filter(existsSync)
+      .map((one) => `--values=${one}`);
+    const chart = ['r', resolve(directory), ...values, '--post-renderer', 'stand-ins', ...WAIT];
     const secrets = () =>
       run('kubectl', 'get', 'secrets', '-l', 'owner!=helm', '-o', 'jsonpath={.items[*].data}');
     const pods = async (): Promise<{ metadata: { annotations?: { round?: string } } }[]> =>
       JSON.parse(await run('kubectl', 'get', 'pods', '-o', 'json')).items;
-    t.after(() => run('kubectl', 'delete', 'namespace', namespace).catch(() => {}));
+    t.after(async () => {
+      if (!t.passed) console.log(await run('kubectl', 'get', 'all,pvc,events'));
+      await client(nodes[0] as EngineNode, 'kubectl', 'delete', 'namespace', namespace, '--ignore-not-found');
+    });
 
     await run('helm', 'install', '--create-namespace', ...chart);
     const [first, { length }] = [await secrets(), await pods()];

@@ -1,6 +1,6 @@
 /**
  * A post-renderer for Helm: each container becomes busybox, which listens at the container's TCP ports. Volumes, users,
- * variables, ConfigMaps, Secrets and all other objects stay.
+ * resources, variables, ConfigMaps, Secrets and all other objects stay.
  */
 import { readFileSync } from 'node:fs';
 import * as yaml from 'js-yaml';
@@ -32,7 +32,6 @@ function replace(container: Container, runsToEnd: boolean): void {
     imagePullPolicy: 'IfNotPresent',
     command: ['/bin/busybox', 'sh', '-c', runsToEnd ? ':' : listeners.join('') + WAIT],
     args: [],
-    resources: {},
   });
   const check = ports[0] === undefined ? SUCCEED : { tcpSocket: { port: ports[0] } };
   for (const key of ['startupProbe', 'livenessProbe', 'readinessProbe'])
@@ -42,8 +41,10 @@ function replace(container: Container, runsToEnd: boolean): void {
   for (const key of Object.keys(lifecycle)) lifecycle[key] = SUCCEED;
 }
 
+// For Kubernetes, a mode such as 0755 is octal.
+const schema = yaml.CORE_SCHEMA.withTags(yaml.intYaml11Tag, yaml.mergeTag);
 const documents = (
-  yaml.loadAll(readFileSync(0, 'utf8'), { json: true }) as { kind: string; spec?: Spec }[]
+  yaml.loadAll(readFileSync(0, 'utf8'), { json: true, schema }) as { kind: string; spec?: Spec }[]
 ).filter(Boolean);
 for (const { kind, spec } of documents) {
   const pod = kind === 'Pod' ? spec : (spec?.jobTemplate?.spec ?? spec)?.template?.spec;
