@@ -294,7 +294,8 @@ function refusedObjects(
   return objects.flatMap(({ id, kind, by, pending, service }, i): [string, string][] => {
     if (by === undefined || kind === 'Service' || written.has(id) || held.has(id)) return [];
     // A route has no service of its own.
-    const hasWaited = pending !== undefined && !deepEqual(pending, next[i]?.pending);
+    const isRoute = kind === 'Ingress' || kind === 'HTTPRoute';
+    const hasWaited = isRoute && pending !== undefined && !deepEqual(pending, next[i]?.pending);
     const own = service === undefined ? (hasWaited ? selectors : []) : (byName.get(service) ?? []);
     try {
       if (own.length > 0) admitDelegated(view, by, [...used, ...own]);

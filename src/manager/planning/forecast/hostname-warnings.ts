@@ -3,6 +3,7 @@
  * is protected from that only for the names that its networks had when it was created (`hiddenNames`).
  */
 import { canonicalName } from '../../../model/network/name-claims.ts';
+import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 import type { Service } from '../../../model/objects.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
@@ -44,7 +45,8 @@ function isReachedOnIngress(view: StateView, service: Service): boolean {
 export function hostnameWarnings(view: StateView, services: readonly Service[]): string[] {
   return services.flatMap((next) => {
     const hostname = ingressHostname(next);
-    if (hostname === '') return [];
+    // Kubernetes does not resolve a pod's bare host name either.
+    if (hostname === '' || NAMESPACE_LABEL in next.spec.task.container.labels) return [];
     const before = view.get('service', next.id);
     const known = hostname === ingressHostname(before) ? networksOf(before) : new Set<string>();
     const networks = networksOf(next).difference(known);

@@ -86,3 +86,7 @@ export class WorkloadIndex<W extends Labelled = Workload> {
     return rarest.flat().filter(({ podLabels }) => matchesLabels(selector, podLabels));
   }
 }
+
+export function podsText(selector: LabelSelector): string {
+  return selector.length === 0 ? 'pods' : `pods with ${selectorText(selector)}`;
+}

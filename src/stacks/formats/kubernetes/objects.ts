@@ -55,3 +55,14 @@ export interface Neighbours {
   /** The labels of their Namespace objects, by name. */
   namespaces(): ReadonlyMap<string, Labels>;
 }
+
+/**
+ * Lets an object that came through the API wait for what it applies to. That gives no warning, because clients write a
+ * Service or a policy before its workload. False for an object from files, which should have had both.
+ */
+export function awaits({ field, isFromFiles }: Manifest, missing: string): boolean {
+  if (isFromFiles) return false;
+  field.accept();
+  field.report.waits.add(missing);
+  return true;
+}

@@ -63,7 +63,6 @@ test('objects give the same services in any order, and nothing waits at the end'
 test('what waits says for what, and starts when that arrives', async () => {
   const cluster = new KubernetesCluster();
   assert.match((await cluster.put(ingress('shop.test'))).warnings.join(), /waits for Service web/);
-  assert.match((await cluster.put(service)).warnings.join(), /waits for pods with app=web/);
   assert.match(
     (await cluster.put(web(fromSecret))).warnings.join(),
     /^Deployment\/web\S+: waits for Secret login/,
@@ -79,6 +78,33 @@ test('what waits says for what, and starts when that arrives', async () => {
   await cluster.put(login());
   await cluster.run(10);
   assert.ok(states().some(({ state }) => state === 'running'));
+});
+
+test('what Helm writes before its workload waits for it without a warning', async () => {
+  const cluster = new KubernetesCluster();
+  const selector = { matchLabels: { app: 'web' } };
+  const scaleTargetRef = { kind: 'Deployment', name: 'web' };
+  const early = [
+    policy,
+    object('PodDisruptionBudget', 'web', { apiVersion: 'policy/v1', spec: { selector, maxUnavailable: 1 } }),
+    object('Service', 'web', { spec: { type: 'NodePort', selector: { app: 'web' }, ports: [{ port: 80 }] } }),
+    object('HorizontalPodAutoscaler', 'web', {
+      apiVersion: 'autoscaling/v2',
+      spec: { scaleTargetRef, maxReplicas: 3 },
+    }),
+  ];
+  const pending = () => early.flatMap((one) => cluster.stored(one)?.pending ?? []);
+  for (const one of early) assert.deepEqual((await cluster.put(one)).warnings, []);
+  assert.deepEqual(pending(), [
+    'waits for pods',
+    'waits for pods with app=web',
+    'waits for pods with app=web in stack shop',
+    'waits for Deployment web',
+  ]);
+  assert.deepEqual((await cluster.put(web({ resources: { requests: { cpu: '10m' } } }))).warnings, []);
+  assert.deepEqual(pending(), []);
+  const { networkPolicy, disruptionBudget, autoscale } = cluster.service('shop_web').spec;
+  assert.ok(networkPolicy && disruptionBudget && autoscale);
 });
 
 test("a key that is created with `secret create` ends a wait, but only within the writer's rights", async () => {

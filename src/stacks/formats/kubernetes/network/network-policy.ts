@@ -11,8 +11,8 @@ import {
   type PolicyRule,
 } from '../../../../model/network/network-policy.ts';
 import type { Field } from '../../field.ts';
-import { readLabelSelector } from '../label-selector.ts';
-import type { Manifest, NeighbourWorkload, Workload } from '../objects.ts';
+import { podsText, readLabelSelector } from '../label-selector.ts';
+import { awaits, type Manifest, type NeighbourWorkload, type Workload } from '../objects.ts';
 import { passOverAnnotations } from '../annotations.ts';
 import { isOnHostNetwork, type Pods } from './pods.ts';
 import { isEntry } from './publishing.ts';
@@ -69,7 +69,7 @@ function readPolicy(manifest: Manifest, pods: Pods, selected: Map<Workload, Rule
   const directions = stated.length > 0 ? DIRECTIONS.filter((one) => stated.includes(one)) : implied;
   const selector = spec.get('podSelector');
   const workloads = pods.matching([namespace], selector);
-  if (workloads.length === 0)
+  if (workloads.length === 0 && !awaits(manifest, podsText(selector ? readLabelSelector(selector) : [])))
     (selector ?? spec).warn('it selects no pod of these files, so the policy has no effect');
   for (const workload of workloads) {
     if (isOnHostNetwork(workload)) {

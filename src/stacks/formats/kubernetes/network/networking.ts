@@ -2,7 +2,7 @@
 import { NAME_LENGTH_MAX } from '../../../../model/validation/names.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
 import { fitName } from '../names.ts';
-import type { Manifest, Workload } from '../objects.ts';
+import { awaits, type Manifest, type Workload } from '../objects.ts';
 import { serviceNameOf } from './endpoints.ts';
 import { type Listener, readGateway } from './gateway.ts';
 import { readHttpRoute } from './http-route.ts';
@@ -48,8 +48,9 @@ export function readNetworking(
     const service = readService(manifest, pods, own);
     if (service !== undefined) byName.set(name, service);
   });
-  for (const { field } of [...endpoints.values()].flat())
-    field.ignore('the files have no Service for these endpoints');
+  for (const one of [...endpoints.values()].flat())
+    if (!awaits(one, `Service ${serviceNameOf(one)}`))
+      one.field.ignore('the files have no Service for these endpoints');
   const services = [...byName.values()];
 
   const routes = new RouteSet(byName, stack.isStored);

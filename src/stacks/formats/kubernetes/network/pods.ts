@@ -11,7 +11,7 @@ import {
   selectorText,
   WorkloadIndex,
 } from '../label-selector.ts';
-import { type Manifest, NAMESPACE_LABEL, type NeighbourWorkload, type Workload } from '../objects.ts';
+import { awaits, type Manifest, NAMESPACE_LABEL, type NeighbourWorkload, type Workload } from '../objects.ts';
 
 /** Labels that differ among the pods of a StatefulSet. */
 const POD_NAME = 'statefulset.kubernetes.io/pod-name';
@@ -87,9 +87,10 @@ export class Pods {
 
   /** What a Service's `selector` selects. One that selects nothing waits, or is refused where nothing is stored. */
   ofService(
-    namespace: string,
+    manifest: Manifest,
     field: Field,
   ): Pick<Selector, 'labels' | 'ordinal'> & { workloads: Workload[] } {
+    const { namespace } = manifest;
     const written = field.textMap();
     const { [POD_NAME]: podName, [POD_INDEX]: podIndex, ...common } = written;
     const [, setName, number = podIndex] = /^(.+)-(\d+)$/.exec(podName ?? '') ?? [];
@@ -97,12 +98,13 @@ export class Pods {
     const hasOrdinal = /^\d+$/.test(number ?? '') && (podName === undefined || set !== undefined);
     const labels = hasOrdinal ? { ...set?.podLabels, ...common } : written;
     const workloads = this.#index.select(namespace, selectorOfLabels(labels));
-    if (workloads.length === 0) {
-      const text = selectorText(selectorOfLabels(written));
+    const text = selectorText(selectorOfLabels(written));
+    const missing = `pods with ${text} in stack ${this.#stack.name}`;
+    if (workloads.length === 0 && !awaits(manifest, missing)) {
       const hint = this.#nearest(namespace, labels);
       const advice = [hint, 'correct it, or deploy the Service together with its workload'].filter(Boolean);
       if (!this.#stack.isStored) throw field.error(`${text} selects no pod; ${advice.join('; ')}`);
-      field.waitFor(`pods with ${text} in stack ${this.#stack.name}`, hint);
+      field.waitFor(missing, hint);
     }
     return {
       workloads,

@@ -6,7 +6,7 @@ import type { PortConfig, PortProtocol, ServiceSpec } from '../../../../model/sp
 import type { Selector, SelectorPort } from '../../../../model/network/selector.ts';
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
-import type { Manifest, Workload } from '../objects.ts';
+import { awaits, type Manifest, type Workload } from '../objects.ts';
 import { annotationsOf, passOverAnnotation } from '../annotations.ts';
 import { readAddresses } from './endpoints.ts';
 import type { Pods } from './pods.ts';
@@ -94,13 +94,14 @@ export function readService(
     const unmapped = selectorPorts.map((port) => ({ ...port, target: port.port }));
     if (addresses.length > 0)
       return { ...common, isHeadless: true, selector: { labels: {}, ports: unmapped, addresses } };
+    if (awaits(manifest, 'endpoints, because it has no selector')) return undefined;
     spec.ignore(
       'the Service has no selector, and the files have no endpoints for it, so its name does not resolve',
     );
     return undefined;
   }
   for (const { field } of endpoints) field.accept();
-  const { workloads, ...selection } = pods.ofService(manifest.namespace, labels);
+  const { workloads, ...selection } = pods.ofService(manifest, labels);
   for (const { port, field } of workloads.length === 0 ? [] : ports) {
     if (workloads.every((workload) => portsOf(workload, port.protocol, port.target).length === 0))
       field.warn(

@@ -5,7 +5,7 @@ import type { AutoscaleConfig, ResourceRequirements, UseTarget } from '../../../
 import { TARGET_OF_LIMIT_PERCENT_MAX } from '../../../../model/validation/autoscale.ts';
 import type { Field } from '../../field.ts';
 import { idOf } from '../manifests.ts';
-import type { Manifest, Workload } from '../objects.ts';
+import { awaits, type Manifest, type Workload } from '../objects.ts';
 import { readQuantity, readSeconds } from '../quantities.ts';
 import {
   SHRINK_AFTER_MS_MAX,
@@ -19,16 +19,15 @@ type Targets = Pick<AutoscaleConfig, ScaledResource>;
 const DEFAULT_CPU_PERCENT = 80;
 
 /** @param workloads by {@link idOf}. */
-export function readAutoscaler(
-  { field, namespace }: Manifest,
-  workloads: ReadonlyMap<string, Workload>,
-): void {
+export function readAutoscaler(manifest: Manifest, workloads: ReadonlyMap<string, Workload>): void {
+  const { field, namespace } = manifest;
   const spec = field.required('spec');
   const reference = spec.required('scaleTargetRef');
   reference.get('apiVersion')?.accept();
   const kind = reference.required('kind').text();
   const name = reference.required('name').text();
   const workload = workloads.get(idOf({ kind, namespace, name }));
+  if (workload === undefined && awaits(manifest, `${kind} ${name}`)) return;
   if (workload === undefined) return field.ignore(`the files have no ${kind} ${name} to scale`);
   const { mode, task, autoscale: earlier } = workload.spec;
   if (mode.kind !== 'replicated' || kind === 'Pod') return field.ignore(`a ${kind} cannot be scaled`);

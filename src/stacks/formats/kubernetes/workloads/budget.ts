@@ -1,15 +1,13 @@
 /** PodDisruptionBudgets. One that covers several workloads makes them a group. */
 import { NAME_LENGTH_MAX } from '../../../../model/validation/names.ts';
-import { readLabelSelector, selectorText, type WorkloadIndex } from '../label-selector.ts';
+import { podsText, readLabelSelector, selectorText, type WorkloadIndex } from '../label-selector.ts';
 import { fitName } from '../names.ts';
-import type { Manifest, Workload } from '../objects.ts';
+import { awaits, type Manifest, type Workload } from '../objects.ts';
 import { readTaskCount } from '../quantities.ts';
 import { compact } from '../../../../base/compact.ts';
 
-export function readBudget(
-  { field, namespace, apiVersion, key }: Manifest,
-  index: WorkloadIndex<Workload>,
-): void {
+export function readBudget(manifest: Manifest, index: WorkloadIndex<Workload>): void {
+  const { field, namespace, apiVersion, key } = manifest;
   const spec = field.required('spec');
   const [minAvailable, maxUnavailable] = ['minAvailable', 'maxUnavailable'].map((name) => {
     const count = spec.get(name);
@@ -25,6 +23,7 @@ export function readBudget(
   if (stated === undefined || (selector.length === 0 && apiVersion !== 'policy/v1'))
     return field.ignore('it has no selector');
   const selected = index.select(namespace, selector);
+  if (selected.length === 0 && awaits(manifest, podsText(selector))) return;
   if (selected.length === 0)
     return field.ignore(`its selector ${selectorText(selector)} selects no pod in the files`);
   const members = selected.filter((one) => one.spec.mode.kind === 'replicated');
