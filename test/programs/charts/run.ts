@@ -66,8 +66,11 @@ for (const directory of process.argv.slice(2))
     const chart = ['r', resolve(directory), ...values, '--post-renderer', 'stand-ins', ...WAIT];
     const secrets = () =>
       run('kubectl', 'get', 'secrets', '-l', 'owner!=helm', '-o', 'jsonpath={.items[*].data}');
+    // Helm leaves the Jobs of hooks behind.
     const pods = async (): Promise<{ metadata: { annotations?: { round?: string } } }[]> =>
-      JSON.parse(await run('kubectl', 'get', 'pods', '-o', 'json')).items;
+      JSON.parse(
+        await run('kubectl', 'get', 'pods', '--field-selector=status.phase!=Succeeded', '-o', 'json'),
+      ).items;
     t.after(async () => {
       if (!t.passed) console.log(await run('kubectl', 'get', 'all,pvc,events'));
       await client(nodes[0] as EngineNode, 'kubectl', 'delete', 'namespace', namespace, '--ignore-not-found');
