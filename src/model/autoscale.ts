@@ -44,7 +44,7 @@ export function limitOf(resource: ScaledResource, { limits }: ResourceRequiremen
 }
 
 /** The base of a percentage target: the task's reservation, or else its limit. */
-function basisOf(resource: ScaledResource, resources: ResourceRequirements): number | undefined {
+export function basisOf(resource: ScaledResource, resources: ResourceRequirements): number | undefined {
   return resources.reservations?.[fieldOf[resource]] || limitOf(resource, resources);
 }
 

@@ -103,6 +103,17 @@ test('apply, diff, scale, rollout, describe and delete change the services of a 
   await assert.rejects(spec, /not found/);
 });
 
+test('a Service before its workload gives no warning, and the Events of both groups say what it waits for', async () => {
+  assert.equal((await admin('create service clusterip early --tcp 80')).stderr, '');
+  const waits = /waits for pods with app=early/;
+  assert.match(await output(admin('describe service early')), waits);
+  assert.match(await output(admin('get events.events.k8s.io')), waits);
+  const selected =
+    'get events.events.k8s.io --field-selector regarding.name=early -o jsonpath={.items[0].note}';
+  assert.match(await output(admin(selected)), waits);
+  assert.match(await output(admin('get events -o jsonpath={.items[*].message}')), waits);
+});
+
 test('kubectl shows what swarmd lacks', async () => {
   const objects = [
     'apiextensions.k8s.io/v1, kind: CustomResourceDefinition',

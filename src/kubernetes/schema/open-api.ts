@@ -57,15 +57,19 @@ function json(value: unknown): OpenApiDocument {
 function openDefinition(resource: Served): Definition {
   const { kinds, definitions } = published();
   const open = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true };
-  const properties = { ...definitions[kinds.Namespace as string]?.properties, spec: open, status: open };
-  return { type: 'object', properties, [GVK]: [gvkOf(resource)] };
+  const { apiVersion, kind, metadata } = definitions[kinds.Namespace as string]?.properties ?? {};
+  const members = resource.kind === 'Event' ? {} : { spec: open, status: open };
+  const properties = { apiVersion, kind, metadata, ...members } as NonNullable<Definition['properties']>;
+  return { ...open, properties, [GVK]: [gvkOf(resource)] };
 }
 
 function version3(prefix: string, members: readonly Served[]): OpenApiDocument {
   const { kinds, definitions } = published();
   const schemas = new Map<string, Definition>();
   const paths = members.map((resource) => {
-    const name = kinds[resource.kind] ?? `${resource.group}.${resource.version}.${resource.kind}`;
+    const stated = kinds[resource.kind] ?? '';
+    const isDefined = definitions[stated]?.[GVK]?.some(({ group }) => group === resource.group) === true;
+    const name = isDefined ? stated : `${resource.group}.${resource.version}.${resource.kind}`;
     schemas.set(name, definitions[name] ?? openDefinition(resource));
     const schema = { $ref: `#/components/schemas/${name}` };
     const patch = {

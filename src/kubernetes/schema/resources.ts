@@ -99,6 +99,9 @@ export const resources: readonly Resource[] = [
   resourceOf('ControllerRevision', 'apps/v1', true, READ),
 ];
 
+/** The same Events under the group that k9s asks for. They differ in the names of some members. */
+export const groupedEvents: Resource = resourceOf('Event', 'events.k8s.io/v1', true, READ);
+
 /** Questions about the caller, which are posted and never stored. */
 export const reviews: readonly Resource[] = [
   resourceOf('SelfSubjectAccessReview', 'authorization.k8s.io/v1', false, ['create']),
@@ -120,7 +123,7 @@ export function apiVersionOf({ group, version }: Pick<Resource, 'group' | 'versi
 
 /** By the path of their group and version, such as `/apis/apps/v1`. A group has one version. */
 export const resourcesByPath: ReadonlyMap<string, readonly Resource[]> = Map.groupBy(
-  [...resources, ...reviews, ...absentResources],
+  [...resources, groupedEvents, ...reviews, ...absentResources],
   (one) => `${one.group === '' ? '/api' : '/apis'}/${apiVersionOf(one)}`,
 );
 

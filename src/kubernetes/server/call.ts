@@ -6,9 +6,10 @@ import type { Caller } from '../../model/access/caller.ts';
 import type { ObjectQuery } from '../../model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
-import type { Resource } from '../schema/resources.ts';
+import { groupedEvents, type Resource } from '../schema/resources.ts';
 import { notFound, tooLarge } from '../schema/status.ts';
 import type { Upgrade } from '../streams/upgrade.ts';
+import { ungroupedSelector } from '../views/events.ts';
 import type { Reader } from '../views/reader.ts';
 import type { Target } from './target.ts';
 
@@ -44,7 +45,8 @@ export function contentTypeOf({ request }: Call): string {
 
 /** The objects that the path and the selectors name. */
 export function objectQueryOf({ resource, target, query }: Call): ObjectQuery {
-  const [labelSelector, fieldSelector] = [query.get('labelSelector'), query.get('fieldSelector')];
+  const [labelSelector, fields] = [query.get('labelSelector'), query.get('fieldSelector') ?? ''];
+  const fieldSelector = resource === groupedEvents ? ungroupedSelector(fields) : fields;
   return {
     kind: resource.kind,
     namespace: target.namespace === '' ? null : target.namespace,

@@ -1,8 +1,9 @@
 /** The form in which a client accepts objects: whole, as a table, or only their metadata. Each is JSON. */
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { apiVersionOf } from '../schema/resources.ts';
+import { apiVersionOf, groupedEvents } from '../schema/resources.ts';
 import { badRequest, notAcceptable } from '../schema/status.ts';
 import { toTable } from '../tables/table.ts';
+import { groupedEvent } from '../views/events.ts';
 import type { Call } from './call.ts';
 
 const META = 'meta.k8s.io/v1';
@@ -29,7 +30,8 @@ function acceptedKind(accept: string): string {
 
 export function formOf({ request, resource, query }: Call): Form {
   const accepted = acceptedKind(request.headers.accept ?? '');
-  if (accepted === '') return plainForm(resource.kind, apiVersionOf(resource), (object) => object);
+  const whole: Form['one'] = resource === groupedEvents ? groupedEvent : (object) => object;
+  if (accepted === '') return plainForm(resource.kind, apiVersionOf(resource), whole);
   if (accepted !== 'Table') {
     const kind = 'PartialObjectMetadata';
     return plainForm(kind, META, ({ metadata }) => ({ kind, apiVersion: META, metadata }));
@@ -37,7 +39,7 @@ export function formOf({ request, resource, query }: Call): Form {
   const includeObject = INCLUSIONS.find((one) => one === (query.get('includeObject') || 'Metadata'));
   if (includeObject === undefined) throw badRequest(`includeObject must be one of ${INCLUSIONS.join(', ')}`);
   const table = (items: readonly KubernetesDocument[], metadata: object): object => ({
-    ...toTable(resource.kind, items, { includeObject, nowMs: Date.now() }),
+    ...toTable(resource.kind, items, { includeObject, nowMs: Date.now(), whole }),
     metadata,
   });
   return {

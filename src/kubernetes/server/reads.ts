@@ -1,10 +1,14 @@
 /** The verbs get, list and watch. A list is never split into pages, which `limit` allows. */
 import { timeLimit } from '../../base/abort.ts';
 import { systemClock } from '../../base/clock.ts';
+import { SwarmdError } from '../../base/errors.ts';
 import { jsonOnce } from '../../http/json-once.ts';
+import type { ApiResult } from '../../model/api.ts';
 import type { ObjectList } from '../../model/kubernetes/api.ts';
+import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { scaleOf } from '../schema/scale.ts';
 import { badRequest, expired } from '../schema/status.ts';
+import { withCurrentMetrics } from '../views/policies.ts';
 import { type Call, objectQueryOf, requireObject } from './call.ts';
 import { statusOf } from './failures.ts';
 import { type Form, formOf } from './forms.ts';
@@ -15,8 +19,27 @@ import { countOf, isSet } from './target.ts';
 const WATCH_SECONDS_MAX = 3_600;
 const INITIAL_EVENTS_END = { 'k8s.io/initial-events-end': 'true' };
 
+/** Returns the function that adds the leader's measurements to autoscalers. They are no part of a view, having no version. */
+async function measurer(call: Call): Promise<(object: KubernetesDocument) => KubernetesDocument> {
+  const { resource, reader, endpoint, signal, caller } = call;
+  if (resource.kind !== 'HorizontalPodAutoscaler') return (object) => object;
+  try {
+    const services = await reader.servicesOf(objectQueryOf(call), signal, caller);
+    const answer = await endpoint.call('service.autoscaling', {}, signal, caller);
+    return (object) => {
+      const service = services.get(object.metadata.uid ?? '');
+      const measured = service && (answer as ApiResult<'service.autoscaling'>)[service.id];
+      return service && measured ? withCurrentMetrics(object, service, measured) : object;
+    };
+  } catch (error) {
+    if (error instanceof SwarmdError) return (object) => object;
+    throw error;
+  }
+}
+
 export async function get(call: Call): Promise<Reply> {
-  return jsonReply(formOf(call).one((await requireObject(call)).object));
+  const [form, { object }] = [formOf(call), await requireObject(call)];
+  return jsonReply(form.one((await measurer(call))(object)));
 }
 
 export async function getScale(call: Call): Promise<Reply> {
@@ -31,7 +54,7 @@ export async function list(call: Call): Promise<Reply> {
   const { items, resourceVersion } = await reader.list(objectQueryOf(call), signal, caller);
   if (query.get('resourceVersionMatch') === 'Exact' && asked !== resourceVersion)
     throw expired('The resourceVersion for the provided list is too old.');
-  return jsonReply(form.list(items, resourceVersion));
+  return jsonReply(form.list(items.map(await measurer(call)), resourceVersion));
 }
 
 export async function watch(call: Call): Promise<Reply> {
@@ -60,7 +83,7 @@ async function* events(call: Call, form: Form, start: ObjectList, seconds: numbe
     line('BOOKMARK', form.empty({ resourceVersion: String(version), ...more }));
   const hasBookmarks = isSet(query, 'allowWatchBookmarks');
   using limit = timeLimit(systemClock(), seconds * 1_000, undefined, signal);
-  for (const object of start.items) yield line('ADDED', form.one(object));
+  for (const object of start.items.map(await measurer(call))) yield line('ADDED', form.one(object));
   if (hasBookmarks && isSet(query, 'sendInitialEvents'))
     yield bookmark(start.resourceVersion, { annotations: INITIAL_EVENTS_END });
   try {
@@ -70,7 +93,7 @@ async function* events(call: Call, form: Form, start: ObjectList, seconds: numbe
       limit.signal,
       caller,
     )) {
-      if (event.type !== 'BOOKMARK') yield line(event.type, form.one(event.object));
+      if (event.type !== 'BOOKMARK') yield line(event.type, form.one((await measurer(call))(event.object)));
       else if (hasBookmarks) yield bookmark(event.resourceVersion);
     }
     signal.throwIfAborted();

@@ -83,9 +83,10 @@ async function rulesStatus(call: Call, rules: readonly Rule[], spec: unknown): P
   const nameOf = ({ resource, subresource }: Rule): string =>
     [resource.plural, subresource].filter(Boolean).join('/');
   const allowed = rules.filter((rule) => rule.subresource !== 'status' && judge(rule) === null);
-  const resourceRules = Array.from(Map.groupBy(allowed, nameOf), ([name, same]) => ({
+  const byResource = Map.groupBy(allowed, (rule) => `${rule.resource.group} ${nameOf(rule)}`);
+  const resourceRules = Array.from(byResource.values(), (same) => ({
     apiGroups: [same[0]?.resource.group],
-    resources: [name],
+    resources: same.slice(0, 1).map(nameOf),
     verbs: same.map(({ verb }) => verb),
   }));
   return { resourceRules, nonResourceRules: [{ verbs: ['get'], nonResourceURLs: ['*'] }], incomplete: false };

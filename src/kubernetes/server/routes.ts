@@ -1,6 +1,6 @@
 /** The routes for resources. Each names the operation of swarmd's table of permissions that it needs. */
 import type { Operation } from '../../model/access/permissions.ts';
-import { absentResources, type Resource, resources, reviews } from '../schema/resources.ts';
+import { absentResources, groupedEvents, type Resource, resources, reviews } from '../schema/resources.ts';
 import { forbidden, methodNotAllowed, notFound, pathNotFound } from '../schema/status.ts';
 import { readOperation } from '../views/reader.ts';
 import { absentKinds, absentSubresources, NO_CUSTOM_RESOURCES } from './boundary.ts';
@@ -79,13 +79,14 @@ function withoutObjects({ reader }: Call): Call['reader'] {
   const none = { kind: 'Namespace', namespace: null, fieldSelector: 'metadata.name=' };
   return {
     findPod: reader.findPod.bind(reader),
+    servicesOf: reader.servicesOf.bind(reader),
     list: (_query, ...rest) => reader.list(none, ...rest),
     watch: (_query, ...rest) => reader.watch(none, ...rest),
   };
 }
 
 export const routes: readonly Route[] = [
-  ...resources.flatMap(servedRoutes),
+  ...[...resources, groupedEvents].flatMap(servedRoutes),
   ...absentResources.flatMap(absentRoutes),
   ...reviews.flatMap((resource) =>
     routesOf(resource, '', 'whoami', { create: (call) => review(call, routes) }),

@@ -8,6 +8,8 @@ import { workloadColumns } from './workloads.ts';
 export interface TableOptions {
   readonly includeObject: 'None' | 'Metadata' | 'Object';
   readonly nowMs: number;
+  /** What a row includes of its whole object. */
+  readonly whole?: (object: KubernetesDocument) => object;
 }
 
 export interface Table {
@@ -171,13 +173,13 @@ const columnsByKind: ReadonlyMap<string, readonly Column[]> = new Map(
 export function toTable(
   kind: string,
   items: readonly KubernetesDocument[],
-  { includeObject, nowMs }: TableOptions,
+  { includeObject, nowMs, whole = (object) => object }: TableOptions,
 ): Table {
   const columns = columnsByKind.get(kind) ?? OTHERS;
   const included = (object: KubernetesDocument): unknown => {
     if (includeObject === 'None') return null;
     return includeObject === 'Object'
-      ? object
+      ? whole(object)
       : { kind: 'PartialObjectMetadata', apiVersion: META, metadata: object.metadata };
   };
   return {

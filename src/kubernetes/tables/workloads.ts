@@ -88,14 +88,17 @@ function duration(job: KubernetesDocument, nowMs: number): string {
 }
 
 function targets(autoscaler: KubernetesDocument): string {
-  const metrics = listAt(autoscaler, 'spec', 'metrics').map((metric) => {
+  const metrics = listAt(autoscaler, 'spec', 'metrics').map((metric, i) => {
     const type = textAt(metric, 'type');
-    const source = membersAt(metric, type.charAt(0).toLowerCase() + type.slice(1));
+    const key = type.charAt(0).toLowerCase() + type.slice(1);
+    const source = membersAt(metric, key);
     const [name, percent] = [textAt(source, 'name'), textAt(source, 'target', 'averageUtilization')];
     const target = percent
       ? `${percent}%`
       : textAt(source, 'target', 'averageValue') || textAt(source, 'target', 'value');
-    return `${name && `${name}: `}<unknown>/${target}`;
+    const current = valueAt(listAt(autoscaler, 'status', 'currentMetrics')[i], key, 'current');
+    const used = textAt(current, percent ? 'averageUtilization' : 'averageValue');
+    return `${name && `${name}: `}${used === '' ? '<unknown>' : `${used}${percent && '%'}`}/${target}`;
   });
   return metrics.join(', ') || NONE;
 }

@@ -50,6 +50,29 @@ function eventViews(
   });
 }
 
+/** The members that have other names in the group `events.k8s.io`. */
+const GROUPED_NAMES: Readonly<Record<string, string>> = {
+  involvedObject: 'regarding',
+  message: 'note',
+  reportingComponent: 'reportingController',
+  source: 'deprecatedSource',
+  firstTimestamp: 'deprecatedFirstTimestamp',
+  lastTimestamp: 'deprecatedLastTimestamp',
+  count: 'deprecatedCount',
+};
+
+export function groupedEvent(event: object): object {
+  const members = Object.entries(event).map(([key, value]) => [GROUPED_NAMES[key] ?? key, value]);
+  return { ...Object.fromEntries(members), apiVersion: 'events.k8s.io/v1', eventTime: null };
+}
+
+/** A field selector of that group, with the names of the views. */
+export function ungroupedSelector(selector: string): string {
+  return selector
+    .replaceAll(/(?<=^|,)regarding\./g, 'involvedObject.')
+    .replaceAll(/(?<=^|,)reportingController\b/g, 'reportingComponent');
+}
+
 export function objectEvents(object: KubernetesObject, service: Service | undefined): View[] {
   const { pending = [], meta } = object;
   const update = service?.updateStatus;

@@ -1,7 +1,10 @@
 /** The status of autoscalers and disruption budgets. */
 import { compact } from '../../base/compact.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
+import type { AutoscaleView } from '../../model/api.ts';
+import { basisOf, scaledResources } from '../../model/autoscale.ts';
+import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
 import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import type { Service } from '../../model/objects.ts';
 import { parseTaskCount, requiredTasks } from '../../model/workload/rollout-limits.ts';
 import {
   type LabelSelector,
@@ -9,7 +12,8 @@ import {
   type Requirement,
   selectorOfLabels,
 } from '../../stacks/formats/kubernetes/label-selector.ts';
-import { labelsAt, listAt, textAt } from './fields.ts';
+import { canonicalQuantity } from '../schema/quantity.ts';
+import { labelsAt, listAt, membersAt, textAt } from './fields.ts';
 import { templatesOf } from './templates.ts';
 import { condition, pendingConditions, servedDocument, storedView, type View } from './view.ts';
 import { replicasOf, type Workload } from './workloads.ts';
@@ -48,6 +52,30 @@ export function autoscalerView(object: KubernetesObject, target: Workload | unde
     conditions: [active, ...pendingConditions(object)],
   });
   return storedView(object, { status }, service?.id);
+}
+
+/** The autoscaler with the leader's measurement. Clients expect an entry for each of its metrics, in their order. */
+export function withCurrentMetrics(
+  autoscaler: KubernetesDocument,
+  { spec }: Service,
+  { nanoCpus, memoryBytes }: AutoscaleView,
+): KubernetesDocument {
+  const currentMetrics = listAt(autoscaler, 'spec', 'metrics').map((metric) => {
+    const type = textAt(metric, 'type');
+    const key = type === 'Resource' ? 'resource' : 'containerResource';
+    const { target, ...source } = membersAt(metric, key);
+    const resource = scaledResources.find((one) => one === source['name']);
+    const used = resource === 'cpu' ? nanoCpus : memoryBytes;
+    if (resource === undefined || used === undefined) return { type: '' };
+    const basis = valueAt(target, 'averageUtilization') ? basisOf(resource, spec.task.resources) : undefined;
+    const amount = resource === 'cpu' ? `${Math.round(used / 1e6)}m` : `${Math.round(used / 1024)}Ki`;
+    const current = compact({
+      averageValue: canonicalQuantity(amount),
+      averageUtilization: basis && Math.round((used / basis) * 100),
+    });
+    return { type, [key]: { ...source, current } };
+  });
+  return { ...autoscaler, status: { ...membersAt(autoscaler, 'status'), currentMetrics } };
 }
 
 export function isCoveredBy(budget: KubernetesObject, workload: KubernetesObject): boolean {

@@ -14,6 +14,7 @@ import { type Caller, isInScope } from '../../model/access/caller.ts';
 import { authorize, type Operation } from '../../model/access/permissions.ts';
 import type { ObjectEvent, ObjectList, ObjectQuery, ObjectReader } from '../../model/kubernetes/api.ts';
 import { documentOf } from '../../model/kubernetes/objects.ts';
+import type { Service } from '../../model/objects.ts';
 import { CallerScope } from '../../manager/access/caller-scope.ts';
 import type { IdentityVerifier } from '../../manager/access/identity-verifier.ts';
 import type { StoreStateMachine } from '../../manager/state/state-machine.ts';
@@ -55,6 +56,8 @@ export interface Reader extends ObjectReader {
     signal: AbortSignal,
     caller: Caller,
   ): Promise<FoundPod | undefined>;
+  /** The services that the selected objects have or act on, by the objects' uids. */
+  servicesOf(query: ObjectQuery, signal: AbortSignal, caller: Caller): Promise<Map<string, Service>>;
 }
 
 /** A cache, which ends when a snapshot replaces the state. */
@@ -124,6 +127,18 @@ class CachedReader implements Reader {
     const { store } = replica.stateMachine;
     const entry = selection.pick(catalog.namesakes(namespace, name));
     return entry && foundPod(store, entry, selection.shower(store)(entry));
+  }
+
+  async servicesOf(query: ObjectQuery, signal: AbortSignal, caller: Caller): Promise<Map<string, Service>> {
+    const selection = new Selection(query, caller);
+    const { replica, catalog } = await this.#begin(selection, signal);
+    const services = new Map<string, Service>();
+    for (const namesakes of catalog.select(query.namespace, query.name)) {
+      const { serviceId = '', document } = selection.pick(namesakes) ?? {};
+      const service = replica.stateMachine.store.get('service', serviceId);
+      if (service !== undefined) services.set(document?.metadata.uid ?? '', service);
+    }
+    return services;
   }
 
   /** Ends only by throwing. */
