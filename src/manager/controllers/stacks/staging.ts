@@ -9,7 +9,7 @@ import { NEW_META } from '../../../model/meta.ts';
 import { admit } from '../../admission/admission.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext, StackContext } from '../../calls/context.ts';
-import type { Action } from '../../state/actions.ts';
+import { type Action, BATCH_BYTES_MAX } from '../../state/actions.ts';
 import { encodeBatch } from '../../state/codec.ts';
 import { payloadLength } from '../../state/payload-length.ts';
 
@@ -57,7 +57,8 @@ export async function commitWhole(
   const [first, ...rest] = actions;
   if (first === undefined) return;
   const chunks = inChunks(rest);
-  if (chunks.length === 1) {
+  const bytes = encodeBatch({ at: 0, actions: [first] }).length + (chunks[0]?.bytes ?? 0);
+  if (chunks.length === 1 && bytes <= BATCH_BYTES_MAX) {
     await commit(context, actions, signal);
     return;
   }
