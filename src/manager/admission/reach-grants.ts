@@ -9,7 +9,7 @@ import {
 import { patternsOverlap } from '../../model/access/quota.ts';
 import { NEW_META } from '../../model/meta.ts';
 import type { Action, Change } from '../state/actions.ts';
-import { REACH_PREFIX, reachIndex, reachPatterns } from '../state/reach-index.ts';
+import { REACH_PREFIX, reachPatterns } from '../state/reach-index.ts';
 import type { StateView } from '../state/view.ts';
 
 const WARNINGS_MAX = 5;
@@ -26,12 +26,16 @@ export function grantActions(view: StateView, id: string, allows: readonly strin
 }
 
 /** The patterns of everyone who has some, and may deploy the stack. */
-function deployersOf(view: StateView, stack: string, caller: Authority): (readonly string[])[] {
+export function deployersOf(
+  view: StateView,
+  stack: string,
+  ...callers: readonly Authority[]
+): (readonly string[])[] {
   const groups = [...view.all('provider')]
     .flatMap((provider) => provider.groups)
     .map(({ role, stacks }): Authority => ({ role, stacks: stacks.length === 0 ? null : stacks }));
   const identities = [...view.all('identity')].filter(({ kind }) => kind !== 'revocation');
-  return [caller, ...identities, ...view.all('trust'), ...groups].flatMap((one) =>
+  return [...callers, ...identities, ...view.all('trust'), ...groups].flatMap((one) =>
     one.stacks !== null && includesRole(one.role, 'deployer') && isInScope(one, stack) ? [one.stacks] : [],
   );
 }
@@ -43,11 +47,11 @@ function isWithin(pattern: string, patterns: readonly string[]): boolean {
 
 /**
  * For the commit that gives a stack its first stored workload or Service; `view` is the state before it. The stack reaches
- * what all of its deployers may deploy anyway. Nothing if it has such objects already, or an admin has chosen its reach.
+ * what all of its deployers may deploy anyway. Nothing if it has had such objects before, or an admin has chosen its reach.
  */
 export function reachActions(view: StateView, stack: string, caller: Authority): Action[] {
   const allows = view.get('grant', stack)?.allows ?? [];
-  if (view.derived(reachIndex).has(stack) || reachPatterns(allows).length > 0) return [];
+  if (view.get('stack', stack)?.isReachGiven === true || reachPatterns(allows).length > 0) return [];
   const deployers = deployersOf(view, stack, caller);
   const common = ['*', ...new Set(deployers.flat())].filter((pattern) =>
     deployers.every((patterns) => isWithin(pattern, patterns)),

@@ -76,11 +76,6 @@ export class ReachIndex implements Follower {
     this.#isStale = true;
   }
 
-  /** Whether the stack has a stored workload or Service. */
-  has(stack: string): boolean {
-    return this.#services.has(stack);
-  }
-
   /** The same map for as long as its content is. */
   get networks(): PodNetworks {
     if (!this.#isStale) return this.#networks;

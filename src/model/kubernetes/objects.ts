@@ -98,6 +98,11 @@ export function keyOf({ namespace, name }: ObjectName, hasNamesake: boolean): st
   return hasNamesake ? `${namespace}-${name}` : name;
 }
 
+/** Its entry in a stack's `formerKeys`. */
+export function formerId({ kind, namespace, name }: ObjectName): string {
+  return `${kind}/${name}/${namespace}`;
+}
+
 /** The version against which a client's `resourceVersion` is checked: a lower one is stale. */
 export function documentVersion(object: KubernetesObject): number {
   return object.documentVersion ?? object.meta.version;

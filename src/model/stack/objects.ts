@@ -13,7 +13,12 @@ export interface Stack {
   readonly revision: number;
   /** Set by a deployment that is rolled back as a whole if one of its services fails. */
   readonly atomic?: AtomicDeployment;
-  /** The keys of its removed StatefulSets and claims, which name their volumes, by `KIND/NAME/NAMESPACE`. */
+  /** Set once it has had Kubernetes workloads, and so its default `reach`. */
+  readonly isReachGiven?: true;
+  /**
+   * The keys of its StatefulSets and claims that have no object, which name their volumes, by `KIND/NAME/NAMESPACE`. A claim
+   * that had a PersistentVolume has ''.
+   */
   readonly formerKeys?: readonly (readonly [id: string, key: string])[];
 }
 

@@ -28,6 +28,8 @@ export interface ClusterFacts {
   readonly routerPorts?: readonly number[];
   /** Present where the objects are stored, so that those which are missing can follow. */
   readonly neighbours?: Neighbours;
+  /** @see Stack.formerKeys */
+  readonly formerKeys?: ReadonlyMap<string, string>;
   /** The Secret or ConfigMap of another stack that the object of `user` may use. */
   borrow?(name: ObjectName, user: Field): { readonly manifest: Manifest; readonly stack: string } | undefined;
   /** Its feature level. */

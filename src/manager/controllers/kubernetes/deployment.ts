@@ -28,6 +28,7 @@ import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
 import { reachActions } from '../../admission/reach-grants.ts';
 import { admitDelegated, admitPlanning } from '../../admission/confinement.ts';
 import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
+import { retainPayload } from '../../records/stacks/revisions.ts';
 import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -81,6 +82,21 @@ export function prepareObjects(
   }
 }
 
+/**
+ * Derives the stack again after a change outside it. That makes no revision: it would end the watch of an atomic
+ * deployment, and push the revisions of users out of the history.
+ */
+export function upkeepActions(context: DeploymentContext, stack: string): Action[] {
+  const request = { stack, definition: null, revision: null, prune: false };
+  const actions = prepareObjects(context, request, { writes: [], removals: [] }).objectActions();
+  const retentions = actions.flatMap((one) => {
+    const isFile = one.kind === 'delete' && (one.table === 'secret' || one.table === 'config');
+    const file = isFile ? context.view.get(one.table, one.id) : undefined;
+    return file === undefined ? [] : retainPayload(context.view, file);
+  });
+  return [...actions, ...retentions];
+}
+
 /** The objects whose services were removed by other commands. They go too. */
 export function orphansOf(view: StateView, stack: string): KubernetesObject[] {
   return view
@@ -95,17 +111,22 @@ export function derive({
   stack,
   objects,
   writes,
+  removals,
   held,
-}: Omit<Change, 'written' | 'removals'>): Derivation {
+}: Omit<Change, 'written'>): Derivation {
   const nodes = new Map(
     writes.flatMap((one) => (one.node ? [[objectId(stack, one), one.node] as const] : [])),
   );
   const own = objects.filter((one) => isDerivedFrom(one) && (one.service !== undefined || !held.has(one.id)));
+  const { facts, ...outside } = surroundingsOf(view, stack);
+  const record = view.get('stack', stack);
+  const { formerKeys } = { ...record, ...formerKeysAfter(record, removals) };
   return deriveStack({
     stack,
     objects: [...sharedObjects(view, stack), ...own],
     nodes,
-    ...surroundingsOf(view, stack),
+    facts: { ...facts, formerKeys: new Map(formerKeys) },
+    ...outside,
   });
 }
 
@@ -115,7 +136,7 @@ function prepareChange(
   change: Change,
 ): { readonly deployment: ObjectDeployment; readonly next: readonly KubernetesObject[] } {
   const { view, stack, objects, written, held, removals } = change;
-  const { plan, outcomes } = derive(change);
+  const { plan, outcomes, impliedClaims } = derive(change);
   const whole = toDefinition(plan);
   const specs = new Map(whole.services.map((spec) => [spec.name, spec]));
   const contents = new Map([
@@ -186,10 +207,11 @@ function prepareChange(
   const staying = objectsOf(view, stack)
     .services.map(({ spec }) => spec.name)
     .filter((name) => owned.has(name) || (!request.prune && index.ownerOf(name) === undefined));
+  const hasServices = next.some(({ service }) => service !== undefined);
   const objectActions = (planned: ReadonlyMap<string, Service>): Action[] => [
     ...removals.map(objectRemoval),
     ...next.flatMap((one) => objectWrite(view, one, planned, context.nowMs())),
-    ...(next.some(({ service }) => service !== undefined) ? reachActions(view, stack, writer) : []),
+    ...(hasServices ? reachActions(view, stack, writer) : []),
   ];
   services.sort((a, b) => (a.name < b.name ? -1 : 1));
   const definition = { ...definitionFor(whole, services), disabledServices: staying };
@@ -202,7 +224,10 @@ function prepareChange(
     with: {
       objectActions,
       rescaled: rescaledServices(change),
-      stack: formerKeysAfter(view.get('stack', stack), removals),
+      stack: {
+        ...formerKeysAfter(view.get('stack', stack), [...removals, ...impliedClaims]),
+        ...(hasServices && { isReachGiven: true }),
+      },
     },
   });
   const workloads = next.flatMap(({ id, kind, namespace, name, service = '' }) => {
@@ -242,7 +267,7 @@ function digestOf(spec: ServiceSpec, contents: ReadonlyMap<string, string>, auth
 }
 
 function specToWrite(
-  { view, written, removals }: Change,
+  { view, written }: Change,
   object: KubernetesObject,
   derived: ServiceSpec,
   running: Service | undefined,
@@ -251,9 +276,7 @@ function specToWrite(
     view.count('image') === 0 ? derived : withExactImages(derived, [...view.all('image')], running?.spec);
   const before = view.get('kubernetesObject', object.id);
   if (running === undefined || before === undefined) return spec;
-  const hasLost =
-    (spec.task.waitsFor !== undefined && running.spec.task.waitsFor === undefined) ||
-    removals.some(({ kind }) => kind.startsWith('PersistentVolume'));
+  const hasLost = spec.task.waitsFor !== undefined && running.spec.task.waitsFor === undefined;
   const keepsTask = hasLost && deepEqual(podSpecOf(before), podSpecOf(object));
   // `service scale` lasts until the workload itself is applied.
   const keepsCount =

@@ -12,6 +12,7 @@ import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/docu
 import { storedKinds } from '../../../model/kubernetes/kinds.ts';
 import {
   documentOf,
+  formerId,
   keyOf,
   KUBERNETES_OBJECT_BYTES_MAX,
   type KubernetesObject,
@@ -22,6 +23,7 @@ import {
 import { STACK_OBJECTS_MAX } from '../../../model/stack/limits.ts';
 import type { Stack } from '../../../model/stack/objects.ts';
 import { noRoomText } from '../../../model/status/texts.ts';
+import { lastFilesText } from '../../../stacks/formats/kubernetes/apply/merge.ts';
 import type { YamlNode } from '../../../stacks/compose/yaml/tree.ts';
 import { succession } from '../../records/stacks/kubernetes-objects.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -109,7 +111,7 @@ export function objectsAfter(
 /** The next deployment of files must still know what they had before this change. */
 function lastFiles(before: KubernetesObject | undefined, json: string): KubernetesObject['fromFiles'] {
   if (before?.fromFiles === undefined || before.json === json) return before?.fromFiles;
-  return { json: before.fromFiles.json ?? before.json };
+  return { json: before.fromFiles.json ?? lastFilesText(JSON.parse(before.json) as KubernetesDocument) };
 }
 
 function changesEffect(before: KubernetesObject, document: KubernetesDocument): boolean {
@@ -121,8 +123,6 @@ function changesEffect(before: KubernetesObject, document: KubernetesDocument): 
   return !deepEqual(effectOf(documentOf(before)), effectOf(document));
 }
 
-const formerId = ({ kind, namespace, name }: ObjectName): string => `${kind}/${name}/${namespace}`;
-
 /** An object that returns finds its volumes again, and one of another namespace does not get them. */
 function keyChooser(stack: Stack | undefined, all: readonly ObjectName[]): (name: ObjectName) => string {
   const former = new Map(stack?.formerKeys);
@@ -130,17 +130,17 @@ function keyChooser(stack: Stack | undefined, all: readonly ObjectName[]): (name
     id.slice(0, id.lastIndexOf('/')),
   );
   return (one) =>
-    former.get(formerId(one)) ?? keyOf(one, (namesakes.get(`${one.kind}/${one.name}`)?.length ?? 0) > 1);
+    former.get(formerId(one)) || keyOf(one, (namesakes.get(`${one.kind}/${one.name}`)?.length ?? 0) > 1);
 }
 
-/** The stack's {@link Stack.formerKeys} once these objects are removed. */
+/** The stack's {@link Stack.formerKeys} once these objects are removed, or are found to be implied. */
 export function formerKeysAfter(
   stack: Stack | undefined,
-  removals: readonly KubernetesObject[],
+  removals: readonly (ObjectName & Pick<KubernetesObject, 'key' | 'boundTo'>)[],
 ): Pick<Stack, 'formerKeys'> {
   const added = removals
     .filter(({ kind }) => WITH_VOLUMES.has(kind))
-    .map((one) => [formerId(one), one.key] as const);
+    .map((one) => [formerId(one), one.boundTo ? '' : one.key] as const);
   if (added.length === 0) return {};
   return { formerKeys: [...new Map([...(stack?.formerKeys ?? []), ...added])].slice(-FORMER_KEYS_MAX) };
 }

@@ -2,6 +2,7 @@
  * Keeps each stack's services in step with what its objects use outside it, removes the objects whose services other
  * commands have removed, and collects unused secrets and configs. A new leader examines all stacks once.
  */
+import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../../../base/clock.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
@@ -55,6 +56,8 @@ export class KubernetesKeeper {
   #dependences = new Set([looksOutside]);
   /** The same for these values of `uses`. */
   #changed = new Set<string>();
+  /** The same for the policies that can select the pods of these namespaces; '' if a Namespace has changed. */
+  #namespaces = new Set<string>();
 
   constructor(context: StackContext, { clock, log }: { readonly clock: Clock; readonly log: Logger }) {
     this.#context = withAdmission(withOwnAudit(context, 'swarmd', 'kubernetes.write'));
@@ -83,6 +86,8 @@ export class KubernetesKeeper {
         this.#rounds.runWithin(0);
       const isLoose =
         (table === 'secret' || table === 'config') && after?.spec.labels[STACK_LABEL] === undefined;
+      if (table === 'revision' && after?.cause === 'rollback')
+        this.#examine((one) => one.stack === after.stack && looksOutside(one));
       if (table === 'grant') this.#examine(isPending);
       if (isLoose && before === null) this.#examine(usesOthers);
     }
@@ -105,41 +110,36 @@ export class KubernetesKeeper {
     const { kind, namespace, name, stack, service } = object;
     if (stack === '' || kind === 'PersistentVolumeClaim') this.#examine(isPending);
     const isPeer = kind === 'Namespace' || (service !== undefined && kind !== 'Service');
-    if (isPeer && !deepEqual(before && peerTraits(before), after && peerTraits(after)))
-      this.#examine(hasPolicy);
-    if (kind !== 'Secret' && kind !== 'ConfigMap') return;
-    this.#changed.add(`${kind}/${namespace}/${name}`);
+    if (kind === 'Secret' || kind === 'ConfigMap') this.#changed.add(`${kind}/${namespace}/${name}`);
+    else if (isPeer && !deepEqual(before && peerTraits(before), after && peerTraits(after)))
+      this.#namespaces.add(namespace);
+    else return;
     this.#rounds.runWithin(DEBOUNCE_MS);
   }
 
   /** Never rejects. */
   async #round(): Promise<void> {
     const { view } = this.#context;
-    const [dependences, changed] = [[...this.#dependences], this.#changed];
-    [this.#dependences, this.#changed] = [new Set(), new Set()];
+    const [dependences, changed, namespaces] = [[...this.#dependences], this.#changed, this.#namespaces];
+    [this.#dependences, this.#changed, this.#namespaces] = [new Set(), new Set(), new Set()];
+    const canSelect: Dependence = ({ namespace, json }) =>
+      namespaces.has(namespace) || (namespaces.size > 0 && json.includes('"namespaceSelector"'));
     const isAffected: Dependence = (one) =>
-      dependences.some((holds) => holds(one)) || one.uses?.some((name) => changed.has(name)) === true;
+      dependences.some((holds) => holds(one)) ||
+      one.uses?.some((name) => changed.has(name)) === true ||
+      (hasPolicy(one) && canSelect(one));
     const index = view.derived(kubernetesIndex);
     for (const stack of index.stacks()) {
       if (stack === '') continue;
       await this.#attempt(stack, async () => {
-        const { orphansOf, prepareObjects } = await loadDerivation();
+        const { orphansOf, upkeepActions } = await loadDerivation();
         // This makes no revision, so that a stack that `docker stack rm` empties counts as abandoned.
         if (orphansOf(view, stack).length > 0)
           await this.#commit(() => removalOf(view, stack, orphansOf(view, stack)));
         if (!index.ofStack(stack).some(isAffected)) return;
-        const request = {
-          stack,
-          definition: null,
-          revision: null,
-          prune: false,
-          note: 'follows other stacks',
-        };
-        await this.#commit(() =>
-          index.has(stack)
-            ? prepareObjects(this.#context, request, { writes: [], removals: [] }).actions()
-            : [],
-        );
+        await this.#commit(() => (index.has(stack) ? upkeepActions(this.#context, stack) : []));
+        // A derivation that changes nothing awaits no I/O, and many in a row would stall the leader.
+        await setImmediate();
       });
     }
   }

@@ -1,13 +1,19 @@
 /** What the derivation of one stack takes from outside it. Invariant: a private object serves no other stack, except as a peer of its writer's policies. */
 import { isInScope } from '../../../model/access/caller.ts';
 import { valueAt } from '../../../model/kubernetes/document.ts';
-import { documentOf, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import {
+  documentOf,
+  isDerivedFrom,
+  type KubernetesObject,
+  objectId,
+} from '../../../model/kubernetes/objects.ts';
 import { isStrangerTo } from '../../../model/network/reach.ts';
 import type { Labels, PortProtocol } from '../../../model/spec.ts';
 import { clusterFacts } from '../../../stacks/formats/cluster-facts.ts';
 import type { DerivationInput } from '../../../stacks/formats/kubernetes/derive.ts';
 import type { ContainerPort, NeighbourWorkload } from '../../../stacks/formats/kubernetes/objects.ts';
 import { lazy } from '../../admission/proposed-state.ts';
+import { deployersOf } from '../../admission/reach-grants.ts';
 import { kubernetesIndex, precedence } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -19,6 +25,7 @@ export function surroundingsOf(
   const isOffered = (one: KubernetesObject): boolean => one.stack !== stack && one.isPrivate !== true;
   const isOfSameDeployer = ({ stack: other, privateTo = [] }: KubernetesObject): boolean =>
     other !== stack && isInScope({ stacks: privateTo }, stack);
+  const deployers = lazy(() => deployersOf(view, stack));
   const [cluster] = view.all('cluster');
   return {
     facts: clusterFacts(stack, {
@@ -45,15 +52,28 @@ export function surroundingsOf(
         );
       }),
     },
-    borrow: (name, { by }) =>
-      index
+    borrow(name, user) {
+      const { by } = user;
+      const found = index
         .namesakes(name)
         .sort((a, b) => Number(isStrangerTo(a, stack)) - Number(isStrangerTo(b, stack)))
         .find(
-          (one) => isOffered(one) && isDerivedFrom(one) && (by === undefined || isInScope(by, one.stack)),
-        ),
+          (one) =>
+            isOffered(one) &&
+            isDerivedFrom(one) &&
+            (by === undefined || isInScope(by, one.stack)) &&
+            // That stack is another copy of the same files, as staging is of production.
+            view.get('kubernetesObject', objectId(one.stack, user)) === undefined,
+        );
+      if (found === undefined || deployers().every((stacks) => isInScope({ stacks }, found.stack)))
+        return found;
+      return `the ${name.kind} ${name.name} of stack ${found.stack} is not used, because some who may deploy stack ${stack} may not see that stack, and would get its values`;
+    },
   };
 }
+
+/** The kinds outside stacks that take part in derivations. */
+export const SHARED_KINDS: ReadonlySet<string> = new Set(['PersistentVolume', 'PriorityClass']);
 
 /** The PriorityClasses outside stacks, and the PersistentVolumes there that no other stack has bound. */
 export function sharedObjects(view: StateView, stack: string): KubernetesObject[] {
@@ -63,7 +83,7 @@ export function sharedObjects(view: StateView, stack: string): KubernetesObject[
     () => new Set([...view.all('kubernetesObject')].map((one) => (one.stack === stack ? '' : one.boundTo))),
   );
   return shared.filter(
-    ({ kind, name }) => kind === 'PriorityClass' || (kind === 'PersistentVolume' && !bound().has(name)),
+    ({ kind, name }) => SHARED_KINDS.has(kind) && !(kind === 'PersistentVolume' && bound().has(name)),
   );
 }
 

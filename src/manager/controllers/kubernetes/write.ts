@@ -10,12 +10,14 @@ import {
   type KubernetesObject,
   objectId,
 } from '../../../model/kubernetes/objects.ts';
+import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
+import type { Service } from '../../../model/objects.ts';
 import { STORED } from '../../../stacks/formats/kubernetes/derive.ts';
 import { admit } from '../../admission/admission.ts';
 import { delegationOf } from '../../admission/confinement.ts';
 import type { StackContext } from '../../calls/context.ts';
 import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
-import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { deployedServices, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
@@ -24,6 +26,7 @@ import { planRemoval } from '../stacks/removal.ts';
 import { derive, prepareObjects } from './deployment.ts';
 import { checkObjectName, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { stackFor } from './home.ts';
+import { SHARED_KINDS } from './surroundings.ts';
 
 interface Planned {
   readonly actions: readonly Action[];
@@ -80,6 +83,7 @@ function planWrite(
   const stack = before?.stack ?? stackFor(view, caller, write);
   requireReach(caller, stack, write);
   requireCurrent(write, before);
+  if (verb === 'create') requireKubernetesStack(view, stack);
   const id = objectId(stack, write);
   if (document === null) {
     const planned =
@@ -107,12 +111,29 @@ function planWrite(
 }
 
 function requireReach(caller: Caller, stack: string, { kind, namespace }: ObjectWrite): void {
+  if (stack === '' && SHARED_KINDS.has(kind) && caller.role !== 'admin')
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `${caller.name} (${caller.role}) may not change a ${kind}, because the pods of all stacks can get it; ask an admin`,
+    );
   if (isInScope(caller, stack)) return;
   const what = stack === '' ? `a ${kind}, which has no namespace` : `namespace ${namespace || stack}`;
   throw new SwarmdError(
     'PERMISSION_DENIED',
     `${caller.name} (${caller.role}) may not change ${what}; its stacks are ${caller.stacks?.join(', ')}`,
   );
+}
+
+/** A revision has one format, and a network of pods is open to other stacks. */
+function requireKubernetesStack(view: StateView, stack: string): void {
+  if (stack === '' || view.derived(kubernetesIndex).has(stack)) return;
+  const isOther = ({ spec }: Service): boolean =>
+    spec.selector === undefined && !(NAMESPACE_LABEL in spec.task.container.labels);
+  if (deployedServices(objectsOf(view, stack)).some(isOther))
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `the objects of this namespace belong to stack ${stack}, which is not from Kubernetes manifests; use another namespace`,
+    );
 }
 
 function requireCurrent(write: ObjectWrite, before: KubernetesObject | undefined): void {
@@ -150,7 +171,7 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
     };
   }
   // Objects outside stacks are only checked here. The stacks that use them follow.
-  if (derives) derive({ view, stack, objects: written, writes, held: new Map() });
+  if (derives) derive({ view, stack, objects: written, writes, removals, held: new Map() });
   const stored = written.flatMap((one) => objectWrite(view, one, new Map(), context.nowMs()));
   const limits = written.filter(({ kind }) => kind === 'LimitRange' || kind === 'ResourceQuota');
   return {

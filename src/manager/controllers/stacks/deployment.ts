@@ -56,7 +56,6 @@ import {
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { newUid } from '../../../model/kubernetes/objects.ts';
 import { restoreObjects } from '../../records/stacks/kubernetes-objects.ts';
-import type { ObjectChanges } from '../kubernetes/drafts.ts';
 import { retriedServices } from './retries.ts';
 import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
@@ -81,11 +80,9 @@ export interface DeploymentRequest extends StackTarget {
   readonly failure?: string;
   /** The non-admin for whom it is made. */
   readonly by?: Caller;
-  /** Changes the stack's objects of Kubernetes, from which the definition is derived. */
-  readonly objects?: ObjectChanges;
   /** What changes together with the definition. `written` are the services that the deployment writes, by name. */
   readonly with?: {
-    readonly stack: Pick<Stack, 'formerKeys'>;
+    readonly stack: Pick<Stack, 'formerKeys' | 'isReachGiven'>;
     readonly rescaled: ReadonlySet<string>;
     objectActions(written: ReadonlyMap<string, Service>): Action[];
   };

@@ -50,15 +50,11 @@ function withManifests<T extends StackTarget>(target: T): T {
 type Preparer = (context: DeploymentContext, request: DeploymentRequest) => Deployment;
 
 /** The function that prepares the request. Only Kubernetes' objects need code that is loaded on demand. */
-async function preparer(view: StateView, { objects, manifests }: DeploymentRequest): Promise<Preparer> {
-  if (manifests !== undefined) {
-    requireLevel(view, LEVEL_0_3, 'storing Kubernetes objects');
-    const { prepareManifests } = await loadDerivation();
-    return (context, request) => prepareManifests(context, request, manifests);
-  }
-  if (objects === undefined) return prepareDefinition;
-  const { prepareObjects } = await loadDerivation();
-  return (context, request) => prepareObjects(context, request, objects);
+async function preparer(view: StateView, { manifests }: DeploymentRequest): Promise<Preparer> {
+  if (manifests === undefined) return prepareDefinition;
+  requireLevel(view, LEVEL_0_3, 'storing Kubernetes objects');
+  const { prepareManifests } = await loadDerivation();
+  return (context, request) => prepareManifests(context, request, manifests);
 }
 
 export async function planStack(context: StackContext, target: StackTarget): Promise<StackChanges> {

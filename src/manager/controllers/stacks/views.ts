@@ -12,9 +12,11 @@ import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
+import { rederivedServices } from '../../records/stacks/kubernetes-objects.ts';
 import { findRevision } from './deployment.ts';
 import {
   definitionOf,
+  objectPartsOf,
   packageOf,
   revisionOf,
   revisionsOf,
@@ -84,10 +86,13 @@ function viewOf(view: StateView, name: string, objects: StackObjects): StackView
   };
   const names = objectKinds.map((kind) => [`${kind}s`, own[`${kind}s`].map(({ spec }) => spec.name).sort()]);
   const running = deployedServices(objects).map(({ spec }) => withoutAutoUpdates(namedSpec(view, spec)));
+  const followed = rederivedServices(view, current ? objectPartsOf(view, current) : []);
   const drifted =
     current === undefined
       ? []
-      : differingServices(servicesOf(view, current).map(withoutAutoUpdates), running);
+      : differingServices(servicesOf(view, current).map(withoutAutoUpdates), running).filter(
+          (one) => !followed.has(one),
+        );
   return {
     ...withoutCaller(stack),
     objects: Object.fromEntries(names) as StackView['objects'],
@@ -109,7 +114,7 @@ function manifestsOf(view: StateView, stack: string): Pick<StackView, 'manifests
 }
 
 /** Only the audit log tells who deployed, and from where. */
-function withoutCaller({ formerKeys: _keys, ...stack }: Stack): Stack {
+function withoutCaller({ formerKeys: _keys, isReachGiven: _reach, ...stack }: Stack): Stack {
   if (stack.atomic === undefined) return stack;
   const { by: _caller, ...atomic } = stack.atomic;
   return { ...stack, atomic };

@@ -37,6 +37,15 @@ export function objectParts(view: StateView, stack: string): ObjectPart[] {
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
+/** The services that have followed changes outside their stack since the revision of these parts. */
+export function rederivedServices(view: StateView, parts: readonly ObjectPart[]): Set<string> {
+  return new Set(
+    parts.flatMap(({ name, object: { service = [], derivation } }) =>
+      (view.get('kubernetesObject', name)?.derivation ?? derivation) === derivation ? [] : service,
+    ),
+  );
+}
+
 export function objectRemoval({ id, meta }: KubernetesObject): Action {
   return { kind: 'delete', table: 'kubernetesObject', id, expect: meta.version };
 }

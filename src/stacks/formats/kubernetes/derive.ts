@@ -10,7 +10,7 @@ import { Field } from '../field.ts';
 import { Report } from '../report.ts';
 import { type ClusterFacts, StackBuilder } from '../stack-builder.ts';
 import { documentNode } from './documents.ts';
-import { READ_KINDS, translateManifests } from './front-end.ts';
+import { READ_KINDS, type Translated, translateManifests } from './front-end.ts';
 import { idOf, readObject } from './manifests.ts';
 import type { Manifest, Neighbours } from './objects.ts';
 
@@ -25,8 +25,8 @@ export interface DerivationInput {
   readonly nodes: ReadonlyMap<string, YamlNode>;
   readonly facts: ClusterFacts;
   readonly neighbours: Neighbours;
-  /** The Secret or ConfigMap of another stack that `user` may use by this name. */
-  borrow(name: ObjectName, user: KubernetesObject): KubernetesObject | undefined;
+  /** The Secret or ConfigMap of another stack that `user` may use by this name, or a warning that says why it may not. */
+  borrow(name: ObjectName, user: KubernetesObject): KubernetesObject | string | undefined;
 }
 
 /** What became of one object. */
@@ -39,7 +39,7 @@ export interface Outcome {
   readonly uses: readonly string[];
 }
 
-export interface Derivation {
+export interface Derivation extends Pick<Translated, 'impliedClaims'> {
   readonly plan: StackPlan;
   /** By the objects' ids. */
   readonly outcomes: ReadonlyMap<string, Outcome>;
@@ -75,13 +75,16 @@ export function deriveStack({
   const builder = new StackBuilder(stack, {
     ...facts,
     neighbours,
-    borrow({ kind, namespace, name }, { report }) {
+    borrow({ kind, namespace, name }, user) {
+      const { report } = user;
       uses.getOrInsertComputed(report, () => new Set()).add(idOf({ kind, namespace, name }));
       const found = borrow({ kind, namespace, name }, owners.get(report) as KubernetesObject);
-      return found && { manifest: read(found, `${found.stack}.${name}`) as Manifest, stack: found.stack };
+      if (typeof found === 'string') user.warn(found);
+      if (typeof found !== 'object') return undefined;
+      return { manifest: read(found, `${found.stack}.${name}`) as Manifest, stack: found.stack };
     },
   });
-  const { services, bindings } = translateManifests(
+  const { services, bindings, impliedClaims } = translateManifests(
     [...manifests.values()].filter((one) => one !== undefined),
     builder,
   );
@@ -99,5 +102,5 @@ export function deriveStack({
       },
     ];
   });
-  return { plan: builder.plan([]), outcomes: new Map(outcomes) };
+  return { plan: builder.plan([]), outcomes: new Map(outcomes), impliedClaims };
 }

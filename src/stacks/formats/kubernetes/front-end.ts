@@ -2,6 +2,7 @@
  * The front end of Kubernetes manifests. Each workload becomes a service; the objects that refer to workloads then change
  * those services. A step runs only if those before it found no error, so that no error merely follows from another.
  */
+import type { ObjectName } from '../../../model/kubernetes/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { NAME_LENGTH_MAX } from '../../../model/validation/names.ts';
 import type { FrontEnd, StackBuilder } from '../stack-builder.ts';
@@ -48,6 +49,8 @@ export interface Translated {
   readonly services: ReadonlyMap<Manifest, string>;
   /** The PersistentVolume of each claim that has one, and '' for a claim in use that has none. */
   readonly bindings: ReadonlyMap<Manifest, string>;
+  /** The claims that pods from files name and that nothing declares, with the keys of their volumes. */
+  readonly impliedClaims: readonly (ObjectName & { readonly key: string })[];
 }
 
 /** Adds the services to the stack. Errors stay in the objects' reports. */
@@ -63,7 +66,7 @@ export function translateManifests(manifests: readonly Manifest[], stack: StackB
     ([manifest, key]) => manifest.field.report.attempt(() => readWorkload(manifest, key, sources)) ?? [],
   );
   const services = new Map(workloads.map(({ manifest, spec }) => [manifest, spec.name]));
-  const translated = { services, bindings: sources.claims.bindings };
+  const translated = { services, bindings: sources.claims.bindings, impliedClaims: sources.claims.implied };
   if (hasErrors()) return translated;
   relateWorkloads(manifests, workloads, stack);
   for (const [manifest, name] of readNetworking(manifests, workloads, stack)) services.set(manifest, name);

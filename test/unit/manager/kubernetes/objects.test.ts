@@ -220,6 +220,9 @@ test('an object goes with its service, its namespace or its stack, and unused se
 test("a namespace's removal and a new workload leave a compose service of the stack alone", async () => {
   const cluster = new KubernetesCluster();
   await cluster.apply(target('services: {web: {image: app}}'));
+  for (const one of [login(), workload('Deployment', 'api'), object('Namespace', 'shop')])
+    await cluster.denies(() => cluster.put(one), /stack shop, which is not from Kubernetes manifests/);
+  await cluster.deployFiles('shop', [login()]);
   await assert.rejects(cluster.put(web()), { code: 'ALREADY_EXISTS' });
   await cluster.put(workload('Deployment', 'api'));
   await cluster.delete(object('Namespace', 'shop'));

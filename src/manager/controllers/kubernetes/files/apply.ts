@@ -14,7 +14,7 @@ import {
   readFileObjects,
   statesNamespace,
 } from '../../../../stacks/formats/kubernetes/apply/file-objects.ts';
-import { applyDocument } from '../../../../stacks/formats/kubernetes/apply/merge.ts';
+import { applyDocument, lastFilesText } from '../../../../stacks/formats/kubernetes/apply/merge.ts';
 import { nodeOf } from '../../../../stacks/formats/kubernetes/given.ts';
 import { idOf } from '../../../../stacks/formats/kubernetes/manifests.ts';
 import { objectsOf } from '../../../records/stacks/snapshot.ts';
@@ -123,7 +123,7 @@ function draftOf(
   return {
     ...{ kind, namespace, name, document },
     node: nodeOf({ ...object, document }),
-    fromFiles: deepEqual(document, files) ? {} : { json: JSON.stringify(files) },
+    fromFiles: deepEqual(document, files) ? {} : { json: lastFilesText(files) },
     images: choice?.images ?? {},
     platforms: choice?.platforms ?? [],
   };

@@ -48,6 +48,14 @@ export function applyDocument(
   return merge(withoutStringData(live), last && withoutStringData(last), files, []) as KubernetesDocument;
 }
 
+/** What {@link applyDocument} needs as `last`. Of data it needs only the keys, and a second copy would not fit a log entry. */
+export function lastFilesText(files: KubernetesDocument): string {
+  const sections = ['data', 'binaryData', 'stringData'].filter((name) => isObject(files[name]));
+  const keysOf = (name: string): Members =>
+    Object.fromEntries(Object.keys(files[name] as Members).map((key) => [key, '']));
+  return JSON.stringify({ ...files, ...Object.fromEntries(sections.map((name) => [name, keysOf(name)])) });
+}
+
 /** A Secret as a server stores it. */
 export function withoutStringData(document: KubernetesDocument): KubernetesDocument {
   const { stringData, ...rest } = document;

@@ -122,7 +122,8 @@ function readPeer(field: Field, namespace: string, pods: Pods): Peers {
   const isEmpty = (one: Field | undefined): boolean =>
     one === undefined || readLabelSelector(one).length === 0;
   if (pods.hasNeighbours && namespaces !== undefined && isEmpty(namespaces) && isEmpty(selector))
-    return { peers: [{ service: ANY_POD }], workloads, hasStrangers };
+    // A worker of 0.2.0 knows only the first.
+    return { peers: [{ service: ANY_SERVICE }, { service: ANY_POD }], workloads, hasStrangers };
   if (workloads.length === 0)
     field.notApplicable(pods.hasNeighbours ? 'it selects no pod so far' : 'it selects no pod of these files');
   const ofStack =

@@ -1,4 +1,5 @@
 /** PersistentVolumeClaims, and the PersistentVolumes in the files that they bind. An unbound claim is a local volume. */
+import { formerId, type ObjectName } from '../../../../model/kubernetes/objects.ts';
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
 import { passOverAnnotations } from '../annotations.ts';
@@ -28,11 +29,14 @@ interface PersistentVolume extends Claim {
   readonly keptFor: string | undefined;
 }
 
+const CLAIM = 'PersistentVolumeClaim';
 const CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
 
 export class Claims {
   /** @see Translated.bindings */
   readonly bindings = new Map<Manifest, string>();
+  /** @see Translated.impliedClaims */
+  readonly implied: (ObjectName & { readonly key: string })[] = [];
   /** By `NAMESPACE/NAME`. */
   readonly #manifests = new Map<string, Manifest>();
   /** The PersistentVolume that each claim waits for. */
@@ -49,6 +53,7 @@ export class Claims {
 
   constructor(manifests: readonly Manifest[], stack: StackBuilder) {
     this.#stack = stack;
+    for (const [id, key] of stack.cluster?.formerKeys ?? []) if (id.startsWith(CLAIM)) this.#keys.add(key);
     const each = (kind: string, read: (manifest: Manifest) => unknown): void => {
       for (const one of manifests) if (one.kind === kind) one.field.report.attempt(() => read(one));
     };
@@ -61,31 +66,35 @@ export class Claims {
     this.#byClaim = Map.groupBy(volumes, ({ keptFor }) => keptFor);
     // A claim that names its volume goes first, so that no other takes it.
     for (const isNamed of [true, false]) {
-      each('PersistentVolumeClaim', (one) => {
+      each(CLAIM, (one) => {
         if ((volumeNameOf(one) !== '') === isNamed) this.#read(one);
       });
     }
   }
 
-  /** The claim that a pod names at `origin`. For a pod from files, one that is missing starts as an empty volume. */
+  /** The claim that a pod names at `origin`. For a pod from files, a missing one is a local volume, unless it had another. */
   use({ namespace, isFromFiles }: Manifest, name: string, origin: Field): Claim {
     const id = `${namespace}/${name}`;
     const manifest = this.#manifests.get(id);
     const awaited = manifest === undefined ? undefined : this.#awaited.get(id);
+    const former = this.#stack.cluster?.formerKeys?.get(formerId({ kind: CLAIM, namespace, name }));
     this.#unused.delete(id);
     if (awaited !== undefined) origin.waitFor(awaited);
     else if (manifest !== undefined) this.bindings.getOrInsert(manifest, '');
-    else if (!isFromFiles) {
+    else if (!isFromFiles || former === '') {
       origin.waitFor(`PersistentVolumeClaim ${name}`);
       return { storage: localVolume(name, this.#stack) };
     }
     return this.#claims.getOrInsertComputed(id, () => {
-      const key = this.#keys.has(name) ? `${namespace}-${name}` : name;
+      const key = former ?? (this.#keys.has(name) ? `${namespace}-${name}` : name);
       this.#keys.add(key);
+      this.implied.push({ kind: CLAIM, namespace, name, key });
       const storage = localVolume(template([key]), this.#stack);
-      origin.warn(
-        `the claim ${name} is not in the files; it becomes the volume ${storage.source}, which starts empty`,
-      );
+      const effect =
+        former === undefined
+          ? `becomes the volume ${storage.source}, which starts empty`
+          : `stays the volume ${storage.source}`;
+      origin.warn(`the claim ${name} is not in the files; it ${effect}`);
       return { storage, local: { origin, isForOneNode: true } };
     });
   }
