@@ -69,6 +69,19 @@ test('a Secret is lent only to a stack whose deployers may all see it', async ()
   );
 });
 
+test("another stack cannot choose the password that a chart's Secret keeps", async () => {
+  const cluster = new KubernetesCluster();
+  await cluster.deployFiles('db', [login('lent')]);
+  await cluster.deployFiles('team', [withDisk('x', SHOP)]);
+  const [{ name }] = cluster.service('team_x').spec.task.container.secrets;
+  assert.match(name, /^team_db\.login\./);
+  await cluster.call('stack.remove', { stack: 'db' });
+  const rendered = { ...login('drawn'), metadata: { name: 'login', ...SHOP, labels: { heritage: 'Helm' } } };
+  const { warnings } = await cluster.deployFiles('db', [withDisk('db', SHOP), rendered]);
+  assert.match(warnings.join(), /changes, but a workload of stack team may have the old value/);
+  assert.deepEqual(valuesIn(cluster, 'db'), ['drawn']);
+});
+
 test('only an admin writes what the pods of all stacks can get', async () => {
   const cluster = new KubernetesCluster();
   const deployer = { ...deployerOf(), stacks: null };

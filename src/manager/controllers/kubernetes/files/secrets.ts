@@ -43,6 +43,8 @@ interface Change extends Use {
   readonly secret: FileObject;
   readonly key: string;
   readonly given: string;
+  /** Whether the value in use came from this stack. Any other can name a secret like a borrowed copy. */
+  readonly isOwn: boolean;
 }
 
 const decode = (base64: string): string => Buffer.from(base64, 'base64').toString('latin1');
@@ -121,19 +123,19 @@ function changesOf(
         const builder = builders.getOrInsertComputed(holder, () => new StackBuilder(holder));
         return builder.fullName(payloadKey(owner, key, builder));
       });
-      return { secret, key, given, names, isNew: !known.has(key) };
+      return { secret, key, given, names, value: known.get(key) };
     });
   });
   const inFiles = new Set(keys.flatMap(({ names }) => names));
-  return keys.flatMap(({ secret, key, given, names, isNew }) => {
+  return keys.flatMap(({ secret, key, given, names, value }) => {
     const [use] = names.flatMap((name) => uses.get(`${secret.namespace}/${name}`) ?? []);
     if (use === undefined || use.value === given) return [];
     // A workload that turns from one key to another, while both exist, has renamed nothing.
     const { formerName } = use;
     const isOther =
       formerName !== undefined &&
-      (!isNew || inFiles.has(formerName) || inFiles.has(splitVersion(formerName).stem));
-    return isOther ? [] : { ...use, secret, key, given };
+      (value !== undefined || inFiles.has(formerName) || inFiles.has(splitVersion(formerName).stem));
+    return isOther ? [] : { ...use, secret, key, given, isOwn: use.stack === stack || use.value === value };
   });
 }
 
@@ -154,7 +156,7 @@ export function keepSecrets(
   const changes = secrets.length === 0 ? [] : changesOf(view, stack, secrets, renamed);
   const keeps = (secret: FileObject): boolean => isRendered(secret) && !changeSecrets.includes(secret.name);
   const kept = changes.filter(
-    ({ secret, given, value }) => keeps(secret) && isToken(given) && isToken(value),
+    ({ secret, given, value, isOwn }) => isOwn && keeps(secret) && isToken(given) && isToken(value),
   );
   // A chart copies a password into the Secrets of its clients, and into connection strings.
   const copies = kept.filter(({ given }) => given.length >= COPY_LENGTH_MIN);
