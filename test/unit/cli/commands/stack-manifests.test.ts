@@ -318,7 +318,7 @@ describe('the secrets of a workload with a volume', () => {
     await deployTranslated(translated([login('first-one'), database(byKey)]));
     assert.match((await deploy([login('second-one'), database(byKey)])).stderr, /"password" keeps/);
     assert.deepEqual(valuesOf('shop_db'), ['first-one']);
-    await deploy([database(byKey)], 'blog');
+    await deploy([{ ...database(byKey), metadata: { name: 'posts' } }], 'blog');
     assert.match((await deploy([login('third-one')], '--prune shop')).stderr, /"password" keeps/);
     assert.match((await deploy([login('fourth-one')])).stderr, /keeps .* a workload of stack blog/);
     assert.deepEqual(document('Secret', 'login'), login('first-one'));

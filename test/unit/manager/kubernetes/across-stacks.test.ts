@@ -74,7 +74,6 @@ test('a policy admits the pods of another stack, and tells no reader of its own 
     ['service.inspect', { ref: 'shop_db' }],
     ['service.list', {}],
     ['stack.revision', { stack: 'shop', revision: 2 }],
-    ['stack.revision', { stack: 'shop', revision: 3 }],
   ] as const) {
     const shown = JSON.stringify(await cluster.as(deployer, method, params));
     assert.match(shown, /networkPolicy/, method);

@@ -110,7 +110,7 @@ test('following another stack ends no atomic deployment, makes no revision and i
   }
   const follows = () => {
     const { networkPolicy, task } = cluster.service('shop_web').spec;
-    assert.match(JSON.stringify(networkPolicy), /db_db/);
+    assert.match(JSON.stringify(networkPolicy), new RegExp(cluster.service('db_db').id));
     assert.equal(atob(cluster.store.get('secret', task.container.secrets[0].id).spec.data), 'four');
   };
   follows();
@@ -130,7 +130,10 @@ test('a policy follows the pods of another namespace that it selects', async () 
   await cluster.keep();
   await cluster.put(workload('Deployment', 'job', {}, podSpec(), { namespace: 'batch' }));
   await cluster.keep();
-  assert.match(JSON.stringify(cluster.service('shop_web').spec.networkPolicy), /batch_job/);
+  assert.match(
+    JSON.stringify(cluster.service('shop_web').spec.networkPolicy),
+    new RegExp(cluster.service('batch_job').id),
+  );
 });
 
 test('a policy for all pods names its own stack in a way that 0.2.0 knows', async () => {
