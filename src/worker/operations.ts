@@ -6,11 +6,11 @@
  */
 import { onAbort } from '../base/abort.ts';
 import type { Clock } from '../base/clock.ts';
-import { SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { hasCode, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
 import { registryOf } from '../model/image-reference.ts';
 import type { Platform, Task } from '../model/objects.ts';
-import { stopTimeMs } from '../model/pod.ts';
+import { type MemberStatus, stopTimeMs } from '../model/pod.ts';
 import type { RuntimeKind } from '../model/spec.ts';
 import { AWAITS_SUBNET_ERROR } from '../model/status/texts.ts';
 import { isTerminalState } from '../model/task-state.ts';
@@ -18,6 +18,7 @@ import { taskTemplateData } from '../model/task-template.ts';
 import type { AssignmentTables } from './core/assignments.ts';
 import type { LocalTask, Observation, Operation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { splitPod } from './core/pod.ts';
+import { historyAfter } from './core/pod-restarts.ts';
 import { failureCode } from './core/rebuild.ts';
 import { expandHostname, expandTask, taskFiles } from './core/task-expansion.ts';
 import { discoveredServices } from './core/variables/discovery.ts';
@@ -226,9 +227,15 @@ export class OperationRunner {
         this.#networking.set(taskId, await this.#prepareNetworks(required(task), signal));
         return null;
       case 'create':
-        await this.#create(runtime, required(task), signal);
+        await this.#create(runtime, required(task), signal).catch(async (error: unknown) => {
+          // A pod that has begun is not prepared again, and the image may have gone with the container.
+          if (!hasCode(error, 'NOT_FOUND') || this.#membersOf(taskId) === undefined) throw error;
+          await this.pull(required(task), signal, () => {});
+          await this.#create(runtime, required(task), signal);
+        });
         break;
       case 'start':
+        this.#stopHooks.forget(taskId);
         await groupVolumes(this.#dependencies, runtime, required(task), signal);
         await this.#ports.start(runtime, required(task), signal);
         break;
@@ -297,7 +304,10 @@ export class OperationRunner {
     const named = withKnownHostname(task, networking);
     const node = { hostname: expandHostname(named, data) ?? hostname, nodeAddress, networking, ports };
     const facts = startFacts(task, node, assignments());
-    const containers = splitPod(named).map(({ task: one, ...place }) => {
+    const members = task.spec.pod && this.#membersOf(task.id);
+    const containers = splitPod(named).map(({ task: one, pod }) => {
+      const history = historyAfter(members?.find(({ name }) => name === pod?.name));
+      const place = pod && { pod: { ...pod, ...(history && { history }) } };
       const filled = expandTask(one, data, facts);
       const files = taskFiles(filled, data, assignments());
       const { container, ...concealed } = resolveVariables(filled.spec.container, files, services);
@@ -313,6 +323,13 @@ export class OperationRunner {
       else await runtime.create(withMounts(expanded, mounts), { ...setup, ...namespaces }, signal);
     }
     this.#networking.delete(task.id);
+  }
+
+  /** The last report of the containers of a pod that lacks some of them while it runs. */
+  #membersOf(taskId: TaskId): readonly MemberStatus[] | undefined {
+    const local = Array.from(this.#dependencies.localTasks()).find(({ id }) => id === taskId);
+    const seen = local?.observed === 'unknown' ? null : local?.observed;
+    return seen?.members && (local?.status.members ?? []);
   }
 
   async #borrow(runtime: Runtime, task: Task, signal: AbortSignal): Promise<Borrowed> {

@@ -52,6 +52,8 @@ export interface RunHistory {
   readonly previous?: MemberRun;
   /** The container of the previous run. */
   readonly replaces?: string;
+  /** The pod begins anew with this run, which so waits for the init containers before it. */
+  readonly beginsAnew?: true;
 }
 
 /** Identifies a container within its pod. The main container's name is ''. */
@@ -60,12 +62,14 @@ export interface PodPlace {
   readonly name: string;
   /** For a main container that is not the holder: the paths of the volumes it shares with the holder. */
   readonly sharedPaths?: readonly string[];
+  /** For a container that replaces one that was removed. */
+  readonly history?: RunHistory;
 }
 
 /** A task's state as reported by its runtime. */
 export interface RuntimeTaskState
   extends Pick<Observation, 'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running'>,
-    Pick<Observation, 'members' | 'unhealthy' | 'isRestartDue' | 'pause'> {
+    Pick<Observation, 'members' | 'unhealthy' | 'isRestartDue' | 'mayBeginAnew' | 'pause'> {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;

@@ -33,12 +33,14 @@ export interface Observation {
   readonly main?: 'created' | 'missing';
   /** Pods only: the names of the containers that run. The main one's is ''. */
   readonly running?: readonly string[];
-  /** This and the next three only for pods whose containers end one by one (pod-restarts.ts). */
+  /** This and the next four only for pods whose containers end one by one (pod-restarts.ts). */
   readonly members?: readonly MemberStatus[];
   /** The containers whose health check fails. */
   readonly unhealthy?: readonly { readonly name: string; readonly checkOutput?: string }[];
   /** The start that it needs is that of a container that has run before. */
   readonly isRestartDue?: true;
+  /** It has exited only because its pause container did, and a start lets it go on with its volumes. */
+  readonly mayBeginAnew?: true;
   /** The container that holds its namespaces. */
   readonly pause?: ContainerStatus;
   readonly error: string;

@@ -3,8 +3,8 @@
  *
  * Invariants:
  * - Each run is a container of its own, which carries the history of the runs before it. Nothing else is stored.
- * - Once a main container or sidecar has started, no init container runs again.
- * - The pause container starts first and never restarts: the pod ends with it.
+ * - Once a main container or sidecar has started, no init container runs again until the pause container has ended.
+ * - The pause container starts first. It starts again only once all that is to run again has a new container.
  */
 import type { MemberRun, MemberStatus } from '../../model/pod.ts';
 import { RESTART_NOTICE_MS } from '../../model/status/restarts.ts';
@@ -28,6 +28,11 @@ const isHelper = (shape: PodShape, name: string): boolean =>
 const finishOf = (state: RuntimeTaskState | undefined): number => state?.finishedAtMs ?? 0;
 const titleOf = (shape: PodShape, name: string): string =>
   name === '' ? 'the main container' : memberTitle(shape, name);
+
+/** Whether the pod outlasts the end of its pause container, and the removal of another one. */
+export function isLasting({ hasPause, restart }: PodShape): boolean {
+  return hasPause === true && (restart === 'always' || restart === 'on-failure');
+}
 
 /** Whether the container has exited and is to run again. */
 export function isRestarting(shape: PodShape, name: string, state: RuntimeTaskState | undefined): boolean {
@@ -64,7 +69,7 @@ function runOf({ startedAtMs, finishedAtMs, container, error }: RuntimeTaskState
 
 /** The history of the run that follows an exited one. */
 export function nextHistory(state: RuntimeTaskState): RunHistory {
-  const previous = runOf(state);
+  const previous = runOf(state) ?? state.history?.previous;
   return {
     restarts: (state.history?.restarts ?? 0) + 1,
     streak: streakOf(state) + 1,
@@ -73,19 +78,33 @@ export function nextHistory(state: RuntimeTaskState): RunHistory {
   };
 }
 
+/** The history of a container that replaces one that was removed, from the last report of that. */
+export function historyAfter(last: MemberStatus | undefined): RunHistory | undefined {
+  if (last === undefined || (last.state === 'waiting' && last.restarts === 0)) return undefined;
+  const { state, restarts, exitsInRow: streak = 0, run: previous = last.previousRun } = last;
+  const next = state === 'waiting' ? { restarts, beginsAnew: true as const } : { restarts: restarts + 1 };
+  return { ...next, streak, ...(previous && { previous }) };
+}
+
+const awaitsTurn = (state: RuntimeTaskState | undefined): boolean =>
+  state?.phase === 'created' && state.history?.beginsAnew === true;
+
+/** Whether it has run since the pod began, or began anew. */
 function hasRun(state: RuntimeTaskState | undefined): boolean {
-  return state !== undefined && (state.phase !== 'created' || (state.history?.restarts ?? 0) > 0);
+  if (state === undefined || awaitsTurn(state)) return false;
+  return state.phase !== 'created' || (state.history?.restarts ?? 0) > 0;
 }
 
 function hasBegun(shape: PodShape, states: MemberStates): boolean {
-  return regularsOf(shape).some((name) => hasRun(states.get(name)));
+  const regulars = regularsOf(shape).map((name) => states.get(name));
+  return regulars.some(hasRun) && !regulars.some(awaitsTurn);
 }
 
 /** Whether an init container has succeeded. It may have been pruned since, which the start of a later one shows. */
 function isDone(shape: PodShape, states: MemberStates, name: string): boolean {
   if (states.has(name)) return hasSucceeded(states.get(name));
-  const later = [...shape.init.slice(shape.init.indexOf(name) + 1), ...regularsOf(shape)];
-  return later.some((one) => hasRun(states.get(one)));
+  const later = shape.init.slice(shape.init.indexOf(name) + 1);
+  return hasBegun(shape, states) || later.some((one) => hasRun(states.get(one)));
 }
 
 const isHealthy = (state: RuntimeTaskState | undefined): boolean =>
@@ -111,6 +130,25 @@ export function dueToRestart(shape: PodShape, states: MemberStates, nowMs: numbe
     const state = states.get(name);
     if (state?.phase === 'created') return hasRun(state);
     return state !== undefined && isRestarting(shape, name, state) && restartAtMs(state, nowMs) <= nowMs;
+  });
+}
+
+/** The containers that run again, in the order of a first start, after the pause container has ended. */
+export function dueToBeginAnew(shape: PodShape, states: MemberStates): string[] {
+  // What exited after the pause container was stopped because of it, whatever its exit code.
+  const isOver = (name: string): boolean =>
+    isFinished(shape, states, name) && finishOf(states.get(name)) <= finishOf(states.get(PAUSE));
+  return [...shape.init, ...regularsOf(shape).filter((name) => !isOver(name))].filter((name) =>
+    hasRun(states.get(name)),
+  );
+}
+
+/** The containers that are still needed, and that another program has removed. */
+export function removedMembers(shape: PodShape, states: MemberStates): string[] {
+  return [...regularsOf(shape), ...shape.init].filter((name) => {
+    const state = states.get(name);
+    if (state === undefined) return !isInit(shape, name) || !isDone(shape, states, name);
+    return state.container.containerId === '' && isRestarting(shape, name, state);
   });
 }
 
@@ -158,16 +196,19 @@ export function restartingPodState(
   }
   const members = names.map((name) => memberStatus(shape, states, name));
   const running = names.filter((name) => states.get(name)?.phase === 'running');
-  const main: RuntimeTaskState['main'] = states.has('')
-    ? hasBegun(shape, states)
-      ? undefined
-      : 'created'
-    : 'missing';
+  const lasts = isLasting(shape) && states.has(PAUSE);
+  const unstarted = hasBegun(shape, states) ? undefined : ('created' as const);
+  const main = states.has('') || lasts ? unstarted : ('missing' as const);
   const live = { ...base, phase: 'running', members, running, ...(main && { main }) } as const;
   const init = running.find((name) => isInit(shape, name));
   // A prune has removed what had not started. The pod is created again once this has ended.
   if (main === 'missing' && init !== undefined) return { ...live, waitsFor: memberTitle(shape, init) };
-  const end = endOf(shape, states);
+  const [removed] = removedMembers(shape, states);
+  const end =
+    removed === undefined || lasts
+      ? endOf(shape, states)
+      : { container: REMOVED, error: `${titleOf(shape, removed)} was removed by another program` };
+  if (end === null && removed !== undefined) return { ...live, health: 'unready', needs: 'create' };
   if (end === null) return { ...live, ...healthOf(shape, states, nowMs), ...nextOf(shape, states, nowMs) };
   if ([...states.values()].some(({ phase }) => phase === 'running'))
     return { ...live, health: 'unready', needs: 'stop' };
@@ -195,17 +236,10 @@ function baseOf(shape: PodShape, states: MemberStates): Omit<RuntimeTaskState, '
   };
 }
 
-type End = Pick<RuntimeTaskState, 'container' | 'error' | 'finishedAtMs'>;
+type End = Pick<RuntimeTaskState, 'container' | 'error' | 'finishedAtMs' | 'mayBeginAnew'>;
 
 /** How the pod has ended, or ends once the rest of it is stopped; null while it goes on. */
 function endOf(shape: PodShape, states: MemberStates): End | null {
-  const removed = [...regularsOf(shape), ...shape.init].find((name) => {
-    const state = states.get(name);
-    if (state === undefined) return !isInit(shape, name) || !isDone(shape, states, name);
-    return state.container.containerId === '' && isRestarting(shape, name, state);
-  });
-  if (removed !== undefined)
-    return { container: REMOVED, error: `${titleOf(shape, removed)} was removed by another program` };
   const own = resultOf(shape, states);
   const pause = states.get(PAUSE);
   if (!shape.hasPause || pause?.phase === 'running') return own;
@@ -217,6 +251,7 @@ function endOf(shape: PodShape, states: MemberStates): End | null {
     container,
     error: error || pause?.error || `the pod's pause container ${cause}`,
     ...(pause?.finishedAtMs !== undefined && { finishedAtMs: pause.finishedAtMs }),
+    ...(pause !== undefined && isLasting(shape) && { mayBeginAnew: true }),
   };
 }
 

@@ -30,9 +30,14 @@ export function failureCode(operation: Operation, code: ErrorCode, message: stri
   return operation === 'prepare' ? 'CONFLICT' : 'NOT_FOUND';
 }
 
+/** Whether the pod's creation has not ended. One that has begun and has `members` gets what it lacks while it runs. */
+export function isPartial(seen: Observation | null): boolean {
+  return seen?.needs === 'create' && seen.members === undefined;
+}
+
 /** Whether the runtime lacks the task's container, or some of a pod's. */
 export function isIncomplete(seen: Observation | null): boolean {
-  return seen === null || seen.needs === 'create' || seen.main === 'missing';
+  return seen === null || isPartial(seen) || seen.main === 'missing';
 }
 
 /** Updates `neverRan` from an observation, and cancels a rebuild if the command did run. */

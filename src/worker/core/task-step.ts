@@ -27,7 +27,7 @@ import {
   RETRY_CAP_MS,
 } from './local-task.ts';
 import { isSettled } from './pod.ts';
-import { beginRebuild, isIncomplete, rebuildOperation } from './rebuild.ts';
+import { beginRebuild, isIncomplete, isPartial, rebuildOperation } from './rebuild.ts';
 import { mayResume, resumed } from './resume.ts';
 import { awaitedProvider, lendsVolumes } from './sharing.ts';
 import type { TaskId } from '../../model/ids.ts';
@@ -133,7 +133,7 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
   if ((state === 'ready' || state === 'starting') && local.neverRan && isIncomplete(seen))
     return replaceRemoved(local, seen, context);
   // Treat a partially created pod as not created.
-  const observed = seen?.needs === 'create' ? null : seen;
+  const observed = isPartial(seen) ? null : seen;
   switch (state) {
     case 'new':
     case 'pending':
@@ -200,12 +200,22 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
       if (local.status.state === 'starting') return startWhenKnown(local, observed, context);
       return fail(local, context, "the task's container or process was replaced by one that never started");
     case 'exited':
-      return exited(local, observed, context);
+      return observed.mayBeginAnew ? beginAnew(local, observed, context) : exited(local, observed, context);
     case 'running':
       return isSettled(observed) ? running(local, observed, context) : unsettled(local, observed, context);
     default:
       return assertNever(observed.phase);
   }
+}
+
+/** After a reboot the task may have been replaced, so a new worker asks the managers, or else follows resume.ts. */
+function beginAnew(local: LocalTask, observed: Observation, context: StepContext): Advance | null {
+  if (!context.complete && context.isLeaderless === true) return exited(local, observed, context);
+  if (local.status.state === 'running' && local.status.healthy !== false) {
+    const status = { ...local.status, healthy: false, error: observed.error, at: context.nowMs };
+    return { kind: 'status', local: { ...local, status } };
+  }
+  return context.complete ? { kind: 'run', operation: 'start' } : null;
 }
 
 /** Only the node sees an image's volumes. If it were cut off before it told of them, the slot would move without its data. */
@@ -230,8 +240,8 @@ function unsettled(local: LocalTask, observed: Observation, context: StepContext
     const facts = { ...withFacts(observed, status.state), error };
     if (!sameStatus({ ...status, ...facts }, status)) return update(facts);
   }
-  // Take it out of routing while its sidecars stop.
-  if (needs === 'stop' && status.state === 'running' && status.healthy !== false)
+  // Take it out of routing while its sidecars stop, or a container is created again.
+  if ((needs === 'stop' || needs === 'create') && status.state === 'running' && status.healthy !== false)
     return update({ healthy: false });
   if (needs !== undefined) return { kind: 'run', operation: needs };
   const message = `starting: waiting for ${waitsFor}`;
@@ -365,7 +375,7 @@ function sameStatus(a: TaskStatus, b: TaskStatus): boolean {
 
 /** Whether the failure may come from something that was removed since the task was prepared. */
 function needsRebuild(local: LocalTask, operation: Operation, { code, waits }: OperationFailure): boolean {
-  if (waits || code === 'TIMEOUT') return false;
+  if (waits || code === 'TIMEOUT' || local.status.state === 'running') return false;
   if (operation === 'create') return code === 'NOT_FOUND';
   // CONFLICT means that the container is being removed. One created before a reboot has lost its tmpfs files.
   return operation === 'start' && (code === 'NOT_FOUND' || code === 'CONFLICT' || !local.prepared);

@@ -25,7 +25,7 @@ export interface Containers extends Runtime {
 export async function onMember(
   shape: PodShape,
   name: string,
-  work: (id: TaskId) => Promise<void>,
+  work: (id: TaskId) => Promise<unknown>,
 ): Promise<void> {
   const id = memberId(shape, name);
   try {

@@ -33,6 +33,7 @@ import type {
   TaskPurpose,
   TaskSetup,
 } from '../types.ts';
+import { isLasting, removedMembers } from '../core/pod-restarts.ts';
 import { namespaceOf } from '../core/sharing.ts';
 import { type Containers, onMember } from './pod-members.ts';
 import { noPreviousRun, RestartingPods } from './restarting-pods.ts';
@@ -81,6 +82,7 @@ export class PodRuntime implements Runtime {
     if (setup.pod === undefined) return await this.#containers.create(task, setup, signal);
     const { shape, name, sharedPaths = [] } = setup.pod;
     this.#register(shape);
+    if (isLasting(shape) && (await this.#isNeedless(shape, name, signal))) return;
     using _image = name === PAUSE ? await this.#containers.pauseImage?.use(signal) : undefined;
     // The processes of a pod share its namespace by name, and have no anonymous volumes.
     if (name === holderOf(shape) || this.kind === 'process')
@@ -161,7 +163,7 @@ export class PodRuntime implements Runtime {
       shape.restart === undefined ? podState(shape, states) : this.#restarting.state(shape, states);
     const running = [...states].flatMap(([name, { phase }]) => (phase === 'running' ? [name] : []));
     const state = whole?.phase === 'running' ? { running, ...whole } : whole;
-    if (state?.phase === 'exited')
+    if (state?.phase === 'exited' && !state.mayBeginAnew)
       await this.#containers.release?.(this.#holder(taskId), [taskId, ...this.#others(taskId)]);
     const notes = new Set([...states.values()].flatMap(({ note }) => note ?? []));
     return state === null || notes.size === 0 ? state : { ...state, note: [...notes].join('; ') };
@@ -253,6 +255,13 @@ export class PodRuntime implements Runtime {
   #holder(taskId: TaskId): TaskId {
     const shape = this.#shapes.get(taskId);
     return shape === undefined ? taskId : memberId(shape, holderOf(shape));
+  }
+
+  /** Whether a pod that has begun does without a new container of this name, as after its init container succeeded. */
+  async #isNeedless(shape: PodShape, name: string, signal: AbortSignal): Promise<boolean> {
+    const pause = await this.#containers.inspect(memberId(shape, PAUSE), signal);
+    if (pause === null || pause.phase === 'created') return false;
+    return !removedMembers(shape, await this.#states(shape, signal)).includes(name);
   }
 
   /** Inspects an already created container that the next one depends on. */

@@ -10,12 +10,14 @@ import type { LogBatch, LogRequest } from '../../model/task-io.ts';
 import { memberId, type MemberStates, PAUSE } from '../core/pod.ts';
 import {
   dueToBegin,
+  dueToBeginAnew,
   dueToRestart,
+  isLasting,
   isRestarting,
   nextHistory,
   restartingPodState,
 } from '../core/pod-restarts.ts';
-import type { GraceOf, Interruption, PodShape, RuntimeTaskState } from '../types.ts';
+import type { GraceOf, Interruption, PodShape, RunHistory, RuntimeTaskState } from '../types.ts';
 import { type Containers, onMember } from './pod-members.ts';
 
 /** How often a follower of a log looks for the container's next run. */
@@ -52,6 +54,10 @@ export class RestartingPods {
     const { taskId } = shape;
     const nowMs = this.#clock.nowMs();
     const state = restartingPodState(shape, this.#withReasons(shape, states), nowMs);
+    if (state?.mayBeginAnew && this.#stopping.has(taskId)) {
+      const { mayBeginAnew: _, ...stopped } = state;
+      return stopped;
+    }
     // An inspection may be older than another, so one without a time leaves the timer alone.
     if (state?.changesAtMs === undefined || this.#isClosed) return state;
     this.#timers.get(taskId)?.cancel();
@@ -67,26 +73,59 @@ export class RestartingPods {
   async start(shape: PodShape, found: MemberStates, signal: AbortSignal): Promise<void> {
     const states = this.#withReasons(shape, found);
     const nowMs = this.#clock.nowMs();
-    if (restartingPodState(shape, states, nowMs)?.needs === 'stop') return;
+    const { needs, mayBeginAnew } = restartingPodState(shape, states, nowMs) ?? {};
+    if (mayBeginAnew) return await this.#beginAnew(shape, states, signal);
+    if (needs === 'stop' || (needs === 'create' && states.get(PAUSE)?.phase === 'running')) return;
     const again = dueToRestart(shape, states, nowMs);
     for (const name of again.length > 0 ? again : dueToBegin(shape, states)) {
       const state = states.get(name);
       await onMember(shape, name, async (id) => {
-        if (state?.phase === 'exited') await this.#containers.renew?.(id, nextHistory(state), signal);
+        if (state?.phase === 'exited' && !(await this.#renew(id, nextHistory(state), signal))) return;
         try {
           await this.#containers.start(id, signal);
         } catch (error) {
-          // A run that failed to start is handled like any other failed run.
-          if (name === PAUSE || (await this.#containers.inspect(id, signal))?.phase !== 'exited') throw error;
+          if (name === PAUSE || !(await this.#isSetback(shape, id, signal))) throw error;
         }
       });
+    }
+  }
+
+  /** Whether the pod's state shows why a container did not start: a failed run, or a loss that the pod outlasts. */
+  async #isSetback(shape: PodShape, id: TaskId, signal: AbortSignal): Promise<boolean> {
+    const state = await this.#containers.inspect(id, signal);
+    if (state?.phase === 'exited') return true;
+    return isLasting(shape) && (state === null || !(await this.#isHeld(shape, signal)));
+  }
+
+  async #isHeld(shape: PodShape, signal: AbortSignal): Promise<boolean> {
+    return (await this.#containers.inspect(memberId(shape, PAUSE), signal))?.phase === 'running';
+  }
+
+  /** The pause container keeps its id, which the others name, and with it the pod's addresses and volumes. */
+  async #beginAnew(shape: PodShape, states: MemberStates, signal: AbortSignal): Promise<void> {
+    for (const name of dueToBeginAnew(shape, states)) {
+      const history = { ...nextHistory(states.get(name) as RuntimeTaskState), streak: 0 };
+      await onMember(shape, name, (id) => this.#renew(id, { ...history, beginsAnew: true }, signal));
+    }
+    await onMember(shape, PAUSE, (id) => this.#containers.start(id, signal));
+  }
+
+  /** False if the container has been removed. */
+  async #renew(id: TaskId, history: RunHistory, signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.#containers.renew?.(id, history, signal);
+      return true;
+    } catch (error) {
+      if ((await this.#containers.inspect(id, signal)) === null) return false;
+      throw error;
     }
   }
 
   /** All containers together, then the early sidecars in reverse order, then the pause container. */
   async stop(shape: PodShape, signal: AbortSignal, graceOf?: GraceOf): Promise<void> {
     const { early = [] } = shape;
-    this.#stopping.add(shape.taskId);
+    // Without its pause container, a pod is stopped to begin anew.
+    if (!isLasting(shape) || (await this.#isHeld(shape, signal))) this.#stopping.add(shape.taskId);
     const stop = (name: string): Promise<void> =>
       this.#containers.stop(memberId(shape, name), signal, graceOf && (() => graceOf(name)));
     await Promise.all(
@@ -156,7 +195,7 @@ export class RestartingPods {
       const isNext = restartsOf(state) > run;
       if (isNext && state?.phase !== 'created') return true;
       if (!isNext && !isRestarting(shape, name, state ?? undefined)) return false;
-      if ((await this.#containers.inspect(memberId(shape, PAUSE), signal))?.phase !== 'running') return false;
+      if (!(await this.#isHeld(shape, signal))) return false;
       await sleep(this.#clock, NEXT_RUN_POLL_MS, signal);
     }
   }

@@ -18,6 +18,7 @@ import type {
   TaskChannel,
   TaskStats,
 } from '../../../src/model/task-io.ts';
+import { PAUSE } from '../../../src/worker/core/pod.ts';
 import { FrameChannel } from '../../../src/worker/runtime/frame-channel.ts';
 import type {
   RunHistory,
@@ -168,7 +169,7 @@ export class FakeRuntime implements Runtime {
       error: '',
       health: task.spec.container.healthCheck === undefined ? undefined : 'starting',
       starts: 0,
-      ...(setup.pod?.shape.restart && { run: {} }),
+      ...(setup.pod?.shape.restart && { run: { ...(setup.pod.history && { history: setup.pod.history }) } }),
     });
   }
 
@@ -183,7 +184,7 @@ export class FakeRuntime implements Runtime {
     await this.#enter('start', taskId, signal);
     const held = this.#tasks.get(taskId);
     if (held === undefined) throw new SwarmdError('NOT_FOUND', `nothing was made for task ${taskId}`);
-    if (held.phase !== 'created') return;
+    if (held.phase === 'running' || (held.phase === 'exited' && held.setup.pod?.name !== PAUSE)) return;
     held.phase = 'running';
     held.starts += 1;
     held.run &&= { ...held.run, startedAtMs: this.#clock.nowMs() };

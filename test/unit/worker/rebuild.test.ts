@@ -241,3 +241,33 @@ test('volumes that only the rebuilt container has are reported before it starts'
   worker.done('create', LASTING);
   assert.deepEqual([worker.status?.container, worker.pending], [LASTING.container, null]);
 });
+
+test('a pod that has begun gets a pruned container again, and is not removed', () => {
+  const worker = built('running');
+  worker.done('start', { phase: 'running', members: [] });
+  worker.sees({ phase: 'running', members: [], main: 'created', needs: 'create' });
+  assert.deepEqual(
+    [worker.status?.state, worker.status?.healthy, worker.pending],
+    ['running', false, 'create'],
+  );
+});
+
+test('a pod whose pause container has ended starts again, but after a reboot only if the managers want it', () => {
+  const ended = { phase: 'exited', members: [], mayBeginAnew: true, error: 'it has ended' } as const;
+  const rebooted = (): Worker => {
+    const worker = new Worker();
+    const status = { ...worker.task.status, state: 'running' } as const;
+    worker.feed({ kind: 'restored', tasks: [{ task: worker.task, status }] });
+    worker.done('inspect', ended);
+    assert.deepEqual(
+      [worker.status?.state, worker.status?.healthy, worker.pending],
+      ['running', false, null],
+    );
+    return worker;
+  };
+  const [wanted, replaced] = [rebooted(), rebooted()];
+  wanted.want('running');
+  assert.equal(wanted.pending, 'start');
+  replaced.want('shutdown');
+  assert.deepEqual([replaced.status?.state, replaced.pending], ['shutdown', null]);
+});

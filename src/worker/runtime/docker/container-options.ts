@@ -101,7 +101,7 @@ export function containerCreateOptions(
     Labels: {
       ...containerLabels(whole, identity, pod?.name === PAUSE),
       ...podLabels,
-      ...(pod?.shape.hasPause && { [RUN_LABEL]: '' }),
+      ...(pod?.shape.hasPause && { [RUN_LABEL]: pod.history ? JSON.stringify(pod.history) : '' }),
       ...origin,
       ...(hasClient && { [ONE_OFF_LABEL]: '' }),
       ...setupLabels(setup),
@@ -132,7 +132,7 @@ export function containerCreateOptions(
       : { NetworkingConfig: { EndpointsConfig: { [first.network]: first.endpoint } } }),
   };
   const name = pod === undefined || pod.name === '' ? taskName(task) : `${taskName(whole)}_${pod.name}`;
-  return { name, body, furtherNetworks, files };
+  return { name: pod?.history ? `${name}.${pod.history.restarts}` : name, body, furtherNetworks, files };
 }
 
 /** Scripts find a service's containers by its name, and do not mean a pause container. */

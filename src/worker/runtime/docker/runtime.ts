@@ -322,6 +322,7 @@ export class DockerRuntime implements Runtime {
       throw error;
     }
     this.#ids.set(task.id, id);
+    this.#exits.forget(task.id);
   }
 
   async #keepAnonymousVolumes(
@@ -380,6 +381,8 @@ export class DockerRuntime implements Runtime {
 
   /** Replaces a container that has exited by one for its next run. */
   async renew(taskId: TaskId, history: RunHistory, signal: AbortSignal): Promise<void> {
+    // What is remembered of a container that was pruned must not stand in for its next run.
+    if (history.replaces === '') this.#exits.forget(taskId);
     const info = await this.#required(taskId, signal);
     this.#ids.set(taskId, await this.#containers.renew(taskId, info, history, signal));
     this.#exits.forget(taskId);

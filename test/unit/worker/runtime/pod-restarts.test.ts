@@ -8,6 +8,7 @@ import type { TaskId } from '../../../../src/model/ids.ts';
 import type { ContainerSpec, PodContainer, PodOptions, TaskSpec } from '../../../../src/model/spec.ts';
 import type { Observation } from '../../../../src/worker/core/local-task.ts';
 import { PAUSE, splitPod } from '../../../../src/worker/core/pod.ts';
+import { historyAfter } from '../../../../src/worker/core/pod-restarts.ts';
 import { PodRuntime } from '../../../../src/worker/runtime/pod-runtime.ts';
 import { StopHooks } from '../../../../src/worker/tasks/hooks.ts';
 import { TaskProbes } from '../../../../src/worker/tasks/probes.ts';
@@ -58,8 +59,15 @@ async function aPod(
   const idOf = (name: string) => members.find(({ pod }) => pod?.name === name)?.task.id as TaskId;
   const probes = new TaskProbes({ clock, specOf: () => task.spec, hasStarted: () => false, changed() {} });
   let runtime = new PodRuntime(engine, clock);
-  for (const { task: one, ...place } of members)
-    await runtime.create(one, { ...plainSetup, ...place }, signal);
+  let reported: Observation['members'] = [];
+  const create = async (): Promise<void> => {
+    for (const { task: one, pod } of members) {
+      const history = historyAfter(reported?.find(({ name }) => name === pod?.name));
+      const place = pod && { pod: { ...pod, ...(history && { history }) } };
+      await runtime.create(one, { ...plainSetup, ...place }, signal);
+    }
+  };
+  await create();
   const stop = () => new StopHooks({ clock, log: silentLogger }).stop(runtime, task, signal);
   /** Does what the pod needs, as the reconciler would. */
   const settle = async (): Promise<Observation> => {
@@ -67,7 +75,10 @@ async function aPod(
       assert.ok(rounds < 20, 'the pod does not settle');
       await setImmediate();
       const seen = probes.apply(runtime, task.id, await runtime.inspect(task.id, signal)) as Observation;
-      if (seen.needs === 'start' || seen.phase === 'created') await runtime.start(task.id, signal);
+      if (seen.needs === undefined && seen.phase === 'running') reported = seen.members;
+      if (seen.needs === 'start' || seen.phase === 'created' || seen.mayBeginAnew)
+        await runtime.start(task.id, signal);
+      else if (seen.needs === 'create') await create();
       else if (seen.needs === 'stop') await stop();
       else if (rounds > 2) return seen;
     }
@@ -164,6 +175,49 @@ test('a job that is stopped because its pod has lost a container has not succeed
   const other = await aPod('never', { sidecars: [named('side')] });
   other.engine.vanish(other.idOf('side'));
   assert.equal((await other.settle()).error, 'sidecar side was removed by another program');
+});
+
+test('after a restart of the engine a pod begins anew, with its init containers, until it is stopped', async () => {
+  const initContainers = [named('proxy', { sidecar: true }), named('pruned'), named('init')];
+  const pod = await aPod('always', { initContainers, sidecars: [named('side')] });
+  await pod.exit('pruned', 0);
+  await pod.exit('init', 0);
+  pod.engine.vanish(pod.idOf('pruned'));
+  for (const id of pod.engine.held('running')) pod.engine.exit(id, 137);
+  pod.restartDaemon();
+  assert.deepEqual((await pod.settle()).running, ['proxy', 'pruned']);
+  assert.deepEqual((await pod.exit('pruned', 0)).running, ['proxy', 'init']);
+  assert.deepEqual((await pod.exit('init', 0)).running, ['proxy', '', 'side']);
+  assert.deepEqual(pod.starts(PAUSE, 'init', '', 'side'), [2, 2, 2, 2]);
+  await pod.stop();
+  assert.equal((await pod.settle()).phase, 'exited');
+});
+
+test('when its pause container ends, a job runs again only what had not succeeded before', async () => {
+  const sidecars = [named('side', { mayExit: true })];
+  const pod = await aPod('on-failure', { initContainers: [named('init')], sidecars });
+  pod.engine.onStop = () => pod.clock.advance(1);
+  await pod.exit('init', 0);
+  await pod.exit('', 0);
+  assert.deepEqual((await pod.exit(PAUSE, 137)).running, ['init']);
+  assert.deepEqual((await pod.exit('init', 0)).running, ['side']);
+  const { phase, error } = await pod.exit('side', 0);
+  assert.deepEqual([phase, error, ...pod.starts('', 'side')], ['exited', '', 1, 2]);
+});
+
+test('a container that is pruned in its back-off is created again and keeps its count, and no other runs again', async () => {
+  const pod = await aPod('always', { initContainers: [named('init')], sidecars: [named('side')] });
+  await pod.exit('init', 0);
+  await pod.exit('', 1);
+  await pod.exit('', 2);
+  for (const id of pod.engine.held('exited')) pod.engine.vanish(id);
+  const { running, members } = await pod.settle();
+  assert.deepEqual(
+    [running, members?.[1]?.restarts, members?.[1]?.previousRun?.exitCode],
+    [['', 'side'], 2, 2],
+  );
+  assert.deepEqual(pod.starts(PAUSE, 'init', 'side'), [1, 0, 1]);
+  assert.match((await pod.exit('', 1)).reason ?? '', /^restart 3 in 20 s/);
 });
 
 test('a failed check stops its container after the stop hook, and counts although it exits with 0', async () => {

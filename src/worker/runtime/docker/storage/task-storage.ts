@@ -17,7 +17,7 @@ import { SUBPATH_MAJOR, unmetRequirement } from '../../../../model/placement/eng
 import type { Mount } from '../../../../model/spec.ts';
 import { bundleOf, bundlePrefix, SENT_BYTES_MAX } from '../../../../model/stack/bundle.ts';
 import { isTaskVolume, setsOwner } from '../../../../model/workload/volumes.ts';
-import { holderOf, memberId } from '../../../core/pod.ts';
+import { holderOf, memberId, PAUSE_IMAGE } from '../../../core/pod.ts';
 import type { TaskSetup } from '../../../types.ts';
 import { NODE_LABEL } from '../container-options.ts';
 import { DockerContainers } from '../containers.ts';
@@ -54,7 +54,7 @@ import {
 import { canKeepReplaced, keepingReplaced } from './replaced-files.ts';
 import { isPlain, VolumeGroups } from './volume-groups.ts';
 
-/** On a task volume over whose directory the daemon mounts a tmpfs. */
+/** On a task volume over whose directory the daemon mounts a tmpfs: its options, if it may be mounted again. */
 const MEMORY_LABEL = 'swarmd.memory';
 const NEEDS_MOUNTS =
   "swarmd must run as root in the engine's mount namespace, and the engine must not remap users";
@@ -171,7 +171,9 @@ export class TaskStorage {
     if (this.#created.get(taskId) === false) return;
     const info = await this.#containers.inspect(containerId, signal);
     if (info === null || info.State.Running) return;
-    if (!this.#created.has(taskId)) await this.#requireMemory(info, signal);
+    // An engine that starts unmounts the directories of its volumes. A pod then begins anew, with its init containers.
+    const again = info.Config.Image === PAUSE_IMAGE ? taskId : null;
+    if (again !== null || !this.#created.has(taskId)) await this.#requireMemory(info, again, signal);
     const subpaths = subpathsOf(info.HostConfig, this.#placesOf(taskId));
     if (subpaths.length === 0) return;
     const mounts = volumeMounts(subpaths.map(({ volume }) => volume));
@@ -247,7 +249,7 @@ export class TaskStorage {
         ...labels,
         [OWNER_LABEL]: owner,
         [NODE_LABEL]: this.#nodeId,
-        ...(isOwnMount ? { [MEMORY_LABEL]: '' } : {}),
+        ...(isOwnMount ? { [MEMORY_LABEL]: mustLast ? '' : memoryOptions(mount) } : {}),
       },
       DriverOpts:
         memory === undefined || isOwnMount ? {} : { type: 'tmpfs', device: 'tmpfs', o: memoryOptions(mount) },
@@ -434,15 +436,24 @@ export class TaskStorage {
     return this.#seesMounts;
   }
 
-  async #requireMemory({ Mounts }: Dockerode.ContainerInspectInfo, signal: AbortSignal): Promise<void> {
+  /** @param again the container's id if it is a pause container. */
+  async #requireMemory(
+    { Mounts }: Dockerode.ContainerInspectInfo,
+    again: TaskId | null,
+    signal: AbortSignal,
+  ): Promise<void> {
     // Go writes an empty list as null.
     for (const { Name = '', Destination } of (Mounts as typeof Mounts | null) ?? []) {
       if (!Name.startsWith(TASK_VOLUME_PREFIX)) continue;
       const { Labels, Mountpoint } = await this.#inspect(Name, signal);
-      if (Labels?.[MEMORY_LABEL] !== undefined && !(await hasOwnFileSystem(Mountpoint)))
+      const options = Labels?.[MEMORY_LABEL];
+      if (options === undefined || (await hasOwnFileSystem(Mountpoint))) continue;
+      if (again === null || options === '')
         throw failedPrecondition(
           `the volume in memory at ${Destination} was lost before its container started, as happens in a reboot`,
         );
+      await mountMemory(Mountpoint, options);
+      this.#memory.getOrInsert(again, new Set()).add(Mountpoint);
     }
   }
 
