@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { createServer as createTcpServer, type AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import fc from 'fast-check';
-import { systemClock } from '../../../../src/base/clock.ts';
+import { systemClock, type Timer } from '../../../../src/base/clock.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import type { TaskId } from '../../../../src/model/ids.ts';
 import type { Probe, ProbeAction, Probes } from '../../../../src/model/spec.ts';
@@ -156,7 +156,15 @@ test('the worker merges probe results into observations, and stops the probes wi
     return status;
   });
   const probes: Probes = { readiness: { action: { kind: 'http', port }, intervalMs: 1_000, timeoutMs: 1e9 } };
-  const clock = new ManualClock(0);
+  let [timers, endedRuns] = [0, 0];
+  const clock = new (class extends ManualClock {
+    override setTimer(delayMs: number, callback: () => void): Timer {
+      timers += 1;
+      // A run ends by setting the timer of the next one.
+      if (delayMs === 1_000) endedRuns += 1;
+      return super.setTimer(delayMs, callback);
+    }
+  })(0);
   const runtime = new FakeRuntime({ clock });
   const taskId = await startedTask(runtime, probes);
   let changes = 0;
@@ -169,29 +177,26 @@ test('the worker merges probe results into observations, and stops the probes wi
   t.after(() => watch.stop());
   const look = async (): Promise<Observation | null> =>
     watch.apply(runtime, taskId, await runtime.inspect(taskId, AbortSignal.timeout(30_000)));
-  const nextRequest = async (): Promise<void> => {
-    const before = requests;
-    await waitFor('the next probe', () => {
-      clock.advance(1_000);
-      return requests > before;
-    });
+  // The clock moves only between runs. One that outlasted its interval would be followed by the next at once.
+  const nextProbe = async (): Promise<void> => {
+    const before = endedRuns;
+    clock.advance(1_000);
+    await waitFor('the next probe', () => endedRuns > before);
   };
   assert.equal((await look())?.health, 'starting');
-  for (let i = 1; i < PROBE_FAILURES; i++) await nextRequest();
-  await waitFor('the verdict', () => {
-    clock.advance(1_000);
-    return changes === 1;
-  });
+  await waitFor('the first probe', () => endedRuns === 1);
+  for (let i = 1; i < PROBE_FAILURES; i++) await nextProbe();
+  assert.deepEqual([requests, changes], [PROBE_FAILURES, 1]);
   const { health, reason } = (await look()) ?? {};
   assert.deepEqual([health, reason], ['unready', `not ready: GET :${port}/: answered 503`]);
   status = 200;
-  await nextRequest();
-  await waitFor('readiness', async () => (await look())?.health === 'healthy');
+  await nextProbe();
+  assert.equal((await look())?.health, 'healthy');
   runtime.exit(taskId, 0);
   assert.equal((await look())?.phase, 'exited');
+  const before = timers;
   clock.advance(10_000);
-  const before = requests;
   await new Promise((resolve) => setImmediate(resolve));
-  clock.advance(10_000);
-  assert.equal(requests, before);
+  // A run that began would have set the timer of its timeout.
+  assert.deepEqual([requests, timers], [PROBE_FAILURES + 1, before]);
 });
