@@ -6,7 +6,7 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { getSystemErrorName } from 'node:util';
-import { AF_INET, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, type Libc, loadLibc } from './libc.ts';
+import { AF_INET, AF_INET6, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, type Libc, loadLibc } from './libc.ts';
 
 const CLONE_NEWNET = 0x4000_0000n;
 const SYSCALLS = process.arch === 'arm64' ? { unshare: 97n, setns: 268n } : { unshare: 272n, setns: 308n };
@@ -45,11 +45,20 @@ export class NetworkNamespace {
     return this.#runInside(() => this.#syscall('setns', BigInt(this.#fd), CLONE_NEWNET), work);
   }
 
+  /** Descriptor of a TCP socket in the namespace, for `new Socket({ fd })`. */
+  tcpSocket(family: 4 | 6): number {
+    const domain = family === 4 ? AF_INET : AF_INET6;
+    const fd = this.run(() =>
+      this.#library.functions.socket(domain, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0),
+    );
+    if (fd < 0) throw this.#error('socket');
+    return fd;
+  }
+
   /** Descriptor of a TCP socket in the namespace, bound to an IPv4 address, for `server.listen({ fd })`. */
   bindTcp(host: string, port: number): number {
     const { functions } = this.#library;
-    const fd = this.run(() => functions.socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-    if (fd < 0) throw this.#error('socket');
+    const fd = this.tcpSocket(4);
     const name = Buffer.alloc(SOCKADDR_IN_BYTES);
     functions.uv_ip4_addr(host, port, name);
     if (functions.bind(fd, name, name.length) === 0) return fd;

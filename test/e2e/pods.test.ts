@@ -258,3 +258,30 @@ test('a container restarts in its pod, with a fresh file system, across a daemon
     return !/p_app|pause/.test(names) && (Volumes ?? []).length === 0;
   });
 });
+
+test('a pod keeps its volumes through a prune and a restart of the engine, and is reached at its loopback', async () => {
+  const { daemon, engine, host } = one;
+  const volumes = ['/data'];
+  const crashTwice = 'echo run >> /data/log; [ $(wc -l < /data/log) -gt 3 ]';
+  await deploy({
+    kept: runs(`${crashTwice} && exec httpd -f -p 127.0.0.1:80 -h /data`, {
+      volumes,
+      'x-pod': 'always',
+      'x-init-containers': { setup: runs('echo init >> /data/log', { volumes }) },
+    }),
+  });
+  const { id } = await taskOf('p_kept', ({ members }) => members?.[1]?.exitsInRow === 2);
+  await engine.call({ method: 'POST', path: '/containers/prune' });
+  const log = async (): Promise<string> => (await host.fetch('http://127.0.0.1:9080/log')).body;
+  await taskOf('p_kept', ({ state, healthy }) => state === 'running' && healthy !== false);
+  const forward = daemon.follow(['port-forward', 'p_kept', '9080:80'], 'forward');
+  assert.equal(await waitFor('the server', log), 'init\nrun\nrun\nrun\n');
+  await engine.stop();
+  await engine.start();
+  await waitFor('the next run', async () => (await log()) === 'init\nrun\nrun\nrun\ninit\nrun\n');
+  assert.deepEqual(
+    (await daemon.tasks('p_kept')).map((task) => task.id),
+    [id],
+  );
+  await forward.stop();
+});

@@ -7,12 +7,13 @@
  * - A task whose logs cannot be read reports its error without affecting the others.
  * - Log followers wait out an engine outage.
  */
-import { connect, type Socket } from 'node:net';
+import { Socket } from 'node:net';
 import { joinChannels } from '../../base/channel.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
+import type { ContainerStatus } from '../../model/objects.ts';
 import { ERRORS_METHOD, recentErrors, type ServiceTraffic } from '../../model/routes/traffic.ts';
 import { HOST_USAGE_METHOD, type HostUsage } from '../../model/samples/host.ts';
 import { parseSampleRequest, SAMPLE_METHOD } from '../../model/samples/report.ts';
@@ -34,6 +35,8 @@ import {
   readTaskIds,
 } from '../../model/validation/task-io-schema.ts';
 import type { RpcContext, RpcHandlers, RpcStream } from '../../rpc/types.ts';
+import { NetworkNamespace } from '../../system/network-namespace.ts';
+import { hasProcess } from '../runtime/docker/liveness.ts';
 import { FrameChannel, unexpectedFrame, writeBytes } from '../runtime/frame-channel.ts';
 import type { Runtime, TaskAddress } from '../types.ts';
 import { NodeSampler, type SamplerDependencies } from './sampler.ts';
@@ -105,7 +108,7 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
         const runtime = await dependencies.runtimeOf(taskId, context.signal);
         const channel =
           purpose.kind === 'dial'
-            ? await dial(await runtime.addressOf(taskId, purpose.port, context.signal), context.signal)
+            ? await dialTask(runtime, taskId, purpose.port, context.signal)
             : await runtime.open(taskId, purpose, context.signal);
         // The cast is safe: the manager validated the frames when it received them.
         await joinChannels(stream as unknown as TaskChannel, channel);
@@ -203,9 +206,52 @@ async function readTask(
   }
 }
 
+const LOOPBACKS = [
+  ['127.0.0.1', 4],
+  ['::1', 6],
+] as const;
+
+/** As in Kubernetes, a pod is dialled at its own loopback. Its address serves where that fails, or is out of reach. */
+export async function dialTask(
+  runtime: Pick<Runtime, 'addressOf' | 'inspect'>,
+  taskId: TaskId,
+  port: number,
+  signal: AbortSignal,
+): Promise<TaskChannel> {
+  const address = await runtime.addressOf(taskId, port, signal);
+  const { pause } = (await runtime.inspect(taskId, signal)) ?? {};
+  for (const [host, family] of LOOPBACKS) {
+    const socket = pause && socketIn(pause, family);
+    const channel = socket && (await dial({ ...address, host }, signal, socket).catch(() => null));
+    if (channel) return channel;
+  }
+  return await dial(address, signal);
+}
+
+/** A socket in the container's network namespace; null without the right to enter it, or if the engine is remote. */
+function socketIn(container: ContainerStatus, family: 4 | 6): Socket | null {
+  let namespace: NetworkNamespace | undefined;
+  try {
+    namespace = new NetworkNamespace(`/proc/${container.pid}/ns/net`);
+    // The process id may be another's by now.
+    if (hasProcess(container) !== true) return null;
+    // Without the pause, Node would read from it before it is connected.
+    const options = { fd: namespace.tcpSocket(family), allowHalfOpen: true, pauseOnCreate: true };
+    return new Socket(options);
+  } catch {
+    return null;
+  } finally {
+    namespace?.close();
+  }
+}
+
 /** Connects to a task's port, and returns the connection as a channel. */
-export async function dial(address: TaskAddress, signal: AbortSignal): Promise<TaskChannel> {
-  const socket = await connected(address, signal);
+export async function dial(
+  address: TaskAddress,
+  signal: AbortSignal,
+  socket = new Socket({ allowHalfOpen: true }),
+): Promise<TaskChannel> {
+  await connect(socket, address, signal);
   return new FrameChannel({
     frames: async function* (): AsyncGenerator<ChannelFrame> {
       // Keep the socket open, so that pending writes are still sent.
@@ -224,9 +270,9 @@ export async function dial(address: TaskAddress, signal: AbortSignal): Promise<T
   });
 }
 
-function connected({ host, port }: TaskAddress, signal: AbortSignal): Promise<Socket> {
+function connect(socket: Socket, { host, port }: TaskAddress, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
-    const socket = connect({ host, port, allowHalfOpen: true });
+    socket.connect({ host, port });
     const fail = (reason: string): void => {
       socket.destroy();
       signal.removeEventListener('abort', onAbort);
@@ -241,7 +287,7 @@ function connected({ host, port }: TaskAddress, signal: AbortSignal): Promise<So
       socket.setTimeout(0);
       socket.removeAllListeners('timeout');
       socket.on('error', () => {});
-      resolve(socket);
+      resolve();
     });
   });
 }
