@@ -381,6 +381,13 @@ function needsRebuild(local: LocalTask, operation: Operation, { code, waits }: O
   return operation === 'start' && (code === 'NOT_FOUND' || code === 'CONFLICT' || !local.prepared);
 }
 
+/** As in Kubernetes it waits for its image, because a rejection would use up one of its job's attempts. */
+function isPodOfJob({ task }: LocalTask): boolean {
+  return (
+    task?.spec.pod !== undefined && (task.desiredState === 'complete' || task.jobIteration !== undefined)
+  );
+}
+
 /** The record after a failed operation, and whether its status must be reported. */
 export function afterFailure(
   local: LocalTask,
@@ -412,7 +419,7 @@ export function afterFailure(
     operation === 'start'
       ? failure.code === 'TIMEOUT'
       : isRetriable(failure.code) && attempts < PREPARE_ATTEMPTS_MAX;
-  if (failure.waits || mayRetry) {
+  if (failure.waits || mayRetry || (operation === 'prepare' && isPodOfJob(local))) {
     const message = `${local.status.state}: will try again`;
     const isReported = local.status.error === failure.message && local.status.message === message;
     const status = { ...local.status, message, error: failure.message, at: nowMs };

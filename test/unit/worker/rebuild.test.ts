@@ -271,3 +271,18 @@ test('a pod whose pause container has ended starts again, but after a reboot onl
   replaced.want('shutdown');
   assert.deepEqual([replaced.status?.state, replaced.pending], ['shutdown', null]);
 });
+
+test("a job's pod waits for an image that cannot be pulled, and any other task is rejected", () => {
+  const afterFailedPulls = (desiredState: Task['desiredState']): Worker => {
+    const worker = new Worker();
+    worker.task = makeTask({ spec: { pod: { restart: 'never' } } });
+    worker.want(desiredState);
+    for (let i = 0; i < 20 && worker.pending === 'prepare'; i++) worker.fails('prepare', 'NOT_FOUND');
+    return worker;
+  };
+  assert.equal(afterFailedPulls('running').status?.state, 'rejected');
+  const job = afterFailedPulls('complete');
+  assert.deepEqual([job.status?.state, job.status?.error], ['preparing', 'NOT_FOUND']);
+  job.builds();
+  assert.equal(job.pending, 'start');
+});

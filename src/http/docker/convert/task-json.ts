@@ -4,6 +4,7 @@
  *
  * Invariant: values interpolated between quotes (IDs, states, timestamps) never need escaping.
  */
+import { isBackingOff } from '../../../model/status/restarts.ts';
 import type { Network, Task, TaskStatus } from '../../../model/objects.ts';
 import { warningsOf } from '../../../model/status/texts.ts';
 import { attachedNetwork } from './objects.ts';
@@ -63,9 +64,11 @@ function attachmentsText({ networks }: Task, network: NetworkText): string {
 
 function statusText({ status, endpointPorts }: Task): string {
   const { container, message } = status;
+  // Docker has no state for a container that waits for its restart.
+  const state = isBackingOff(status) ? 'starting' : status.state;
   // `docker service ps` shows no message, so a warning stands in for an error.
   const error = status.error || warningsOf(status).join('; ');
-  let text = `{"Timestamp":"${timestamp(status.at)}","State":"${status.state}","Message":${JSON.stringify(message)}`;
+  let text = `{"Timestamp":"${timestamp(status.at)}","State":"${state}","Message":${JSON.stringify(message)}`;
   if (error !== '') text += `,"Err":${JSON.stringify(error)}`;
   if (container !== undefined) {
     const { containerId, pid, exitCode = 0 } = container;

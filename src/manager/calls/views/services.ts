@@ -1,6 +1,7 @@
 /** The API's view of a service: its task counts and conditions. */
 import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { awaitsRestart } from '../../../model/status/restarts.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { isHeldBack, taskStateRank } from '../../../model/task-state.ts';
 import type { ServiceConditions } from '../../../model/status/conditions.ts';
@@ -74,7 +75,7 @@ export function taskCountsOf(
   for (const task of tasks) {
     if (task.jobIteration !== service.jobIteration) continue;
     const alive = taskStateRank[task.desiredState] <= taskStateRank[goal];
-    if (alive && task.status.state === 'running') running += 1;
+    if (alive && task.status.state === 'running' && !awaitsRestart(task.status)) running += 1;
     if (task.desiredState === goal) wanted += 1;
     if (task.status.state === 'complete') completedSlots.add(isSlotted ? task.slot : task.id);
   }

@@ -47,6 +47,16 @@ test('each exit is an event, and a crash loop is one alert and a condition', asy
   assert.equal((await health())?.reason, 'Running');
 });
 
+test('a task does not count as running until its container is back', async () => {
+  const cluster = await deployed();
+  const running = async () => (await cluster.call('service.inspect', { ref: 'shop_web' })).taskCounts.running;
+  const task = cluster.running('shop_web')[0] as Task;
+  report(cluster, task, 2);
+  assert.equal(await running(), 1);
+  report(cluster, task, 2, 1_000);
+  assert.equal(await running(), 2);
+});
+
 test('an atomic deployment waits through the back-off, and fails if the container keeps exiting', async () => {
   const cluster = await deployed({ atomicTimeoutMs: 300_000 });
   const [task] = cluster.running('shop_web') as [Task];
