@@ -87,6 +87,8 @@ export interface Probe {
   readonly timeoutMs?: number;
   readonly failureThreshold?: number;
   readonly successThreshold?: number;
+  /** Replaces the container's grace period when this probe stops it to restart in place. */
+  readonly stopGraceMs?: number;
 }
 
 /**
@@ -190,6 +192,8 @@ export interface ContainerSpec {
   readonly args?: readonly string[];
   /** Without `args`, the image's entrypoint gets no arguments, instead of the image's default ones. */
   readonly clearArgs?: boolean;
+  /** The container is not created unless its user, or else its image's, is a number other than 0. */
+  readonly nonRoot?: boolean;
   /** When a node pulls the image: `always`, `missing`, `never`, `daily`, `weekly` or `every_12h` (pull-policy.ts). */
   readonly pullPolicy?: string;
   /** `NAME=value` entries; `NAME` alone unsets. */

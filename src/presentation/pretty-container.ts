@@ -84,6 +84,7 @@ export function containerLines(container: ContainerSpec): Line[] {
   const { mounts, probes, dns } = container;
   const lines = [
     line(containerSettings.env, container.env.join(' ')),
+    line(containerSettings.nonRoot, container.nonRoot === true ? 'true' : ''),
     line(containerSettings.expandVariables, container.expandVariables === true ? 'true' : ''),
     line(containerSettings.user, container.user),
     line(containerSettings.groups, container.groups?.join(', ')),

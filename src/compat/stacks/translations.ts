@@ -16,7 +16,7 @@ import {
   valueAt,
   withSetting,
 } from '../../model/settings/entries.ts';
-import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
+import type { ContainerSpec, Probe, Probes, ServiceSpec } from '../../model/spec.ts';
 import { ANNOTATIONS_LABEL } from '../../model/workload/rollout.ts';
 import { normalForm } from '../../stacks/plan/equivalent.ts';
 import { mapServiceFiles } from '../../stacks/plan/resolve.ts';
@@ -29,11 +29,17 @@ function withoutSettings<T extends object>(subject: T, entries: readonly Entry[]
   return entries.filter(isAdded).reduce((rest, entry) => withSetting(rest, entry, undefined), subject);
 }
 
+function formerProbes(probes: Probes): Probes {
+  const all = Object.entries(probes) as [string, Probe][];
+  return Object.fromEntries(all.map(([kind, { stopGraceMs: _grace, ...probe }]) => [kind, probe]));
+}
+
 function formerContainer(container: ContainerSpec): ContainerSpec {
   const { [ANNOTATIONS_LABEL]: _annotations, ...labels } = container.labels;
   return {
     ...withoutSettings(container, containerEntries),
     labels,
+    ...(container.probes && { probes: formerProbes(container.probes) }),
     mounts: container.mounts.map(({ group: _group, ...mount }) => mount),
     secrets: container.secrets.map(({ onChange: _onChange, ...file }) => file),
     configs: container.configs.map(({ onChange: _onChange, ...file }) => file),

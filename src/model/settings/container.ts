@@ -39,6 +39,14 @@ export const containerSettings = {
     since: { level: CONTAINER_SETTINGS_LEVEL, name: "clearing the image's command", workers: true },
     access: 'safe',
   },
+  nonRoot: {
+    value: boolean,
+    key: 'x-non-root',
+    absent: false,
+    line: { label: 'Must not be root', group: 'Container' },
+    since: { level: LEVEL_0_3, name: 'a container that must not run as root', workers: true },
+    access: 'safe',
+  },
   pullPolicy: {
     value: text,
     flag: flag(

@@ -154,6 +154,10 @@ export const serviceUses: readonly Use<ServiceSpec>[] = [
       containersOf(task).some(({ secrets, configs }) =>
         [...secrets, ...configs].some(({ onChange }) => onChange !== undefined),
       ),
+    "a probe's grace period": ({ task }) =>
+      containersOf(task)
+        .flatMap(({ probes = {}, moreProbes = [] }) => [probes, ...moreProbes])
+        .some(({ startup, liveness }) => (startup?.stopGraceMs ?? liveness?.stopGraceMs) !== undefined),
     'a certificate by DNS-01': ({ routes = [] }) => routes.some(asksForDns),
     'an option of a route': ({ routes = [] }) =>
       routes.some((route) => hasNewerOptions(route) || route.compress !== undefined),

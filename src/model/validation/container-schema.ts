@@ -130,6 +130,7 @@ const probe = object<Probe>({
   timeoutMs: durationMs.optional(),
   failureThreshold: integer(1).optional(),
   successThreshold: integer(1).optional(),
+  stopGraceMs: durationMs.optional(),
 });
 
 const probes = object<Probes>({

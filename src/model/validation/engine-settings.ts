@@ -15,6 +15,7 @@ import type {
 
 const ENGINE_ONLY = [
   'clearArgs',
+  'nonRoot',
   'pullPolicy',
   'privileged',
   'privileges',

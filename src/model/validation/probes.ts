@@ -12,6 +12,8 @@ export function checkProbes(probes: Probes, path: string, problems: Problems): v
     const probe = probes[kind];
     if (probe === undefined) continue;
     checkProbe(probe, `${path}.${kind}`, problems);
+    if (kind === 'readiness' && probe.stopGraceMs !== undefined)
+      problems.push(`${path}.${kind}.stopGraceMs: a readiness probe stops no container`);
     if (kind !== 'readiness' && (probe.successThreshold ?? 1) !== 1) {
       problems.push(`${path}.${kind}.successThreshold: must be 1; only a readiness probe allows more`);
     }

@@ -51,6 +51,8 @@ export interface ProbeHealth {
   readonly health: 'starting' | 'healthy' | 'unready' | 'unhealthy';
   /** Why it is not healthy; may be empty. */
   readonly reason: string;
+  /** That of the probe which has failed the task, if it has one. */
+  readonly stopGraceMs?: number;
 }
 
 /** The state for a task that was first seen running at `nowMs`. */
@@ -130,7 +132,9 @@ export function probeHealth({ probes, states }: ProbesState): ProbeHealth {
   for (const kind of ['startup', 'liveness'] as const) {
     const state = states[kind];
     if (state?.verdict !== false) continue;
-    return { health: 'unhealthy', reason: `${kind} probe failed: ${state.reason}` };
+    const { stopGraceMs } = probes[kind] ?? {};
+    const reason = `${kind} probe failed: ${state.reason}`;
+    return { health: 'unhealthy', reason, ...(stopGraceMs !== undefined && { stopGraceMs }) };
   }
   if (states.startup !== undefined) return { health: 'starting', reason: '' };
   const { readiness } = states;

@@ -28,8 +28,8 @@ export class Interruptions {
     this.#dependencies = dependencies;
   }
 
-  /** Does nothing while that run is being stopped. */
-  begin(runtime: Runtime, taskId: TaskId, run: Interruption): void {
+  /** Does nothing while that run is being stopped. `graceMs` replaces the container's grace period. */
+  begin(runtime: Runtime, taskId: TaskId, run: Interruption, graceMs?: number): void {
     const { clock, specOf, changed } = this.#dependencies;
     const { signal } = this.#abort;
     const key = `${taskId}/${run.name}/${run.restarts}`;
@@ -38,8 +38,9 @@ export class Interruptions {
     if (container === undefined || signal.aborted || this.#running.has(key)) return;
     this.#running.add(key);
     const hook = { runtime: inContainer(runtime, run.name), taskId, clock, signal };
+    const stopGraceMs = graceMs ?? container.stopGraceMs;
     void runtime
-      .interrupt?.(taskId, run, signal, () => runStopHook(container, hook))
+      .interrupt?.(taskId, run, signal, () => runStopHook({ ...container, stopGraceMs }, hook))
       .then(
         () => this.#running.delete(key),
         async () => {

@@ -132,7 +132,8 @@ export class TaskProbes {
       if (isExcused)
         containers.push({ name, health: 'unready', reason: checked, isStarted: true, hasProbes: false });
       const reason = health?.health === 'unhealthy' ? health.reason : isExcused ? undefined : checked;
-      if (reason !== undefined) this.#interruptions.begin(runtime, taskId, { name, restarts, reason });
+      if (reason !== undefined)
+        this.#interruptions.begin(runtime, taskId, { name, restarts, reason }, health?.stopGraceMs);
     }
     return withMemberHealth(seen, containers, this.#dependencies.membersOf?.(taskId));
   }

@@ -9,7 +9,7 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
   'only the runtime reads it, and every simulated engine supports it': [
     ...below(
       'container',
-      `args clearArgs pullPolicy domainname user groups dir tty openStdin readOnly init stopSignal hosts dns
+      `args clearArgs nonRoot pullPolicy domainname user groups dir tty openStdin readOnly init stopSignal hosts dns
       capabilityAdd capabilityDrop sysctls ulimits privileged privileges isolation oomScoreAdj shmSizeBytes devices
       deviceRequests ipc pid artifacts artifactsDirectory expandVariables`,
     ),

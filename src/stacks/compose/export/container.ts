@@ -24,7 +24,7 @@ const KEY_ORDER = `
   tty stdin_open read_only init stop_signal stop_grace_period healthcheck extra_hosts dns dns_search
   dns_opt volumes secrets configs x-live-directories x-kept-sources
   cap_add cap_drop sysctls ulimits privileged security_opt credential_spec
-  isolation oom_score_adj shm_size devices ipc pid x-expand-variables x-hooks x-probes x-more-probes
+  isolation oom_score_adj shm_size devices ipc pid x-expand-variables x-hooks x-probes x-more-probes x-non-root
   x-artifacts x-artifacts-directory`;
 
 /** All keys but those of {@link deviceRequests}, whose place differs between services and the containers of pods. */
@@ -211,6 +211,7 @@ function probeKeys({ action, ...probe }: Probe): Keys | undefined {
     timeout: duration(probe.timeoutMs),
     failure_threshold: probe.failureThreshold,
     success_threshold: probe.successThreshold,
+    stop_grace_period: duration(probe.stopGraceMs),
   });
 }
 

@@ -42,21 +42,30 @@ function probesReader({ warnings }: LoadContext): Reader<Probes> {
 }
 
 function readProbe(node: YamlNode, path: string, warnings: Warnings): Probe {
-  const { http, tcp, grpc, exec, initialDelay, interval, timeout, ...thresholds } = fields(warnings, {
-    http: httpAction(warnings),
-    tcp: tcpAction,
-    grpc: grpcAction(warnings),
-    exec: execAction,
-    initialDelay: durationMs,
-    interval: durationMs,
-    timeout: durationMs,
-    failureThreshold: integer(1),
-    successThreshold: integer(1),
-  })(node, path);
+  const { http, tcp, grpc, exec, initialDelay, interval, timeout, stopGracePeriod, ...thresholds } = fields(
+    warnings,
+    {
+      http: httpAction(warnings),
+      tcp: tcpAction,
+      grpc: grpcAction(warnings),
+      exec: execAction,
+      initialDelay: durationMs,
+      interval: durationMs,
+      timeout: durationMs,
+      stopGracePeriod: durationMs,
+      failureThreshold: integer(1),
+      successThreshold: integer(1),
+    },
+  )(node, path);
   const [action, ...others] = [http, tcp, grpc, exec].filter((one) => one !== undefined);
   if (action === undefined || others.length > 0)
     throw composeError(node.mark, `${path} needs one of \`http\`, \`tcp\`, \`grpc\` and \`exec\``);
-  const times = compact({ initialDelayMs: initialDelay, intervalMs: interval, timeoutMs: timeout });
+  const times = compact({
+    initialDelayMs: initialDelay,
+    intervalMs: interval,
+    timeoutMs: timeout,
+    stopGraceMs: stopGracePeriod,
+  });
   return { action, ...times, ...thresholds };
 }
 

@@ -9,7 +9,13 @@
  */
 import { json } from 'node:stream/consumers';
 import type { Clock } from '../../../base/clock.ts';
-import { errorMessage, hasCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
+import {
+  errorMessage,
+  failedPrecondition,
+  hasCode,
+  invalidArgument,
+  SwarmdError,
+} from '../../../base/errors.ts';
 import {
   type AskHelper,
   type DistributionInfo,
@@ -17,6 +23,7 @@ import {
   imageOrigin,
 } from '../../../model/image-origin.ts';
 import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
+import { engineImage } from '../../../model/images/reference.ts';
 import type { Task } from '../../../model/objects.ts';
 import { pullPeriodMs } from '../../../model/workload/pull-policy.ts';
 import type { DockerEngine } from './engine.ts';
@@ -58,8 +65,22 @@ export interface EnsuredImage {
 }
 
 type InspectedImage = ImageInfo & {
-  readonly Config?: { readonly Entrypoint?: readonly string[] | null; readonly Volumes?: object | null };
+  readonly Config?: {
+    readonly User?: string;
+    readonly Entrypoint?: readonly string[] | null;
+    readonly Volumes?: object | null;
+  };
 };
+
+/** A name proves nothing: the image's /etc/passwd may give it the id 0. */
+function requireNonRoot(image: string, user: string): void {
+  const [name = ''] = user.split(':');
+  if (/^\d+$/.test(name) && Number(name) !== 0) return;
+  const problem = /^(0*|root)$/.test(name) ? 'root' : `"${name}", which cannot be told from root`;
+  throw failedPrecondition(
+    `the container must not run as root (runAsNonRoot), but image ${image} would run as ${problem}; give it a numeric user (runAsUser)`,
+  );
+}
 
 /** One pull, or one check of a tag. */
 interface Pull {
@@ -142,8 +163,21 @@ export class DockerImages {
     );
   }
 
+  /** The task as its image lets it run. Throws if it must not. */
+  async runnable(task: Task, signal: AbortSignal): Promise<Task> {
+    const { nonRoot, user, image } = task.spec.container;
+    if (nonRoot === true) requireNonRoot(image, user || (await this.#userOf(image, signal)));
+    return await this.#withClearedArgs(task, signal);
+  }
+
+  async #userOf(image: string, signal: AbortSignal): Promise<string> {
+    const found = await this.#inspect(engineImage(image), signal);
+    if (found === null) throw new SwarmdError('NOT_FOUND', `image ${image} is not on this node`);
+    return found.Config?.User ?? '';
+  }
+
   /** The engine adds the image's default arguments unless it is given an entrypoint, so this repeats the image's own. */
-  async withClearedArgs(task: Task, signal: AbortSignal): Promise<Task> {
+  async #withClearedArgs(task: Task, signal: AbortSignal): Promise<Task> {
     const { container } = task.spec;
     const { clearArgs = false, command, args = [], image } = container;
     if (!clearArgs || command !== undefined || args.length > 0) return task;

@@ -274,7 +274,7 @@ export class DockerRuntime implements Runtime {
     await requireExistingVolumes(task, async (name) => (await this.#volumes.find(name, signal)) !== null);
     // A remapped user cannot access the data directory, which holds the socket for tasks.
     const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
-    const runnable = await this.#images.withClearedArgs(redirected ?? task, signal);
+    const runnable = await this.#images.runnable(redirected ?? task, signal);
     const storage = await this.#storage.plan(runnable, setup, this.#downloads.directory, signal);
     const nanoCpus = this.#engine.factsNow?.resources?.nanoCpus;
     const bare = containerCreateOptions(storage.task, setup, this.#options, nanoCpus);

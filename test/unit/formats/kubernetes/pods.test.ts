@@ -272,3 +272,12 @@ test('a value in a probe or path stays hidden when only its variable changes', (
     /sesame/,
   );
 });
+
+test("the node checks runAsNonRoot where the image has the user, and a probe's grace period is kept", () => {
+  const pod = { securityContext: { runAsNonRoot: true } };
+  const livenessProbe = { tcpSocket: { port: 80 }, terminationGracePeriodSeconds: 5 };
+  const { nonRoot, probes } = taskOf({ livenessProbe }, pod).container;
+  assert.deepEqual([nonRoot, probes?.liveness?.stopGraceMs], [true, 5_000]);
+  for (const securityContext of [{ runAsUser: 7 }, { runAsNonRoot: false }])
+    assert.equal(taskOf({ securityContext }, pod).container.nonRoot, undefined);
+});

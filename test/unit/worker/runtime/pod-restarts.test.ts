@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { defaultContainerSpec } from '../../../../src/model/defaults.ts';
 import type { TaskId } from '../../../../src/model/ids.ts';
@@ -241,6 +242,19 @@ test('a failed check stops its container after the stop hook, and counts althoug
   assert.equal((await pod.settle()).health, 'unready', 'its start hook runs again');
   pod.clock.advance(1_000);
   assert.equal((await pod.settle()).health, 'healthy');
+});
+
+test('a probe that has a grace period stops its container with that', async () => {
+  const liveness = {
+    action: { kind: 'exec', command: ['true'] },
+    initialDelayMs: 1_000,
+    failureThreshold: 1,
+  } as const;
+  const pod = await aPod('always', {}, { probes: { liveness: { ...liveness, stopGraceMs: 3_000 } } });
+  pod.engine.fail('open', new SwarmdError('INVALID_ARGUMENT', 'no such command'));
+  pod.clock.advance(1_000);
+  await pod.settle();
+  assert.deepEqual(pod.engine.stops, [['', 3_000]]);
 });
 
 test('the early sidecars stop last, in reverse order, within the same grace period', async () => {

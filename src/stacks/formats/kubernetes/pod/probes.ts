@@ -45,12 +45,12 @@ function readProbe(probe: Field, ports: readonly ContainerPort[], variables: Var
           ...compact({ service: grpc.get('service')?.text() || undefined }),
         };
   if (action === undefined) return undefined;
-  probe.get('terminationGracePeriodSeconds')?.ignore("the pod's grace period applies");
   // 0 stands for the default, which is the same here.
   const settings = compact({
     initialDelayMs: readSeconds(probe.get('initialDelaySeconds')) || undefined,
     intervalMs: readSeconds(probe.get('periodSeconds')) || undefined,
     timeoutMs: readSeconds(probe.get('timeoutSeconds')) || undefined,
+    stopGraceMs: readSeconds(probe.get('terminationGracePeriodSeconds')) || undefined,
     failureThreshold: probe.get('failureThreshold')?.integer() || undefined,
     successThreshold: probe.get('successThreshold')?.integer() || undefined,
   });

@@ -97,14 +97,16 @@ export function readSecurity(context: Field | undefined, pod: PodSecurity): Part
   });
 }
 
-function readUser({ user, group, nonRoot, groups }: PodSecurity): Pick<ContainerSpec, 'user' | 'groups'> {
+function readUser({
+  user,
+  group,
+  nonRoot,
+  groups,
+}: PodSecurity): Pick<ContainerSpec, 'user' | 'groups' | 'nonRoot'> {
   const gid = group?.integer(0, ID_MAX);
   const isReported = (field: Field): boolean => field.report.settled.has(field.node);
-  if (nonRoot?.boolean() === true) {
-    if (user === 0) throw nonRoot.error('contradicts runAsUser 0; change one of them');
-    if (user === undefined && !isReported(nonRoot))
-      nonRoot.notApplicable("the container runs as its image's user, which is not checked");
-  }
+  const isNonRoot = nonRoot?.boolean() === true;
+  if (isNonRoot && user === 0) throw nonRoot.error('contradicts runAsUser 0; change one of them');
   // The engine takes a group without a user for root's.
   const isExtra = gid !== undefined && user === undefined;
   if (isExtra && group !== undefined && !isReported(group)) {
@@ -114,6 +116,8 @@ function readUser({ user, group, nonRoot, groups }: PodSecurity): Pick<Container
   const all = [...new Set(isExtra ? [...groups, gid] : groups)].map(String).sort();
   return compact({
     user: user === undefined ? undefined : gid === undefined ? String(user) : `${user}:${gid}`,
+    // Only the node knows the image's user.
+    nonRoot: (isNonRoot && user === undefined) || undefined,
     groups: all.length === 0 ? undefined : all,
   });
 }

@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
+import { errorMessage } from '../../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../../src/base/log.ts';
 import { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
 import { pullError } from '../../../../../src/worker/runtime/docker/errors.ts';
@@ -12,6 +13,7 @@ import {
   REFRESH_BACKOFF_MS,
   REFRESH_TIMEOUT_MS,
 } from '../../../../../src/worker/runtime/docker/image.ts';
+import { makeTask } from '../../../../support/fixtures/worker.ts';
 import { waitFor } from '../../../../support/wait.ts';
 
 const ID = `sha256:${'b'.repeat(64)}`;
@@ -48,8 +50,20 @@ async function engineWith(t: TestContext, image: object | null) {
   const images = new DockerImages(engine, clock);
   const ensure = (name = 'r.example/app:1', policy?: string) =>
     images.ensure(name, new AbortController().signal, undefined, undefined, policy);
-  return { registry, clock, ensure };
+  return { registry, clock, ensure, images };
 }
+
+test('a container that must not be root needs a user whose number shows it', async (t) => {
+  const outcome = async (User: string, user?: string): Promise<string> => {
+    const { images } = await engineWith(t, { ...PULLED, Config: { User } });
+    const task = makeTask({ container: { image: 'app:1', nonRoot: true, ...(user && { user }) } });
+    return await images.runnable(task, t.signal).then(() => 'runs', errorMessage);
+  };
+  for (const root of ['', '0', '00:5', 'root']) assert.match(await outcome(root), /app:1 would run as root;/);
+  assert.match(await outcome('nginx'), /as "nginx", which cannot be told from root/);
+  assert.match(await outcome('1000', '0'), /as root/);
+  assert.deepEqual([await outcome('1000:0'), await outcome('', '7')], ['runs', 'runs']);
+});
 
 test('an unpinned tag is pulled for each task, a pinned image is not', async (t) => {
   const { registry, ensure } = await engineWith(t, PULLED);
