@@ -93,7 +93,7 @@ export class Auditor implements AccessObserver {
     else if (effect === 'reveal') {
       const read = entry('reveal', 'succeeded');
       await (audit === 'counted'
-        ? this.#tokenReads.add(read, () => this.#record(caller, read))
+        ? this.#tokenReads.add(read, caller.identityId, () => this.#record(caller, read))
         : this.#record(caller, read));
     }
     return result;

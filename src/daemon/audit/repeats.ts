@@ -2,7 +2,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { AuditEntry } from '../../model/audit/record.ts';
 
-/** Calls of one client that are recorded one by one. It gets as many again after a period without calls. */
+/** Calls of one client for one object that are recorded one by one. It gets as many again after a period without calls. */
 export const SINGLE_RECORDS_MAX = 5;
 export const REPEAT_PERIOD_MS = 3_600_000;
 const CLIENTS_MAX = 1_000;
@@ -24,9 +24,16 @@ export class Repeats {
     this.#record = record;
   }
 
-  /** Counts the call if its client has had its single records. Otherwise calls `recordSingly`. */
-  async add(entry: AuditEntry, recordSingly: () => Promise<void>): Promise<void> {
-    const key = `${entry.operation}\n${entry.caller.name}\n${entry.caller.via}\n${entry.caller.from}`;
+  /** Counts the call if its client has had its single records of that object. Otherwise calls `recordSingly`. */
+  async add(
+    entry: AuditEntry,
+    identityId: string | undefined,
+    recordSingly: () => Promise<void>,
+  ): Promise<void> {
+    const { operation, caller, objects } = entry;
+    // Helm keeps each version of a release in a Secret of its own.
+    const subject = objects[0]?.name.replace(/(\/sh\.helm\.release\.v1\..*)\.v\d+$/, '$1');
+    const key = [operation, identityId, caller.name, caller.via, caller.from, subject].join('\n');
     const client = this.#clients.get(key) ?? { recorded: 0, sum: null };
     if (client.recorded >= SINGLE_RECORDS_MAX) {
       client.sum = {

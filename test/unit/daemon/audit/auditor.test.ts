@@ -158,6 +158,27 @@ it('sums up a client that polls the join tokens', async () => {
   );
 });
 
+it("records the first reads of each Secret by each identity, and takes a Helm release's versions for one", async () => {
+  const { auditor, entries } = anAuditor();
+  const read = (name, identityId = 'one') =>
+    auditor.call(
+      { ...REMOTE, identityId },
+      'kubernetes.reveal',
+      { name: `Secret/shop/${name}` },
+      async () => 1,
+    );
+  for (let version = 1; version <= 20; version++) await read(`sh.helm.release.v1.blog.v${version}`);
+  for (let count = 0; count < 20; count++) await read('login');
+  await read('key');
+  await read('login', 'other');
+  assert.deepEqual(
+    entries()
+      .slice(SINGLE_RECORDS_MAX)
+      .map(({ objects }) => objects[0].name.split('/')[2]),
+    [...Array(SINGLE_RECORDS_MAX).fill('login'), 'key', 'login'],
+  );
+});
+
 it('a flood of denials is counted in few entries and lines, and hides no other denial', async () => {
   const { auditor, deliveries, lines, entries, pass } = anAuditor();
   for (let second = 0; second < 10; second++) {
