@@ -114,6 +114,12 @@ test('a Service before its workload gives no warning, and the Events of both gro
   assert.match(await output(admin('get events -o jsonpath={.items[*].message}')), waits);
 });
 
+test("kubeconfig warns when the new deployer's pods reach other stacks", async () => {
+  await first.run('grant', 'add', 'blog', 'reach=*');
+  const { stderr } = await second.cli(['kubeconfig', '--role', 'deployer', '--stack', 'blog']);
+  assert.match(stderr, /warning: whoever deploys stack blog can connect/);
+});
+
 test('kubectl shows what swarmd lacks', async () => {
   const objects = [
     'apiextensions.k8s.io/v1, kind: CustomResourceDefinition',

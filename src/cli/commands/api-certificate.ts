@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { API_PORT } from '../flags/daemon.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
-import { printError, printLine } from '../output/format.ts';
+import { printError, printLine, printWarnings } from '../output/format.ts';
 import { withTermsFlags } from './access/token.ts';
 import { grantText, termsOf } from './access/token-terms.ts';
 
@@ -36,7 +36,8 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
       ] as const) {
         writeFileSync(join(path, file), text, { mode: 0o600 });
       }
-      const { identity } = issued;
+      const { identity, warnings } = issued;
+      printWarnings(cli, warnings);
       const isDefault = identity === undefined || Object.keys(terms).length === 0;
       const grant = isDefault ? 'grants full access to this cluster for 90 days' : grantText(identity);
       printLine(cli, `The certificate in ${path} ${grant}.\n`);

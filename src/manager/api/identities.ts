@@ -115,7 +115,8 @@ async function issueCertificate(
   const room = roomForIdentity(view, context.nowMs());
   await commit(context, [{ kind: 'create', table: 'identity', object }, ...room], signal);
   const identity = viewer(context)(view.get('identity', object.id) ?? object);
-  return { ...issued, rootCertificatePem, identity };
+  const warnings = widerReachWarnings(view, authority);
+  return { ...issued, rootCertificatePem, identity, ...(warnings.length > 0 && { warnings }) };
 }
 
 function checkCertificateRequest(

@@ -115,6 +115,7 @@ export const serviceContracts = {
         privateKeyPem: string;
         rootCertificatePem: string;
         identity?: IdentityView;
+        warnings?: readonly string[];
       }
     >('admin', 'reveal'),
     /** The root of the cluster's CA for routes, as PEM. */

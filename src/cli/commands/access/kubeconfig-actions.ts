@@ -11,7 +11,7 @@ import { endpointOf, withEndpoint } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { KUBE_API_PORT } from '../../flags/daemon.ts';
 import { unwrap } from '../../flags/values.ts';
-import { printError, printLine } from '../../output/format.ts';
+import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { createToken } from './create-token.ts';
 import { grantText, termsOf } from './token-terms.ts';
 
@@ -25,6 +25,7 @@ interface User extends Authority {
   readonly name: string;
   readonly expiresAt: number | null;
   readonly credential: Fields;
+  readonly warnings?: readonly string[] | undefined;
 }
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
@@ -57,6 +58,7 @@ export async function printKubeconfig(cli: CliEnv, command: SwarmdCommand): Prom
     printLine(cli, kubeconfigText(`swarmd-${id.slice(0, 8)}`, cluster, user, home));
     const what = isIssued ? `the new identity ${user.name}` : 'your own credential';
     printError(cli, `The file holds ${what}, which ${grantText(user)}.`);
+    printWarnings(cli, user.warnings);
     if (rootRotation !== undefined && info.kubeApiCaPem === undefined)
       printError(
         cli,
@@ -87,12 +89,25 @@ async function issue(
   hasOwnCa: boolean,
 ): Promise<User> {
   if (hasOwnCa) {
-    const { token, identity } = await createToken(api, { name, role, ttlMs: LIFETIME_MS, ...terms });
-    return { ...identity, credential: { token } };
+    const { token, identity, warnings } = await createToken(api, {
+      name,
+      role,
+      ttlMs: LIFETIME_MS,
+      ...terms,
+    });
+    return { ...identity, credential: { token }, warnings };
   }
   const issued = await api.call('cluster.certificate', { name, hosts: null, role, ...terms });
   const credential = certificateFields(issued.certificatePem, issued.privateKeyPem);
-  return { name, role, stacks: null, expiresAt: null, ...issued.identity, credential };
+  return {
+    name,
+    role,
+    stacks: null,
+    expiresAt: null,
+    ...issued.identity,
+    credential,
+    warnings: issued.warnings,
+  };
 }
 
 function certificateFields(certificatePem: string, keyPem: string): Fields {
