@@ -11,6 +11,7 @@ import {
   YAML_TEXT_MAX,
 } from '../../src/stacks/compose/yaml/tree.ts';
 import { EXPANDED_TOTAL_MAX } from '../../src/stacks/formats/kubernetes/pod/variables.ts';
+import { POD_ENTRIES_MAX } from '../../src/stacks/formats/kubernetes/workloads/workload.ts';
 import { ID_LENGTH_MAX } from '../../src/stacks/formats/marathon/definitions.ts';
 import { PORTS_MAX } from '../../src/stacks/formats/marathon/ports.ts';
 import { MANIFEST_LIMITS } from '../../src/stacks/formats/syntax.ts';
@@ -372,6 +373,7 @@ const blocks: readonly string[] = [
       `${size(EXPANDED_TOTAL_MAX)}, expanded`,
       'rejected',
     ],
+    ["a Kubernetes pod's labels and volumes", count(POD_ENTRIES_MAX), 'rejected'],
     [
       'a Kubernetes or Marathon file',
       `${size(MANIFEST_LIMITS.characters)}, ${count(MANIFEST_LIMITS.nodes)} YAML nodes with aliases expanded`,

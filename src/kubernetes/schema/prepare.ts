@@ -6,7 +6,7 @@ import { timestampOf } from '../../model/kubernetes/objects.ts';
 import { serverSideApply } from './apply.ts';
 import { forbiddenField, invalidValue, required, tooLong, unsupported } from './causes.ts';
 import { conform, type Reading } from './conform.ts';
-import { decodeBody, duplicatesOf, mediaTypeOf } from './decode.ts';
+import { decodeBody, mediaTypeOf } from './decode.ts';
 import { withDefaults } from './defaults.ts';
 import { countOf, type JsonObject, objectOf, VALUES_MAX, without, withValue } from './json.ts';
 import { jsonPatch, mergePatch } from './json-patch.ts';
@@ -26,7 +26,7 @@ import {
 } from './status.ts';
 import { createdForm, updatedForm } from './stored-form.ts';
 import { strategicPatch } from './strategic-patch.ts';
-import { checkUpdate, withAllocations } from './updates.ts';
+import { checkUpdate, withAllocations, withShownValues } from './updates.ts';
 import { validate } from './validate.ts';
 
 export type WriteInput =
@@ -39,7 +39,6 @@ export interface WriteRequest {
   readonly before: KubernetesDocument | null;
   /** The stored document of which `before` is the view. */
   readonly given?: KubernetesDocument | undefined;
-  /** A document that `decodeBody` returned is also checked for duplicate fields. */
   readonly input: WriteInput;
   readonly fieldManager: string;
   readonly force: boolean;
@@ -104,12 +103,8 @@ function bounded<T>(value: T): T {
   return value;
 }
 
-/** The object that the input asks for, or an apply patch itself, and the paths of the body's duplicate fields. */
-function requested(
-  input: WriteInput,
-  current: JsonObject,
-  { kind }: Target,
-): [JsonObject, readonly string[]] {
+/** The object that the input asks for, or an apply patch itself. */
+function requested(input: WriteInput, current: JsonObject, { kind }: Target): JsonObject {
   const type = input.kind === 'patch' ? mediaTypeOf(input.contentType) : null;
   if (type !== null && !patchTypesOf(kind).includes(type)) throw unsupportedMediaType(patchTypesOf(kind));
   const body = bounded(input.kind === 'patch' ? decodeBody(type ?? '', input.body) : input.document);
@@ -119,7 +114,7 @@ function requested(
   if (type === PATCH_TYPES.strategic && isObject(body))
     result = strategicPatch(current, body, shapeOfKind(kind));
   if (!isObject(result)) throw badRequest(`the body of the request must describe a ${kind}, as an object`);
-  return [bounded(result), duplicatesOf(body as object)];
+  return bounded(result);
 }
 
 interface Read {
@@ -132,7 +127,7 @@ interface Read {
 
 function readInput(request: WriteRequest, current: JsonObject, target: Target): Read {
   const { input, fieldValidation } = request;
-  const [given, duplicates] = requested(input, current, target);
+  const given = requested(input, current, target);
   const reading: Reading = isApply(request) ? 'intent' : 'object';
   const type = { apiVersion: apiVersionOf(target), kind: target.kind };
   for (const [key, expected] of Object.entries(type)) {
@@ -154,11 +149,7 @@ function readInput(request: WriteRequest, current: JsonObject, target: Target): 
   // Nobody could own a field that the schema lacks.
   if (reading === 'intent' && unknown.length > 0)
     throw refuse(unknown.map((path) => `.${path}: field not declared in schema`).join(', '));
-  const quoted = (path: string): string => JSON.stringify(path.slice(0, 300));
-  const findings = [
-    ...duplicates.map((path) => `duplicate field ${quoted(path)}`),
-    ...unknown.map((path) => `unknown field ${quoted(path)}`),
-  ];
+  const findings = unknown.map((path) => `unknown field ${JSON.stringify(path.slice(0, 300))}`);
   if (fieldValidation === 'Strict' && findings.length > 0)
     throw refuse(`strict decoding error: ${findings.join(', ')}`);
   // An empty list would be left out, and so mean no change. One empty entry clears the managers too.
@@ -235,7 +226,11 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
   let stated = wanted;
   const complete = (document: JsonObject): JsonObject => {
     stated = conform(document, shape, 'object').value;
-    return completed(document, before, resource);
+    return completed(
+      before && unfilled ? withShownValues(document, before, unfilled) : document,
+      before,
+      resource,
+    );
   };
   if (isApply(request) && valueAt(wanted, ...MANAGED_FIELDS) !== undefined)
     throw badRequest('metadata.managedFields must be nil');

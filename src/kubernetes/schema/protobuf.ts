@@ -5,8 +5,9 @@
 import protobuf from 'protobufjs/minimal.js';
 import { timestampOf } from '../../model/kubernetes/objects.ts';
 import { zeroOf } from './conform.ts';
-import type { JsonObject } from './json.ts';
+import { type JsonObject, VALUES_MAX } from './json.ts';
 import { type Member, type Shape, shapeOfKind, type StructShape } from './shapes.ts';
+import { tooLarge } from './status.ts';
 
 /** The values of each field number: a varint, or the bytes of a string or message. */
 type Message = ReadonlyMap<number, readonly Wire[]>;
@@ -15,6 +16,13 @@ type Wire = number | Buffer;
 const MAGIC = Buffer.from('k8s\0');
 const [VARINT, LENGTH_DELIMITED] = [0, 2];
 const EMPTY = Buffer.alloc(0);
+/** Go also writes the fields that are not set. */
+const FIELDS_MAX = 2 * VALUES_MAX;
+
+/** What has been read of one body. */
+interface Count {
+  fields: number;
+}
 
 function readVarint(reader: protobuf.Reader): number {
   const value = reader.int64() as number | { low: number; high: number };
@@ -31,10 +39,11 @@ function numberOf(wire: Wire = 0): number {
   return wire;
 }
 
-function readMessage(wire: Wire | undefined): Message {
+function readMessage(wire: Wire | undefined, count: Count): Message {
   const reader = protobuf.Reader.create(bytesOf(wire));
   const fields = new Map<number, Wire[]>();
   while (reader.pos < reader.len) {
+    if (++count.fields > FIELDS_MAX) throw tooLarge(`a message has at most ${FIELDS_MAX} fields`);
     const tag = reader.uint32();
     const type = tag & 7;
     // Kubernetes' served messages have no other wire type.
@@ -52,14 +61,14 @@ function textAt(message: Message, number: number): string {
   return bytesOf(last(message, number)).toString();
 }
 
-function decodeValue(wire: Wire, shape: Shape): unknown {
+function decodeValue(wire: Wire, shape: Shape, count: Count): unknown {
   const { kind } = shape;
   if (kind === 'int32' || kind === 'int64') return numberOf(wire);
   if (kind === 'bool') return numberOf(wire) !== 0;
   if (kind === 'string' || kind === 'bytes')
     return bytesOf(wire).toString(kind === 'bytes' ? 'base64' : 'utf8');
-  const message = readMessage(wire);
-  if (kind === 'struct') return decodeStruct(message, shape);
+  const message = readMessage(wire, count);
+  if (kind === 'struct') return decodeStruct(message, shape, count);
   if (kind === 'int-or-string')
     return last(message, 1) === 1 ? textAt(message, 3) : numberOf(last(message, 2));
   if (message.size === 0) return undefined;
@@ -67,21 +76,25 @@ function decodeValue(wire: Wire, shape: Shape): unknown {
   return kind === 'quantity' ? textAt(message, 1) : JSON.parse(textAt(message, 1));
 }
 
-function decodeMember(wires: readonly Wire[], { shape, presence }: Member): unknown {
-  if (shape.kind === 'list') return wires.map((wire) => decodeValue(wire, shape.item));
+function decodeMember(wires: readonly Wire[], { shape, presence }: Member, count: Count): unknown {
+  if (shape.kind === 'list') return wires.map((wire) => decodeValue(wire, shape.item, count));
   if (shape.kind === 'map') {
-    const entries = wires.map(readMessage).map((entry) => {
+    const entries = wires.map((wire) => {
+      const entry = readMessage(wire, count);
       const value = last(entry, 2);
-      return [textAt(entry, 1), value === undefined ? zeroOf(shape.value) : decodeValue(value, shape.value)];
+      return [
+        textAt(entry, 1),
+        value === undefined ? zeroOf(shape.value) : decodeValue(value, shape.value, count),
+      ];
     });
     return Object.fromEntries(entries);
   }
   // Go writes every field that is not a pointer, set or not.
-  const value = decodeValue(wires.at(-1) as Wire, shape);
+  const value = decodeValue(wires.at(-1) as Wire, shape, count);
   return presence === 'unless-zero' && !value ? undefined : value;
 }
 
-function decodeStruct(message: Message, shape: StructShape): JsonObject {
+function decodeStruct(message: Message, shape: StructShape, count: Count): JsonObject {
   const result: Record<string, unknown> = {};
   const embedded = new Map<number, Message>();
   for (const [key, member] of shape.members) {
@@ -89,10 +102,10 @@ function decodeStruct(message: Message, shape: StructShape): JsonObject {
     if (first === undefined) continue;
     let wires = message.get(first);
     for (const [depth, number] of inner.entries()) {
-      const read = (): Message => readMessage(wires?.at(-1));
+      const read = (): Message => readMessage(wires?.at(-1), count);
       wires = (depth === 0 ? embedded.getOrInsertComputed(first, read) : read()).get(number);
     }
-    const value = wires === undefined ? undefined : decodeMember(wires, member);
+    const value = wires === undefined ? undefined : decodeMember(wires, member, count);
     if (value !== undefined) result[key] = value;
   }
   return result;
@@ -101,13 +114,14 @@ function decodeStruct(message: Message, shape: StructShape): JsonObject {
 /** Throws an Error if the bytes are no such message. Fields that this version of the schema lacks are skipped. */
 export function decodeProtobuf(bytes: Buffer): JsonObject {
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) throw new Error('it does not start with "k8s"');
-  const envelope = readMessage(bytes.subarray(MAGIC.length));
-  const type = readMessage(last(envelope, 1));
+  const count = { fields: 0 };
+  const envelope = readMessage(bytes.subarray(MAGIC.length), count);
+  const type = readMessage(last(envelope, 1), count);
   const kind = textAt(type, 2);
   return {
     apiVersion: textAt(type, 1),
     kind,
-    ...decodeStruct(readMessage(last(envelope, 2)), shapeOfKind(kind)),
+    ...decodeStruct(readMessage(last(envelope, 2), count), shapeOfKind(kind), count),
   };
 }
 

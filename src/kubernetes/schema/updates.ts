@@ -148,13 +148,27 @@ export function checkUpdate(before: JsonObject, after: JsonObject): StatusCause[
   return (RULES[before.kind as string] ?? []).flatMap((rule) => rule(before, after));
 }
 
+/** The fixed fields in which a view has the cluster's value, whatever was given. */
+const OVERRIDDEN: Readonly<Record<string, readonly string[]>> = {
+  Service: ['clusterIP', 'clusterIPs'],
+  Job: ['selector'],
+};
+
+/** To state such a field again as it was given is no change. */
+export function withShownValues(after: JsonObject, shown: JsonObject, given: JsonObject): JsonObject {
+  return (OVERRIDDEN[shown.kind as string] ?? []).reduce((result, key) => {
+    const stated = valueAt(after, 'spec', key);
+    const isRepeated = stated !== undefined && deepEqual(stated, valueAt(given, 'spec', key));
+    return isRepeated ? withValue(result, ['spec', key], valueAt(shown, 'spec', key)) : result;
+  }, after);
+}
+
 function hasNodePorts({ type }: JsonObject): boolean {
   return type === 'NodePort' || type === 'LoadBalancer';
 }
 
 /** A Service keeps its address and node ports, and loses what only its former type had, unless the update sets it. */
 export function withAllocations(before: JsonObject, after: JsonObject): JsonObject {
-  if (before.kind !== 'Service') return after;
   const [old, given] = [objectOf(before.spec), objectOf(after.spec)];
   const outdated = [
     ...(given.type === 'ExternalName'

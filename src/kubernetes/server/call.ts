@@ -31,12 +31,15 @@ export interface Call {
 /** As in Kubernetes: YAML and escapes make a text longer than the object. */
 const BODY_BYTES_MAX = 2 * KUBERNETES_OBJECT_BYTES_MAX;
 
-export async function readBody({ request }: Call): Promise<Buffer> {
-  const body = await readBounded(request.iterator({ destroyOnReturn: false }), BODY_BYTES_MAX);
+/** For the options of a deletion, and for reviews, which any caller may send. */
+export const QUESTION_BYTES_MAX = 16 * 1024;
+
+export async function readBody({ request }: Call, bytesMax = BODY_BYTES_MAX): Promise<Buffer> {
+  const body = await readBounded(request.iterator({ destroyOnReturn: false }), bytesMax);
   if (body !== null) return body;
   // A client that is still sending would get a reset instead of the response.
   request.resume();
-  throw tooLarge(`limit is ${BODY_BYTES_MAX}`);
+  throw tooLarge(`limit is ${bytesMax}`);
 }
 
 export function contentTypeOf({ request }: Call): string {
@@ -61,13 +64,18 @@ export interface Found {
   readonly object: KubernetesDocument;
   /** Undefined if it is not stored, but follows from the state. */
   readonly given: KubernetesDocument | undefined;
+  readonly isPrivate: boolean;
 }
 
 /** Null if the caller sees no object of this name. */
 export async function findObject(call: Call, name = call.target.name): Promise<Found | null> {
   const { kind, namespace } = objectQueryOf(call);
-  const { items, given } = await call.reader.list({ kind, namespace, name }, call.signal, call.caller);
-  return items[0] === undefined ? null : { object: items[0], given };
+  const {
+    items,
+    given,
+    isPrivate = false,
+  } = await call.reader.list({ kind, namespace, name }, call.signal, call.caller);
+  return items[0] === undefined ? null : { object: items[0], given, isPrivate };
 }
 
 export async function requireObject(call: Call): Promise<Found> {

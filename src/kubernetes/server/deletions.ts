@@ -1,21 +1,21 @@
 /** The verbs delete and deletecollection. */
-import { hasCode } from '../../base/errors.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
 import { timestampOf } from '../../model/kubernetes/objects.ts';
 import { decodeBody } from '../schema/decode.ts';
-import { badRequest, conflict, forbidden, invalid, notFound } from '../schema/status.ts';
+import { badRequest, conflict, forbidden, invalid } from '../schema/status.ts';
 import {
   type Call,
   contentTypeOf,
   findObject,
   type Found,
   objectQueryOf,
+  QUESTION_BYTES_MAX,
   readBody,
   requireObject,
 } from './call.ts';
-import { hasReason } from './failures.ts';
+import { hasReason, writeStatusOf } from './failures.ts';
 import { formOf } from './forms.ts';
-import { jsonReply, type Reply } from './replies.ts';
+import { jsonReply, listReply, type Reply } from './replies.ts';
 import { isSet } from './target.ts';
 import { commit, isDryRun, requireStored, requireUid, versionOf } from './writes.ts';
 
@@ -30,7 +30,7 @@ interface DeleteOptions {
 
 async function readOptions(call: Call): Promise<DeleteOptions> {
   const { query, resource, target } = call;
-  const bytes = await readBody(call);
+  const bytes = await readBody(call, QUESTION_BYTES_MAX);
   const body = bytes.length === 0 ? {} : decodeBody(contentTypeOf(call), bytes);
   const policy = valueAt(body, 'propagationPolicy') ?? query.get('propagationPolicy') ?? 'Background';
   if (policy !== 'Background' && policy !== 'Foreground' && policy !== 'Orphan') {
@@ -93,7 +93,7 @@ export async function removeAll(call: Call): Promise<Reply> {
       if (!hasReason(error, 'NotFound')) throw error;
     }
   }
-  return jsonReply(form.list(items, resourceVersion), 200, warnings);
+  return listReply(form.list(items, resourceVersion), warnings);
 }
 
 /** Resolves with the warnings. */
@@ -114,7 +114,7 @@ async function removeObject(
     try {
       if (!dryRun) await endpoint.call('task.remove', { ref: uid }, signal, caller);
     } catch (error) {
-      throw hasCode(error, 'NOT_FOUND') ? notFound(resource, name) : error;
+      throw writeStatusOf(error, resource, name);
     }
     return [];
   }

@@ -44,7 +44,6 @@ export function statusOf(thrown: unknown): StatusError {
       return badRequest(message);
     case 'RESOURCE_EXHAUSTED':
       return new StatusError(429, 'TooManyRequests', message, retry);
-    // Without Retry-After: clients would repeat a change that may have been made, such as one with a generated name.
     case 'OUTCOME_UNKNOWN':
     case 'TIMEOUT':
       return new StatusError(504, 'Timeout', message);
@@ -53,7 +52,7 @@ export function statusOf(thrown: unknown): StatusError {
   }
 }
 
-/** The status for an error of `kubernetes.write`. */
+/** The status for an error of a call that changes something. */
 export function writeStatusOf(thrown: unknown, subject: Subject, name: string): StatusError {
   if (thrown instanceof StatusError) return thrown;
   const { code, message, details } = toSwarmdError(thrown);
@@ -68,7 +67,13 @@ export function writeStatusOf(thrown: unknown, subject: Subject, name: string): 
     case 'PERMISSION_DENIED':
       return forbidden(subject, name, message);
     case 'RESOURCE_EXHAUSTED':
-      return tooLarge(message);
+      if (details['reason'] === 'busy') return statusOf(thrown);
+      // Kubernetes too forbids what exceeds a quota.
+      return details['bytes'] === undefined ? forbidden(subject, name, message) : tooLarge(message);
+    // The leader may have been lost during the call. A 504 has no Retry-After, with which clients would repeat the change.
+    case 'UNAVAILABLE':
+    case 'CANCELLED':
+      return new StatusError(504, 'Timeout', `the change may have been made: ${message}`);
     case 'INVALID_ARGUMENT':
     case 'FAILED_PRECONDITION':
     case 'PORT_IN_USE':

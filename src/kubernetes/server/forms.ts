@@ -5,13 +5,14 @@ import { badRequest, notAcceptable } from '../schema/status.ts';
 import { toTable } from '../tables/table.ts';
 import { groupedEvent } from '../views/events.ts';
 import type { Call } from './call.ts';
+import type { List } from './replies.ts';
 
 const META = 'meta.k8s.io/v1';
 const INCLUSIONS = ['None', 'Metadata', 'Object'] as const;
 
 export interface Form {
   one(object: KubernetesDocument): object;
-  list(items: readonly KubernetesDocument[], resourceVersion: number): object;
+  list(items: readonly KubernetesDocument[], resourceVersion: number): List;
   /** What a bookmark carries. */
   empty(metadata: object): object;
 }
@@ -38,7 +39,7 @@ export function formOf({ request, resource, query }: Call): Form {
   }
   const includeObject = INCLUSIONS.find((one) => one === (query.get('includeObject') || 'Metadata'));
   if (includeObject === undefined) throw badRequest(`includeObject must be one of ${INCLUSIONS.join(', ')}`);
-  const table = (items: readonly KubernetesDocument[], metadata: object): object => ({
+  const table = (items: readonly KubernetesDocument[], metadata: object) => ({
     ...toTable(resource.kind, items, { includeObject, nowMs: Date.now(), whole }),
     metadata,
   });

@@ -12,7 +12,7 @@ import { withCurrentMetrics } from '../views/policies.ts';
 import { type Call, objectQueryOf, requireObject } from './call.ts';
 import { statusOf } from './failures.ts';
 import { type Form, formOf } from './forms.ts';
-import { JSON_TYPE, jsonReply, type Reply } from './replies.ts';
+import { JSON_TYPE, jsonReply, listReply, type Reply } from './replies.ts';
 import { countOf, isSet } from './target.ts';
 
 /** Clients resume a watch that ends. */
@@ -54,7 +54,7 @@ export async function list(call: Call): Promise<Reply> {
   const { items, resourceVersion } = await reader.list(objectQueryOf(call), signal, caller);
   if (query.get('resourceVersionMatch') === 'Exact' && asked !== resourceVersion)
     throw expired('The resourceVersion for the provided list is too old.');
-  return jsonReply(form.list(items.map(await measurer(call)), resourceVersion));
+  return listReply(form.list(items.map(await measurer(call)), resourceVersion));
 }
 
 export async function watch(call: Call): Promise<Reply> {

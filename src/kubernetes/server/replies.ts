@@ -23,9 +23,17 @@ export interface UpgradeReply {
 
 export type Reply = WholeReply | StreamReply | UpgradeReply;
 
+export interface List {
+  readonly kind: string;
+  readonly items?: readonly unknown[];
+  readonly rows?: readonly unknown[];
+}
+
 export const JSON_TYPE = 'application/json';
 /** That of Kubernetes. */
 const GZIP_BYTES_MIN = 128 * 1024;
+/** The pods of a workload share their template, so the text of a list can be far larger than the state. */
+export const WHOLE_LENGTH_MAX = 32 * 1024 * 1024;
 const WARNINGS_MAX = 30;
 const WARNING_LENGTH_MAX = 600;
 /** How long a client may leave a stream unread. */
@@ -34,6 +42,29 @@ const COMMON_HEADERS = { 'Cache-Control': 'no-cache, private', 'X-Content-Type-O
 
 export function jsonReply(value: unknown, status = 200, warnings: readonly string[] = []): WholeReply {
   return { status, contentType: JSON_TYPE, body: JSON.stringify(value), warnings };
+}
+
+/** The JSON text of a list or table, an item at a time. */
+function* piecesOf({ items, rows, ...head }: List): Generator<string> {
+  yield `${JSON.stringify(head).slice(0, -1)},"${rows === undefined ? 'items' : 'rows'}":[`;
+  for (const [i, item] of (rows ?? items ?? []).entries()) yield (i === 0 ? '' : ',') + JSON.stringify(item);
+  yield ']}';
+}
+
+/** A long list is encoded only as fast as the client reads it. */
+export function listReply(list: List, warnings: readonly string[] = []): WholeReply | StreamReply {
+  const pieces = piecesOf(list);
+  let body = '';
+  while (body.length <= WHOLE_LENGTH_MAX) {
+    const next = pieces.next();
+    if (next.done === true) return { status: 200, contentType: JSON_TYPE, body, warnings };
+    body += next.value;
+  }
+  async function* chunks(): AsyncGenerator<string> {
+    yield body;
+    yield* pieces;
+  }
+  return { contentType: JSON_TYPE, chunks: chunks() };
 }
 
 export function textReply(body: string): WholeReply {

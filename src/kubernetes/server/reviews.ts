@@ -6,7 +6,7 @@ import { decodeBody } from '../schema/decode.ts';
 import { apiVersionOf, type Resource } from '../schema/resources.ts';
 import { badRequest } from '../schema/status.ts';
 import { textAt } from '../views/fields.ts';
-import { type Call, contentTypeOf, readBody } from './call.ts';
+import { type Call, contentTypeOf, QUESTION_BYTES_MAX, readBody } from './call.ts';
 import { jsonReply, type Reply } from './replies.ts';
 
 /** What a route needs of its caller. */
@@ -19,9 +19,13 @@ export interface Rule {
 
 export async function review(call: Call, rules: readonly Rule[]): Promise<Reply> {
   const { resource, caller } = call;
-  const spec = valueAt(decodeBody(contentTypeOf(call), await readBody(call)), 'spec');
+  const spec = valueAt(decodeBody(contentTypeOf(call), await readBody(call, QUESTION_BYTES_MAX)), 'spec');
+  // The question is not repeated: clients do not read it, and aliases can make it large.
   const answer = (status: object): Reply =>
-    jsonReply({ kind: resource.kind, apiVersion: apiVersionOf(resource), metadata: {}, spec, status }, 201);
+    jsonReply(
+      { kind: resource.kind, apiVersion: apiVersionOf(resource), metadata: {}, spec: spec && {}, status },
+      201,
+    );
   if (resource.kind === 'SelfSubjectAccessReview') return answer(await accessStatus(call, rules, spec));
   if (resource.kind === 'SelfSubjectRulesReview') return answer(await rulesStatus(call, rules, spec));
   const extra = caller.stacks === null ? {} : { 'swarmd/stacks': caller.stacks };

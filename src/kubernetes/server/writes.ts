@@ -105,9 +105,9 @@ async function createFrom(call: Call, input: Input): Promise<Reply> {
   const document = prepared.stored;
   const { name } = document.metadata;
   const dryRun = isDryRun(call.query.getAll('dryRun'));
-  // The name may be that of a derived object, of which the leader knows nothing.
-  if (Object.hasOwn(derivedAdvice, call.resource.kind) && (await findObject(call, name)) !== null)
-    throw alreadyExists(call.resource, name);
+  // The name may be that of a derived object, of which the leader knows nothing. A private one reserves no name.
+  const found = Object.hasOwn(derivedAdvice, call.resource.kind) ? await findObject(call, name) : null;
+  if (found !== null && !found.isPrivate) throw alreadyExists(call.resource, name);
   return await written(call, await commit(call, { verb: 'create', name, document, dryRun }), prepared, null);
 }
 
@@ -137,6 +137,9 @@ async function change(call: Call, input: Input): Promise<Reply> {
     const read = Number(before?.metadata.resourceVersion ?? 0);
     const named = versionOf(document.metadata.resourceVersion) ?? read;
     if (before !== null) requireUid(call, before, document.metadata.uid);
+    // `service scale` and autoscaling change the view, but not the stored document, whose version the leader checks.
+    if (named < read && valueAt(document, 'spec', 'replicas') !== valueAt(before, 'spec', 'replicas'))
+      throw conflict(resource, name);
     // The change was computed from what was read, whatever later version the client names.
     const current = before && { resourceVersion: Math.min(read, named), uid: before.metadata.uid ?? '' };
     try {

@@ -15,6 +15,7 @@ export interface Column {
 }
 
 export const NONE = '<none>';
+export const SHOWN_MAX = 3;
 
 export function column(name: string, cell: Cell, type: Column['type'] = 'string'): Column {
   return { name, type, cell };
@@ -43,9 +44,9 @@ export function each(value: unknown, path: string, ...keys: readonly string[]): 
   return listAt(value, ...path.split('.')).map((item) => textAt(item, ...keys));
 }
 
-/** The first three, and how many more there are. */
-export function abridged(texts: readonly string[]): string {
-  return texts.slice(0, 3).join(',') + (texts.length > 3 ? ` + ${texts.length - 3} more...` : '');
+/** The first few, and how many more there are. */
+export function abridged(texts: readonly string[], total = texts.length): string {
+  return texts.slice(0, SHOWN_MAX).join(',') + (total > SHOWN_MAX ? ` + ${total - SHOWN_MAX} more...` : '');
 }
 
 export function pairs(labels: object): string {

@@ -10,6 +10,7 @@ import {
   NAME,
   NONE,
   pairs,
+  SHOWN_MAX,
   selector,
   text,
   wide,
@@ -36,11 +37,16 @@ function servicePorts(service: KubernetesDocument): string {
 
 function endpoints(object: KubernetesDocument): string {
   const subsets = listAt(object, 'subsets');
-  const all = subsets.flatMap((subset) => {
+  let total = 0;
+  // A small object may have billions of pairs.
+  const first = subsets.flatMap((subset) => {
     const [ports, addresses] = [each(subset, 'ports', 'port'), each(subset, 'addresses', 'ip')];
-    return ports.length === 0 ? addresses : ports.flatMap((port) => addresses.map((ip) => `${ip}:${port}`));
+    total += addresses.length * Math.max(1, ports.length);
+    const ips = addresses.slice(0, SHOWN_MAX);
+    if (ports.length === 0) return ips;
+    return ports.slice(0, SHOWN_MAX).flatMap((port) => ips.map((ip) => `${ip}:${port}`));
   });
-  return subsets.length === 0 ? NONE : abridged(all);
+  return subsets.length === 0 ? NONE : abridged(first, total);
 }
 
 export const networkColumns: Readonly<Record<string, readonly Column[]>> = {

@@ -20,8 +20,9 @@ import { objectEvents, podEvents } from './events.ts';
 import { objectViews, type Surroundings } from './objects.ts';
 import { type Pod, PodSet } from './pod-set.ts';
 import { podView } from './pods.ts';
-import { type OnFailure, Sources } from './sources.ts';
-import { templateClaimViews } from './storage.ts';
+import { SCALED_KINDS } from './policies.ts';
+import { type OnFailure, type Producer, Sources } from './sources.ts';
+import { claimTemplatesOf, replicaClaimView } from './storage.ts';
 
 /** What one log entry makes due. */
 interface Due {
@@ -42,16 +43,18 @@ export class ViewCache {
   readonly #stacks = new SetMap<string>();
   /** The ids of the claims, by the name of their PersistentVolume. */
   readonly #claims = new SetMap<string>();
+  /** The ids of the StatefulSets, by the names of their volumes up to the ordinal. */
+  readonly #statefulSets = new SetMap<string>();
   #nodeCounts = new WeakMap<Service, number>();
   #addresses: readonly string[] = [];
-  /** These two are kept from the first request for them. */
-  #endpoints: EndpointIndex | null = null;
+  /** Events, and each kind of endpoints, are kept from the first request for them. */
+  readonly #endpoints = new Map<string, EndpointIndex>();
   #hasEvents = false;
 
   constructor(view: StateView, nowMs: number, onFailure: OnFailure) {
     this.#view = view;
     this.#sources = new Sources(view.index, onFailure);
-    const tables = ['node', 'kubernetesObject'] as const;
+    const tables = ['node', 'kubernetesObject', 'volume'] as const;
     const created = tables.flatMap((table) =>
       [...view.all(table)].map((after) => ({ table, id: after.id, before: null, after }) as Change),
     );
@@ -61,7 +64,7 @@ export class ViewCache {
 
   catalog(kind: string, nowMs: number): Catalog {
     if (kind === 'Event' && !this.#hasEvents) this.#startEvents(nowMs);
-    if (ENDPOINT_KINDS.includes(kind) && this.#endpoints === null) this.#startEndpoints(nowMs);
+    if (ENDPOINT_KINDS.includes(kind) && !this.#endpoints.has(kind)) this.#startEndpoints(kind, nowMs);
     return this.#sources.catalog(kind);
   }
 
@@ -88,12 +91,12 @@ export class ViewCache {
         for (const one of [change.before, change.after])
           if (one) this.#sources.changed(`service/${one.spec.name}`);
       } else if (change.table === 'volume' && (change.before === null || change.after === null))
-        this.#sources.changed(`volumes/${change.id.split('_')[0]}`);
+        this.#noteVolume(change.id, change.after?.meta.createdAt);
     }
     if (hasNodes) this.#noteNodes();
     for (const id of due.services) this.#noteService(id, due);
     for (const [id, serviceId] of due.tasks) this.#noteTask(id, serviceId);
-    for (const id of due.services) this.#endpoints?.noteService(id);
+    for (const index of this.#endpoints.values()) for (const id of due.services) index.noteService(id);
     this.#sources.commit(this.#view.index, nowMs);
   }
 
@@ -116,25 +119,31 @@ export class ViewCache {
         this.#claims.set(one.boundTo, id, one === after);
         sources.changed(`claim/${one.boundTo}`);
       }
+      for (const stem of one.kind === 'StatefulSet' ? claimTemplatesOf(one).keys() : []) {
+        this.#statefulSets.set(stem, id, one === after);
+        sources.changed(`stem/${stem}`);
+      }
     }
     const { stack, namespace, kind } = (after ?? before) as KubernetesObject;
-    sources.changed(`stack/${stack}`);
+    if (SCALED_KINDS.includes(kind)) sources.changed(`scaled/${stack}/${namespace}`);
     if (namespace !== '' && (before === null || after === null))
       this.#noteUse(id, stack, namespace, after !== null);
     sources.set(`object/${id}`, after && ((read) => objectViews(after, this.#surroundings(read))));
     if (this.#hasEvents) this.#setEvents(id, after);
-    if (kind !== 'StatefulSet') return;
-    sources.set(
-      `claims/${id}`,
-      after &&
-        ((read) => {
-          read(`volumes/${stack.split('_')[0]}`);
-          return templateClaimViews(this.#view, {
-            object: after,
-            service: this.#surroundings(read).service(after),
-          });
-        }),
-    );
+  }
+
+  /** A replica has a claim while it has a volume, so the claims are no more than the state holds already. */
+  #noteVolume(id: string, createdAt: number | undefined): void {
+    const [, stem, ordinal = ''] = /^([^/]+-)(\d+)$/.exec(id) ?? [];
+    if (stem === undefined) return;
+    const produce: Producer = (read) => {
+      read(`stem/${stem}`);
+      const sets = [...this.#statefulSets.get(stem)].flatMap(
+        (one) => this.#view.get('kubernetesObject', one) ?? [],
+      );
+      return sets.map((set) => replicaClaimView(set, stem, ordinal, createdAt ?? 0));
+    };
+    this.#sources.set(`volume/${id}`, createdAt === undefined ? null : produce);
   }
 
   #noteUse(id: string, stack: string, namespace: string, exists: boolean): void {
@@ -202,7 +211,7 @@ export class ViewCache {
       `pod/${id}`,
       pod === undefined ? null : () => [podView(pod), ...(this.#hasEvents ? podEvents(pod) : [])],
     );
-    this.#endpoints?.notePod(id, pod);
+    for (const index of this.#endpoints.values()) index.notePod(id, pod);
   }
 
   #setEvents(id: string, object: KubernetesObject | null): void {
@@ -216,20 +225,21 @@ export class ViewCache {
     this.#hasEvents = true;
     for (const object of this.#view.all('kubernetesObject')) this.#setEvents(object.id, object);
     for (const { pods } of this.#podSets.values()) for (const [id, pod] of pods) this.#setPod(id, pod);
-    this.#start(['Event'], nowMs);
+    this.#start('Event', nowMs);
   }
 
-  #startEndpoints(nowMs: number): void {
+  #startEndpoints(kind: string, nowMs: number): void {
     const podOf = (serviceId: string, id: string): Pod | undefined =>
       this.#podSets.get(serviceId)?.pods.get(id);
-    this.#endpoints = new EndpointIndex(this.#view, this.#sources, podOf);
-    for (const { id } of this.#view.all('service')) this.#endpoints.noteService(id);
-    this.#start(ENDPOINT_KINDS, nowMs);
+    const index = new EndpointIndex(kind, this.#view, this.#sources, podOf);
+    this.#endpoints.set(kind, index);
+    for (const { id } of this.#view.all('service')) index.noteService(id);
+    this.#start(kind, nowMs);
   }
 
-  /** The earlier changes of these kinds are not known. */
-  #start(kinds: readonly string[], nowMs: number): void {
-    for (const kind of kinds) this.#sources.catalog(kind).floor = this.#view.index;
+  /** The earlier changes of this kind are not known. */
+  #start(kind: string, nowMs: number): void {
+    this.#sources.catalog(kind).floor = this.#view.index;
     this.#sources.commit(this.#view.index, nowMs);
   }
 
@@ -246,9 +256,10 @@ export class ViewCache {
         if (own !== undefined) read(`pods/${own.id}`);
         return { object, service: own, pods: own && this.#podSets.get(own.id) };
       },
-      neighbours: ({ stack }) => {
-        read(`stack/${stack}`);
-        return view.derived(kubernetesIndex).ofStack(stack);
+      scalables: ({ stack, namespace }) => {
+        read(`scaled/${stack}/${namespace}`);
+        const all = view.derived(kubernetesIndex).ofStack(stack);
+        return all.filter((one) => one.namespace === namespace && SCALED_KINDS.includes(one.kind));
       },
       claim: ({ name, stack }) => {
         read(`claim/${name}`);

@@ -79,9 +79,7 @@ export class Catalog {
     const isChanged = this.#touched.size > 0 && version > this.floor;
     for (const touched of isChanged ? this.#touched.values() : []) {
       const after = this.namesakes(touched.namespace, touched.name);
-      const old = touched.before[0];
-      const bytes = old?.order === 0 ? (old.owner?.json.length ?? 0) : 0;
-      const weight = 1 + Math.floor(bytes / BYTES_PER_CHANGE);
+      const weight = 1 + Math.floor((touched.before[0]?.bytes ?? 0) / BYTES_PER_CHANGE);
       this.#history.push({ ...touched, after, version, atMs, weight });
       this.#weight += weight;
     }

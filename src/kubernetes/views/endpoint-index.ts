@@ -1,4 +1,4 @@
-/** The pods that each Service selects, by slice. It keeps the sources of Endpoints and EndpointSlices. */
+/** The pods that each Service selects, by slice. It keeps the sources of Endpoints or of EndpointSlices. */
 import { isExternal } from '../../model/network/selector.ts';
 import type { Service } from '../../model/objects.ts';
 import { kubernetesIndex } from '../../manager/state/kubernetes-index.ts';
@@ -12,6 +12,8 @@ import type { Sources } from './sources.ts';
 type Slices = Map<string, Map<string, Pod>>;
 
 export class EndpointIndex {
+  /** A client that reads only slices does not pay for the list of all of a Service's pods. */
+  readonly #isSliced: boolean;
   readonly #view: StateView;
   readonly #sources: Sources;
   readonly #podOf: (serviceId: string, taskId: string) => Pod | undefined;
@@ -21,10 +23,12 @@ export class EndpointIndex {
   readonly #listings = new Map<string, { readonly ids: Set<string>; readonly slice: string }>();
 
   constructor(
+    kind: string,
     view: StateView,
     sources: Sources,
     podOf: (serviceId: string, taskId: string) => Pod | undefined,
   ) {
+    this.#isSliced = kind === 'EndpointSlice';
     this.#view = view;
     this.#sources = sources;
     this.#podOf = podOf;
@@ -33,8 +37,10 @@ export class EndpointIndex {
   /** Call when a service, or the object from which it is derived, has changed. */
   noteService(id: string): void {
     const before = this.#selections.get(id);
-    for (const slice of before?.keys() ?? []) this.#sources.set(`slice/${id}/${slice}`, null);
-    if (this.#selections.delete(id)) this.#sources.set(`endpoints/${id}`, null);
+    if (this.#isSliced)
+      for (const slice of before?.keys() ?? []) this.#sources.set(`slice/${id}/${slice}`, null);
+    else if (before !== undefined) this.#sources.set(`endpoints/${id}`, null);
+    this.#selections.delete(id);
     const service = this.#view.get('service', id);
     const selector = service?.spec.selector;
     if (service === undefined || selector === undefined || service.pendingDelete || isExternal(selector))
@@ -78,10 +84,12 @@ export class EndpointIndex {
         .sort()
         .values()
         .flatMap((key) => slices.get(key)?.values() ?? []);
-    this.#sources.set(`endpoints/${service.id}`, () => [endpointsView(object, service, all())]);
+    if (!this.#isSliced)
+      this.#sources.set(`endpoints/${service.id}`, () => [endpointsView(object, service, all())]);
     if (slice === undefined) return;
     const pods = slices.get(slice);
     if (pods?.size === 0) slices.delete(slice);
+    if (!this.#isSliced) return;
     this.#sources.set(
       `slice/${service.id}/${slice}`,
       pods?.size ? () => [sliceView(object, service, slice, pods.values())] : null,

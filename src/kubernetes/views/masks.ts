@@ -12,7 +12,7 @@ type Change = (value: unknown) => unknown;
 const hidden: Change = () => MASK;
 
 /** Applies `change` at the end of the path. `*` stands for every item or member. What is unchanged keeps its identity. */
-export function changeAt(value: unknown, [key, ...rest]: readonly string[], change: Change): unknown {
+function changeAt(value: unknown, [key, ...rest]: readonly string[], change: Change): unknown {
   if (value === undefined || value === null) return value;
   if (key === undefined) return change(value);
   if (typeof value !== 'object') return value;
@@ -87,16 +87,21 @@ function maskContainer(container: unknown): unknown {
   );
 }
 
-/** The pods of a workload share the members of their template. */
-const maskedLists = new WeakMap<object, unknown>();
+/** The pods of a workload share the members of their template, and so their masks. */
+function shared(change: Change): Change {
+  const masked = new WeakMap<object, unknown>();
+  return (value) =>
+    typeof value === 'object' && value !== null ? masked.getOrInsertComputed(value, change) : MASK;
+}
+
+const maskContainers = shared((list) => (Array.isArray(list) ? list.map(maskContainer) : MASK));
+const maskVolume = shared((volume) => changeAll(volume, HIDDEN_IN_VOLUME, hidden));
+const maskPodAnnotations = shared(maskAnnotations);
 
 function maskPod(pod: unknown): unknown {
   const lists = ['containers', 'initContainers', 'ephemeralContainers'].map((list) => `spec.${list}`);
-  const masked = changeAll(pod, lists, (list) =>
-    Array.isArray(list) ? maskedLists.getOrInsertComputed(list, () => list.map(maskContainer)) : MASK,
-  );
-  const volumes = HIDDEN_IN_VOLUME.map((path) => `spec.volumes.*.${path}`);
-  return changeAll(changeAll(masked, volumes, hidden), ['metadata.annotations'], maskAnnotations);
+  const masked = changeAll(changeAll(pod, lists, maskContainers), ['spec.volumes.*'], maskVolume);
+  return changeAll(masked, ['metadata.annotations'], maskPodAnnotations);
 }
 
 const maskedDocuments = new WeakMap<KubernetesDocument, KubernetesDocument>();

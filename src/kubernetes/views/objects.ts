@@ -4,7 +4,7 @@ import type { Service } from '../../model/objects.ts';
 import { namespaceView } from './cluster.ts';
 import { cronJobViews, jobView } from './jobs.ts';
 import { podWithoutTask } from './pods.ts';
-import { autoscalerView, budgetView, isCoveredBy, isScaledBy, SCALED_KINDS } from './policies.ts';
+import { autoscalerView, budgetView, isCoveredBy, isScaledBy } from './policies.ts';
 import { ingressView, serviceView } from './services.ts';
 import { claimView, volumeView } from './storage.ts';
 import { storedView, type View } from './view.ts';
@@ -20,8 +20,8 @@ import {
 export interface Surroundings {
   service(object: KubernetesObject): Service | undefined;
   workload(object: KubernetesObject): Workload;
-  /** The objects of its stack. */
-  neighbours(object: KubernetesObject): readonly KubernetesObject[];
+  /** The workloads of its stack and namespace that have a count of replicas. */
+  scalables(object: KubernetesObject): readonly KubernetesObject[];
   /** The claim that is bound to a PersistentVolume. */
   claim(volume: KubernetesObject): KubernetesObject | undefined;
   addresses(): readonly string[];
@@ -32,11 +32,8 @@ export interface Surroundings {
 export function objectViews(object: KubernetesObject, around: Surroundings): View[] {
   const scaled = (isMeant: typeof isScaledBy): Workload[] =>
     around
-      .neighbours(object)
-      .filter(
-        (one) =>
-          one.namespace === object.namespace && SCALED_KINDS.includes(one.kind) && isMeant(object, one),
-      )
+      .scalables(object)
+      .filter((one) => isMeant(object, one))
       .map((one) => around.workload(one));
   switch (object.kind) {
     case 'Deployment':

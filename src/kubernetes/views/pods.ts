@@ -119,15 +119,15 @@ function specOf({ owner, template, node, name, ordinal }: Pod): Members {
   };
   if (owner.kind !== 'StatefulSet') return spec;
   const set = servedDocument(owner);
-  const claims = listAt(set, 'spec', 'volumeClaimTemplates').map((claim) =>
-    textAt(claim, 'metadata', 'name'),
+  const claims = new Set(
+    listAt(set, 'spec', 'volumeClaimTemplates').map((claim) => textAt(claim, 'metadata', 'name')),
   );
   const volumes = [
-    ...claims.map((own) => ({
+    ...Array.from(claims, (own) => ({
       name: own,
       persistentVolumeClaim: { claimName: `${own}-${owner.name}-${ordinal}` },
     })),
-    ...listAt(spec, 'volumes').filter((volume) => !claims.includes(textAt(volume, 'name'))),
+    ...listAt(spec, 'volumes').filter((volume) => !claims.has(textAt(volume, 'name'))),
   ];
   const subdomain = textAt(set, 'spec', 'serviceName') || undefined;
   return { ...spec, hostname: name, ...compact({ subdomain, volumes: unlessEmpty(volumes) }) };

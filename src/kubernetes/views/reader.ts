@@ -81,9 +81,9 @@ function expired(text: string): SwarmdError {
 }
 
 function listKey({ query, caller }: Selection, version: number): string {
-  return [caller.name, query.kind, query.namespace, query.labelSelector, query.fieldSelector, version].join(
-    '\n',
-  );
+  const { kind, namespace, labelSelector, fieldSelector } = query;
+  const client = [caller.identityId, caller.name, caller.from];
+  return [...client, kind, namespace, labelSelector, fieldSelector, version].join('\n');
 }
 
 export function createReader(dependencies: ReaderDependencies): Reader {
@@ -113,7 +113,8 @@ class CachedReader implements Reader {
       this.#lists.delete(key);
     const owner = query.name === undefined ? undefined : entries[0]?.owner;
     const given = owner?.kind === query.kind && { given: documentOf(owner) };
-    return { items: entries.map(selection.shower(store)), resourceVersion: store.index, ...given };
+    const items = entries.map(selection.shower(store));
+    return { items, resourceVersion: store.index, ...given, isPrivate: owner?.isPrivate === true };
   }
 
   async findPod(

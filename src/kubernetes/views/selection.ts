@@ -4,7 +4,9 @@ import type { ObjectEvent, ObjectQuery } from '../../model/kubernetes/api.ts';
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { CallerScope, isRestricted } from '../../manager/access/caller-scope.ts';
 import type { StateView } from '../../manager/state/view.ts';
+import { withValue } from '../schema/json.ts';
 import { type Entry, type NameChange, withVersion } from './catalog.ts';
+import { textAt } from './fields.ts';
 import { maskDocument, withMessages } from './masks.ts';
 import { selectorTest } from './selectors.ts';
 
@@ -30,11 +32,17 @@ export class Selection {
   shower(view: StateView): (entry: Entry) => KubernetesDocument {
     if (!isRestricted(this.caller)) return ({ served }) => served;
     const scope = new CallerScope(this.caller, view);
-    return ({ served, serviceId, stack }) => {
+    return ({ served, serviceId, stack, claimStack }) => {
       const topic = serviceId === undefined ? { stack } : { serviceId };
-      return withMessages(scope.seesValues ? served : maskDocument(served), (message) =>
-        scope.messages(topic, message),
-      );
+      // An object outside stacks is shown to all, but its values are only for those who could change it.
+      const shown = scope.seesValues && scope.seesStack(stack) ? served : maskDocument(served);
+      const isForeign =
+        served.kind === 'PersistentVolume' &&
+        !scope.seesStack(claimStack ?? (stack || textAt(served, 'spec', 'claimRef', 'namespace')));
+      const own = isForeign
+        ? (withValue(shown, ['spec', 'claimRef'], undefined) as KubernetesDocument)
+        : shown;
+      return withMessages(own, (message) => scope.messages(topic, message));
     };
   }
 

@@ -4,7 +4,7 @@ import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
 import { resolveTarget } from '../../model/network/selection.ts';
 import type { Service } from '../../model/objects.ts';
-import { listAt, type Members, membersAt, numberAt, textAt, unlessEmpty } from './fields.ts';
+import { listAt, type Members, membersAt, textAt, unlessEmpty } from './fields.ts';
 import type { Pod } from './pod-set.ts';
 import { podAddress, podReference } from './pods.ts';
 import {
@@ -22,6 +22,8 @@ import {
 const NO_ADDRESS = '0.0.0.0';
 /** As in Kubernetes, Endpoints list no more. */
 const ENDPOINTS_MAX = 1_000;
+/** About what a listed pod adds to each version of a view. */
+const LISTING_BYTES = 100;
 
 function clusterAddress(spec: Members, service: Service | undefined): string | undefined {
   if (spec['type'] === 'ExternalName') return undefined;
@@ -32,16 +34,18 @@ function clusterAddress(spec: Members, service: Service | undefined): string | u
 }
 
 /** A load balancer that has its own port on the nodes needs no node port. */
-function withNodePort(port: unknown, type: string, service: Service | undefined): unknown {
-  const [number, protocol] = [numberAt(port, 'port'), textAt(port, 'protocol').toLowerCase() || 'tcp'];
-  const allocated = service?.endpoint.ports.find(
-    (one) =>
-      one.targetPort === number &&
-      one.protocol === protocol &&
-      one.hostIps === undefined &&
-      (type === 'NodePort' || one.publishedPort !== number),
+function withNodePorts(ports: readonly unknown[], type: string, service: Service | undefined): unknown[] {
+  const allocated = Map.groupBy(
+    (service?.endpoint.ports ?? []).filter(
+      (one) => one.hostIps === undefined && (type === 'NodePort' || one.publishedPort !== one.targetPort),
+    ),
+    ({ targetPort, protocol }) => `${targetPort}/${protocol}`,
   );
-  return allocated?.publishedPort ? { ...membersAt(port), nodePort: allocated.publishedPort } : port;
+  return ports.map((port) => {
+    const key = `${textAt(port, 'port')}/${textAt(port, 'protocol').toLowerCase() || 'tcp'}`;
+    const nodePort = allocated.get(key)?.[0]?.publishedPort;
+    return nodePort ? { ...membersAt(port), nodePort } : port;
+  });
 }
 
 function loadBalancer(addresses: readonly string[]): Members {
@@ -57,7 +61,7 @@ export function serviceView(
   const given = membersAt(servedDocument(object), 'spec');
   const type = textAt(given, 'type');
   const clusterIP = clusterAddress(given, service);
-  const ports = listAt(given, 'ports').map((port) => withNodePort(port, type, service));
+  const ports = withNodePorts(listAt(given, 'ports'), type, service);
   const spec = compact({ clusterIP, clusterIPs: clusterIP && [clusterIP], ports: unlessEmpty(ports) });
   const isPublished = type === 'LoadBalancer' && (service?.endpoint.ports.length ?? 0) > 0;
   const status = compact({
@@ -135,12 +139,13 @@ export function endpointsView(
     annotations: { 'endpoints.kubernetes.io/over-capacity': 'truncated' },
   };
   const metadata = { ...metadataOf(object, object.name, {}), ...cut };
-  return derivedView(object, {
+  const document = {
     apiVersion: 'v1',
     kind: 'Endpoints',
     metadata,
     ...compact({ subsets: unlessEmpty(subsets) }),
-  });
+  };
+  return { ...derivedView(object, document), bytes: pods.length * LISTING_BYTES };
 }
 
 export function sliceView(
@@ -175,5 +180,5 @@ export function sliceView(
     endpoints,
     ports: portsOf(service, pods[0]),
   };
-  return derivedView(object, document);
+  return { ...derivedView(object, document), bytes: pods.length * LISTING_BYTES };
 }

@@ -87,6 +87,7 @@ function isSame(a: View, b: View): boolean {
     a.order === b.order &&
     a.stack === b.stack &&
     a.taskId === b.taskId &&
+    a.claimStack === b.claimStack &&
     a.serviceId === b.serviceId &&
     a.owner?.isPrivate === b.owner?.isPrivate &&
     deepEqual(a.document, b.document)

@@ -2,8 +2,8 @@
 import { compact } from '../../base/compact.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
 import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
-import type { StateView } from '../../manager/state/view.ts';
-import { labelsAt, listAt, type Members, membersAt, numberAt, textAt } from './fields.ts';
+import { replicaVolumeStem } from '../../stacks/formats/kubernetes/names.ts';
+import { labelsAt, listAt, type Members, membersAt, textAt } from './fields.ts';
 import {
   derivedView,
   pendingConditions,
@@ -13,7 +13,6 @@ import {
   uidOf,
   type View,
 } from './view.ts';
-import { replicasOf, type Workload } from './workloads.ts';
 
 function boundStatus(claim: unknown): Members {
   return compact({
@@ -33,39 +32,44 @@ export function claimView(object: KubernetesObject): View {
 export function volumeView(object: KubernetesObject, claim: KubernetesObject | undefined): View {
   if (claim === undefined) return storedView(object, { status: { phase: 'Available' } });
   const claimRef = { ...referenceTo(servedDocument(claim)), namespace: claim.namespace };
-  return storedView(object, { spec: { claimRef }, status: { phase: 'Bound' } });
+  return {
+    ...storedView(object, { spec: { claimRef }, status: { phase: 'Bound' } }),
+    claimStack: claim.stack,
+  };
 }
 
-/** The claims of a StatefulSet's replicas, and those above them whose volumes are kept. */
-export function templateClaimViews(view: StateView, workload: Omit<Workload, 'pods'>): View[] {
-  const { object } = workload;
-  const set = servedDocument(object);
-  const first = numberAt(set, 'spec', 'ordinals', 'start') ?? 0;
-  const end = first + (workload.service === undefined ? 0 : replicasOf(workload));
-  const views: View[] = [];
-  for (const claim of listAt(set, 'spec', 'volumeClaimTemplates')) {
-    const own = textAt(claim, 'metadata', 'name');
-    const labels = {
-      ...labelsAt(claim, 'metadata', 'labels'),
-      ...labelsAt(set, 'spec', 'selector', 'matchLabels'),
-    };
-    const common = { spec: membersAt(claim, 'spec'), status: boundStatus(claim) };
-    const isKept = (ordinal: number): boolean =>
-      view.get('volume', `${object.stack}_${own}-${object.key}-${ordinal}`) !== undefined;
-    for (let ordinal = first; ordinal < end || isKept(ordinal); ordinal++) {
-      const name = `${own}-${object.name}-${ordinal}`;
-      const creationTimestamp = timestampOf(object.meta.createdAt);
-      const metadata = {
-        name,
-        namespace: object.namespace,
-        uid: uidOf(object.uid, name),
-        creationTimestamp,
-        labels,
-      };
-      views.push(
-        derivedView(object, { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, ...common }),
-      );
-    }
-  }
-  return views;
+const templates = new WeakMap<KubernetesObject, ReadonlyMap<string, unknown>>();
+const claimLabels = new WeakMap<object, Readonly<Record<string, string>>>();
+
+/** The claim templates of a StatefulSet, by the name of their volumes up to the ordinal. */
+export function claimTemplatesOf(set: KubernetesObject): ReadonlyMap<string, unknown> {
+  return templates.getOrInsertComputed(set, () => {
+    const stemOf = (claim: unknown): string =>
+      `${set.stack}_${replicaVolumeStem(textAt(claim, 'metadata', 'name'), set.key)}`;
+    const claims = listAt(servedDocument(set), 'spec', 'volumeClaimTemplates');
+    return new Map(claims.map((claim) => [stemOf(claim), claim]));
+  });
+}
+
+/** The claim of a replica's volume. */
+export function replicaClaimView(
+  set: KubernetesObject,
+  stem: string,
+  ordinal: string,
+  createdAt: number,
+): View {
+  const claim = claimTemplatesOf(set).get(stem);
+  const name = `${textAt(claim, 'metadata', 'name')}-${set.name}-${ordinal}`;
+  const labels = claimLabels.getOrInsertComputed(claim as object, () => ({
+    ...labelsAt(claim, 'metadata', 'labels'),
+    ...labelsAt(servedDocument(set), 'spec', 'selector', 'matchLabels'),
+  }));
+  const creationTimestamp = timestampOf(createdAt);
+  return derivedView(set, {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { name, namespace: set.namespace, uid: uidOf(set.uid, name), creationTimestamp, labels },
+    spec: membersAt(claim, 'spec'),
+    status: boundStatus(claim),
+  });
 }

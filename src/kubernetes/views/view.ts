@@ -19,6 +19,10 @@ export interface View {
   readonly serviceId?: string | undefined;
   /** The task of a Pod. */
   readonly taskId?: string;
+  /** Of a PersistentVolume: the stack whose callers see its `claimRef`. */
+  readonly claimStack?: string;
+  /** The memory of this version, if that may be much. */
+  readonly bytes?: number;
 }
 
 /** Sorts namesakes. A name means the first one that the caller may see. */
@@ -37,7 +41,7 @@ export function storedView(object: KubernetesObject, changes: Members = {}, serv
   const given = servedDocument(object);
   const spec = changes['spec'] && { ...membersAt(given, 'spec'), ...membersAt(changes, 'spec') };
   const document = { ...given, ...changes, ...compact({ spec }) };
-  return { document, stack: object.stack, owner: object, order: 0, serviceId };
+  return { document, stack: object.stack, owner: object, order: 0, serviceId, bytes: object.json.length };
 }
 
 export function derivedView(owner: KubernetesObject, document: KubernetesDocument, serviceId?: string): View {

@@ -31,7 +31,9 @@ export async function commit(
         { details: { bytes: result.bytes, limit: BATCH_BYTES_MAX } },
       );
     case 'unavailable':
-      throw new SwarmdError('RESOURCE_EXHAUSTED', `the change was not made: ${result.reason}`);
+      throw new SwarmdError('RESOURCE_EXHAUSTED', `the change was not made: ${result.reason}`, {
+        details: { reason: 'busy' },
+      });
     case 'unknown':
       throw new SwarmdError(
         'OUTCOME_UNKNOWN',

@@ -37,6 +37,8 @@ export interface ObjectList {
   readonly resourceVersion: number;
   /** Of a query by name: the stored document behind the first item, unmasked, and so never for a response. */
   readonly given?: KubernetesDocument;
+  /** Of a query by name: the first item is or follows from a private object. */
+  readonly isPrivate?: boolean;
 }
 
 export type ObjectEvent =

@@ -1,6 +1,8 @@
 /** Every role against every route of Kubernetes' API, and its bad input, through a manager that does not lead. */
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import { Agent } from 'node:https';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
@@ -30,6 +32,7 @@ let to: { host: string; port: number; ca: string; agent: Agent };
 
 const CORE = `/api/v1/namespaces/${OWN}`;
 const DEPLOYMENTS = `/apis/apps/v1/namespaces/${OWN}/deployments`;
+const REVIEWS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
 
 function deployment(name: string, pod: object = {}): object {
   const containers = [{ name: 'app', image: 'app:1', env: [{ name: 'PASSWORD', value: VALUE_MARK }] }];
@@ -120,7 +123,7 @@ async function codeOf(client: KubernetesClient, sample: KubernetesRequest): Prom
 }
 
 async function mayDo(name: CallerName, resourceAttributes: object): Promise<boolean | undefined> {
-  const path = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
+  const path = REVIEWS;
   return (await clients[name].send({ method: 'POST', path, body: { spec: { resourceAttributes } } })).body
     .status?.allowed;
 }
@@ -208,6 +211,15 @@ test("bad input gets Kubernetes' status and reason, and changes nothing", async 
     ['POST', `${maps}?fieldValidation=Strict`, named({ dat: {} }), 400, 'BadRequest'],
     ['POST', `${maps}?dryRun=yes`, named({}), 400, 'BadRequest'],
     ['POST', maps, named({ data: { a: 'x'.repeat(4_000_000) } }), 413, 'RequestEntityTooLarge'],
+    [
+      'POST',
+      maps,
+      named({ data: { a: 'x'.repeat(1_000), b: '"'.repeat(1_000_000) } }),
+      413,
+      'RequestEntityTooLarge',
+    ],
+    ['POST', REVIEWS, { spec: { more: 'x'.repeat(20_000) } }, 413, 'RequestEntityTooLarge'],
+    ['DELETE', `${maps}/app`, { more: 'x'.repeat(20_000) }, 413, 'RequestEntityTooLarge'],
     ['PATCH', `${DEPLOYMENTS}/web`, { spec: { selector: { matchLabels: { app: null } } } }, 422, 'Invalid'],
     ['POST', DEPLOYMENTS, onHost, 403, 'Forbidden'],
     ['POST', '/api/v1/namespaces/bank/configmaps', named({}), 403, 'Forbidden'],
@@ -234,6 +246,50 @@ test("bad input gets Kubernetes' status and reason, and changes nothing", async 
     old.map(({ type, object }) => [type, object.reason]),
     [['ERROR', 'Expired']],
   );
+});
+
+test('an object that was read before `service scale` does not undo it', async () => {
+  const path = `${DEPLOYMENTS}/scaled`;
+  await created(DEPLOYMENTS, deployment('scaled'));
+  const reads = [path, `${path}/scale`].map(async (one) => ({
+    ...(await clients.deployer.send({ path: one })),
+    one,
+  }));
+  const stale = await Promise.all(reads);
+  await leader.run('service', 'scale', '--detach', `${OWN}_scaled=3`);
+  for (const { one, body } of stale)
+    assert.equal((await clients.deployer.send({ method: 'PUT', path: one, body })).body.reason, 'Conflict');
+  assert.match(
+    JSON.stringify((await clients.deployer.send({ path: `${path}/scale` })).body),
+    /"spec":\{"replicas":3/,
+  );
+  const patched = await clients.deployer.send({ method: 'PATCH', path, body: { spec: { replicas: 0 } } });
+  assert.equal(patched.code, 200);
+});
+
+test("a deployer's claim in a foreign namespace does not keep an admin from its name", async () => {
+  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+  const body = {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { name: 'data', namespace: 'prod' },
+    spec,
+  };
+  const file = join(cluster.place.directory, 'claim.yaml');
+  writeFileSync(file, JSON.stringify(body));
+  const { token } = await leader.call('identity.create', {
+    name: 'other',
+    role: 'deployer',
+    stacks: ['other'],
+  });
+  const { code, stderr } = await leader.cli(['stack', 'deploy', '--detach', '-c', file, 'other'], {
+    env: { SWARMD_TOKEN: token },
+  });
+  assert.equal(code, 0, stderr);
+  const creation = { method: 'POST', path: '/api/v1/namespaces/prod/persistentvolumeclaims', body };
+  assert.equal((await clients.admin.send({ path: `${creation.path}/data` })).code, 200);
+  assert.equal((await clients.admin.send(creation)).code, 201);
+  assert.equal((await clients.admin.send(creation)).body.reason, 'AlreadyExists');
 });
 
 test('patches that overtake each other all apply, and a collection is deleted by its selector', async () => {

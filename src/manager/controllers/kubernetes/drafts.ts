@@ -187,6 +187,7 @@ function jsonOf(draft: ObjectDraft): string {
   throw new SwarmdError(
     'RESOURCE_EXHAUSTED',
     `${kind} ${name} has ${bytes} bytes, over the limit of ${KUBERNETES_OBJECT_BYTES_MAX}`,
+    { details: { bytes, limit: KUBERNETES_OBJECT_BYTES_MAX } },
   );
 }
 

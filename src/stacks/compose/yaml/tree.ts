@@ -103,6 +103,8 @@ export const YAML_EXPANDED_TEXT_MAX = 128 * 1024 * 1024;
 export interface YamlLimits {
   readonly characters: number;
   readonly nodes: number;
+  /** Of the text that its aliases stand for. */
+  readonly aliasedCharacters?: number;
 }
 
 interface ParseOptions {
@@ -122,6 +124,7 @@ interface Extent {
 interface Composer {
   readonly file: string;
   readonly nodesMax: number;
+  readonly aliasedLengthMax: number;
   readonly text: string;
   readonly isKnown: (mark: Mark) => boolean;
   readonly mayRepeat: (key: string) => boolean;
@@ -167,6 +170,7 @@ export function parseYamlDocuments(
     isKnown,
     mayRepeat,
     nodesMax: limits.nodes,
+    aliasedLengthMax: limits.aliasedCharacters ?? YAML_EXPANDED_TEXT_MAX,
     events,
     lineStarts: lineStartsOf(source),
     anchors: new Map(),
@@ -305,8 +309,8 @@ function composeAlias(composer: Composer, event: yaml.AliasEvent): YamlNode {
   composer.aliasedLength += length;
   const refuse = (what: string): Error => composeError(markAt(composer, event.anchorStart), what);
   if (depth > YAML_DEPTH_MAX) throw refuse(`aliases nest more than ${YAML_DEPTH_MAX} levels deep`);
-  if (composer.aliasedLength > YAML_EXPANDED_TEXT_MAX)
-    throw refuse(`aliases expand to more than ${YAML_EXPANDED_TEXT_MAX} characters`);
+  if (composer.aliasedLength > composer.aliasedLengthMax)
+    throw refuse(`aliases expand to more than ${composer.aliasedLengthMax} characters`);
   return target.node;
 }
 

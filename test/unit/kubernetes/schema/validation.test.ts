@@ -1,7 +1,6 @@
 /** The expected codes, reasons and fields are those of kube-apiserver 1.34. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeBody } from '../../../../src/kubernetes/schema/decode.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
 import {
   anObject,
@@ -20,17 +19,14 @@ const JOB = anObject('batch/v1', 'Job', {
   spec: { template: { spec: { containers: [WEB], restartPolicy: 'Never' } } },
 });
 
-test('unknown and duplicate fields are refused, reported or ignored', () => {
-  const ports = '[{"port":1,"name":"a"},{"port":2,"name":"b","x":"\\":","x":1}]';
-  const text = `{"metadata":{"name":"a","name":"web"},"spec":{"ports":${ports}}}`;
-  const input = { kind: 'replace', document: decodeBody('application/json', Buffer.from(text)) } as const;
-  const create = (fieldValidation: string): readonly string[] =>
-    replace(service({}), { input, fieldValidation }).warnings;
-  const findings = [
-    'duplicate field "metadata.name"',
-    'duplicate field "spec.ports[1].x"',
-    'unknown field "spec.ports[1].x"',
+test('unknown fields are refused, reported or ignored', () => {
+  const ports = [
+    { port: 1, name: 'a' },
+    { port: 2, name: 'b', x: 1 },
   ];
+  const create = (fieldValidation: string): readonly string[] =>
+    replace(service({ ports, y: 1 }), { fieldValidation }).warnings;
+  const findings = ['unknown field "spec.y"', 'unknown field "spec.ports[1].x"'];
   assert.deepEqual([create('Warn'), create(''), create('Ignore')], [findings, findings, []]);
   const { code, reason, message } = refusal(() => create('Strict'));
   assert.deepEqual(
@@ -186,5 +182,34 @@ test('a Service keeps its address and node ports through a replacement, and lose
       sessionAffinity: 'None',
       ports: [{ port: 80, protocol: 'TCP', targetPort: 80 }],
     },
+  );
+});
+
+test('a manifest can be applied again, although the cluster shows another address or selector than it has', () => {
+  const fixed = replace(service({ clusterIP: '10.96.0.50', ports: [{ port: 80 }] }));
+  const job = {
+    ...JOB,
+    spec: { ...(JOB['spec'] as object), selector: { matchLabels: { uid: 'exported' } } },
+  };
+  const shownWith = (document: KubernetesDocument, spec: object): KubernetesDocument => ({
+    ...document,
+    spec: { ...(document['spec'] as object), ...spec },
+  });
+  const shown = shownWith(fixed.document, { clusterIP: '10.0.1.2', clusterIPs: ['10.0.1.2'] });
+  for (const [before, given] of [
+    [shown, fixed.stored],
+    [shownWith(replace(JOB).document, { selector: { matchLabels: { uid: 'own' } } }), job],
+  ] as const) {
+    const manifest = { ...given, metadata: { name: 'web' } };
+    for (const { document, stored } of [
+      patch(before, 'strategic', manifest, { given }),
+      patch(before, 'apply', manifest, { given, force: true }),
+      replace(manifest, { before, given }),
+    ])
+      assert.deepEqual([document['spec'], stored['spec']], [before['spec'], given['spec']]);
+  }
+  assert.equal(
+    refusalText(() => patch(shown, 'merge', { spec: { clusterIP: '10.96.0.51' } }, { given: fixed.stored })),
+    '422 Invalid spec.clusterIPs[0]',
   );
 });

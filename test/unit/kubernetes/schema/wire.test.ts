@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeBody, duplicatesOf } from '../../../../src/kubernetes/schema/decode.ts';
+import { decodeBody } from '../../../../src/kubernetes/schema/decode.ts';
+import { encodeProtobuf, type Fields } from '../../../../src/kubernetes/schema/protobuf.ts';
 import {
   apiVersionOf,
   discovery,
@@ -37,12 +38,30 @@ test("the protobuf of Go's clients is decoded, without the zero values of unset 
   });
 });
 
-test('YAML is decoded, with its duplicate keys', () => {
+test('YAML is decoded, and the last of duplicate keys counts', () => {
   const decoded = decodeBody(
     'application/yaml; charset=utf-8',
-    Buffer.from('a:\n- b: 1\n  b: 0644\n'),
-  ) as object;
-  assert.deepEqual([decoded, duplicatesOf(decoded)], [{ a: [{ b: 420 }] }, ['a[0].b']]);
+    Buffer.from('a:\n- b: 1\n  b: &b 0644\n- *b'),
+  );
+  assert.deepEqual(decoded, { a: [{ b: 420 }, 420] });
+});
+
+test('a body does not expand to more than an object may have', () => {
+  const aliases = `a: &a ${'x'.repeat(100_000)}\nspec: [${'*a,'.repeat(20)}]`;
+  assert.throws(() => decodeBody('application/yaml', Buffer.from(aliases)), /aliases expand to more than/);
+  const pod = (containers: number): Buffer => {
+    const spec: Fields = Array.from({ length: containers }, () => [2, '']);
+    const envelope = encodeProtobuf([
+      [1, [[2, 'Pod']]],
+      [2, [[2, spec]]],
+    ]);
+    return Buffer.concat([Buffer.from('k8s\0'), envelope]);
+  };
+  assert.deepEqual(at(decodeBody(PROTOBUF, pod(2)), 'spec.containers'), [{}, {}]);
+  assert.equal(
+    refusalText(() => decodeBody(PROTOBUF, pod(250_000))),
+    '413',
+  );
 });
 
 test('a body that is cut, too deep or of another type is refused', () => {

@@ -83,7 +83,10 @@ test('a viewer gets no hidden value in any kind, listed or watched', async () =>
       ]);
   const everything = async (caller = viewerOf(null)) =>
     JSON.stringify(await Promise.all(kinds.map((kind) => cluster.list(kind, {}, caller))));
-  assert.equal(new Set((await everything(deployerOf('*'))).match(/hunter-[a-z]+|hunterAA/g)).size, 9);
+  assert.equal(
+    new Set((await everything({ ...deployerOf(), stacks: null })).match(/hunter-[a-z]+|hunterAA/g)).size,
+    9,
+  );
   assert.deepEqual((await everything()).match(/.{60}hunter.{20}/g), null);
   assert.deepEqual(
     JSON.stringify(await Promise.all(watches.map((take) => take()))).match(/.{60}hunter.{20}/g),
@@ -163,4 +166,27 @@ test('of namesakes in two stacks, each caller gets its own, and the next takes t
       ['ADDED', 'copy'],
     ],
   );
+});
+
+test("objects outside stacks show a scoped caller no hidden value, and no neighbour's claim", async () => {
+  const cluster = new ReadCluster();
+  const source = { nfs: { server: '10.0.0.9', path: '/export' }, mountOptions: ['password=hunter'] };
+  const claimRef = { namespace: 'bank', name: 'later' };
+  const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'ledger' } }];
+  const spec = podSpec({ volumeMounts: [{ name: 'data', mountPath: '/data' }] }, { volumes });
+  for (const one of [
+    object('PersistentVolume', 'bound', { spec: source }),
+    object('PersistentVolume', 'kept', { spec: { ...source, claimRef } }),
+    object('StorageClass', 'fast', { apiVersion: 'storage.k8s.io/v1', parameters: { key: 'hunter' } }),
+    object('PersistentVolumeClaim', 'ledger', { spec: { volumeName: 'bound' } }, { namespace: 'bank' }),
+    object('Pod', 'db', { spec }, { namespace: 'bank' }),
+  ])
+    await cluster.put(applied(one));
+  const seen = async (caller = viewerOf(null)): Promise<string[]> => {
+    const lists = ['PersistentVolume', 'StorageClass'].map((kind) => cluster.list(kind, {}, caller));
+    return [...new Set(JSON.stringify(await Promise.all(lists)).match(/hunter|ledger|later/g))].sort();
+  };
+  assert.deepEqual(await seen({ ...deployerOf(), stacks: null }), ['hunter', 'later', 'ledger']);
+  assert.deepEqual(await seen(deployerOf('bank')), ['later', 'ledger']);
+  assert.deepEqual([await seen(deployerOf('shop')), await seen(viewerOf(['shop']))], [[], []]);
 });

@@ -100,6 +100,8 @@ test('a watch that broke among the events of one log entry gets them all again',
   await cluster.list('Pod');
   await cluster.delete(running('Deployment', 'web', 'app:1'));
   assert.equal((await cluster.watch('Pod', cluster.store.index)()).length, 3);
+  await cluster.list('Pod', {}, { ...LOCAL_ADMIN, identityId: 'namesake' });
+  assert.equal((await cluster.watch('Pod', cluster.store.index)()).length, 3);
   await cluster.list('Pod');
   assert.deepEqual(await cluster.watch('Pod', cluster.store.index)(), []);
 });

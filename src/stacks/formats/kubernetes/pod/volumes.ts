@@ -4,7 +4,7 @@ import { didYouMean } from '../../../../base/nearest-name.ts';
 import type { Mount } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { NO_API } from '../kinds.ts';
-import { fitName } from '../names.ts';
+import { fitName, replicaVolumeStem } from '../names.ts';
 import { type PayloadKind, payloadKey, sourceText } from '../payloads.ts';
 import { readQuantity } from '../quantities.ts';
 import { type Claim, localVolume, readClaimTemplate } from '../storage/claims.ts';
@@ -68,7 +68,7 @@ export class PodVolumes {
     for (const field of pod.manifest.field.required('spec').list('volumeClaimTemplates')) {
       const name = field.required('metadata').required('name').text();
       readClaimTemplate(field);
-      const storage = localVolume(`${name}-${pod.manifest.key}-${template([ORDINAL])}`, pod.stack);
+      const storage = localVolume(replicaVolumeStem(name, pod.manifest.key) + template([ORDINAL]), pod.stack);
       this.#read.set(name, { storage: this.#grouped(this.#owned(storage)) });
     }
   }

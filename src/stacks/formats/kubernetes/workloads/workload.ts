@@ -29,6 +29,9 @@ const CONDITIONS = { Always: 'any', OnFailure: 'on-failure', Never: 'none' } as 
 /** The kubelet's back-off. */
 const RESTART = { delayMs: 10_000, maxAttempts: 0, windowMs: 0, backoff: { factor: 2, maxDelayMs: 300_000 } };
 
+/** The API's view of each pod has its own copy of them. */
+export const POD_ENTRIES_MAX = 1_000;
+
 /** @param key the name of its service within the stack. */
 export function readWorkload(manifest: Manifest, key: string, sources: Sources): PodWorkload {
   const { kind, field } = manifest;
@@ -38,6 +41,9 @@ export function readWorkload(manifest: Manifest, key: string, sources: Sources):
     kind === 'CronJob' ? readTemplate(outer.required('jobTemplate')).required('spec') : outer;
   const context = contextOf(manifest, key, controller, sources);
   const { spec: podSpec, labels: podLabels } = context;
+  const claims = kind === 'StatefulSet' ? controller.list('volumeClaimTemplates') : [];
+  if (Object.keys(podLabels).length + podSpec.list('volumes').length + claims.length > POD_ENTRIES_MAX)
+    throw podSpec.error(`a pod has at most ${POD_ENTRIES_MAX} labels and volumes`);
   if (kind !== 'Pod') checkSelector(controller.get('selector'), kind, podLabels);
 
   const policy = podSpec.get('restartPolicy')?.choiceIfSet(['Always', 'OnFailure', 'Never']) ?? 'Always';
