@@ -49,8 +49,8 @@ const LOCAL_LOG_DRIVERS = new Set(['', 'json-file', 'local', 'none']);
 const LOCAL_LOG_OPTION =
   /^(?:max-size|max-file|compress|mode|max-buffer-size|tag|(?:labels|env)(?:-regex)?)$/;
 /**
- * Workers read these from containers. `swarmd.docker-socket` only matters with a mount that needs a grant, and no worker
- * reads the labels that a pod gets from its manifest.
+ * Workers read these from containers. `swarmd.docker-socket` only matters with a mount that needs a grant, and the labels
+ * that a pod gets from its manifest affect only its own network namespace and lookups.
  */
 const RESERVED_LABEL = /^(?:swarmd\.(?!(?:docker-socket|namespace|annotations)$)|com\.docker\.swarm\.)/;
 /** They are no wider than the default, and cannot be another machine's. */

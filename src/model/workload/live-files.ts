@@ -10,10 +10,7 @@ type Reference = FileReference<SecretId | ConfigId>;
 export const FORMER_SECRETS_MAX = 64;
 
 /** Whether the node rewrites this file of the container while it runs. */
-export function isLiveFile(
-  { liveDirectories = {} }: ContainerSpec,
-  { directory, onChange }: Reference,
-): boolean {
+function isLiveFile({ liveDirectories = {} }: ContainerSpec, { directory, onChange }: Reference): boolean {
   return directory !== undefined && onChange === undefined && Object.hasOwn(liveDirectories, directory);
 }
 

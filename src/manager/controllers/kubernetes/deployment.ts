@@ -23,12 +23,16 @@ import type { StackDefinition } from '../../../model/stack/definition.ts';
 import type { ManifestsOutcome } from '../../../model/stack/manifests.ts';
 import { toDefinition } from '../../../stacks/compose/definition.ts';
 import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
-import { type Derivation, deriveStack, STORED } from '../../../stacks/formats/kubernetes/derive.ts';
+import {
+  type Derivation,
+  type DerivationInput,
+  deriveStack,
+  STORED,
+} from '../../../stacks/formats/kubernetes/derive.ts';
 import { mapServiceFiles } from '../../../stacks/plan/resolve.ts';
 import { reachActions } from '../../admission/reach-grants.ts';
 import { admitDelegated, admitPlanning } from '../../admission/confinement.ts';
 import { objectRemoval, objectWrite } from '../../records/stacks/kubernetes-objects.ts';
-import { retainPayload } from '../../records/stacks/revisions.ts';
 import { namedSpec, objectsOf } from '../../records/stacks/snapshot.ts';
 import type { Action } from '../../state/actions.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -42,7 +46,7 @@ import {
 import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
-import { pullCredentials } from './pull-secrets.ts';
+import { pullCredentials, pullSecretsOf } from './pull-secrets.ts';
 import { podSpecOf, sharedObjects, surroundingsOf } from './surroundings.ts';
 
 export interface ObjectDeployment extends Deployment {
@@ -82,19 +86,10 @@ export function prepareObjects(
   }
 }
 
-/**
- * Derives the stack again after a change outside it. That makes no revision: it would end the watch of an atomic
- * deployment, and push the revisions of users out of the history.
- */
-export function upkeepActions(context: DeploymentContext, stack: string): Action[] {
+/** Derives the stack again after a change outside it. */
+export function upkeepActions(context: DeploymentContext, stack: string): readonly Action[] {
   const request = { stack, definition: null, revision: null, prune: false };
-  const actions = prepareObjects(context, request, { writes: [], removals: [] }).objectActions();
-  const retentions = actions.flatMap((one) => {
-    const isFile = one.kind === 'delete' && (one.table === 'secret' || one.table === 'config');
-    const file = isFile ? context.view.get(one.table, one.id) : undefined;
-    return file === undefined ? [] : retainPayload(context.view, file);
-  });
-  return [...actions, ...retentions];
+  return prepareObjects(context, request, { writes: [], removals: [] }).unrecordedActions();
 }
 
 /** The objects whose services were removed by other commands. They go too. */
@@ -113,7 +108,7 @@ export function derive({
   writes,
   removals,
   held,
-}: Omit<Change, 'written'>): Derivation {
+}: Omit<Change, 'written'>): Derivation & Pick<DerivationInput, 'borrow'> {
   const nodes = new Map(
     writes.flatMap((one) => (one.node ? [[objectId(stack, one), one.node] as const] : [])),
   );
@@ -121,13 +116,14 @@ export function derive({
   const { facts, ...outside } = surroundingsOf(view, stack);
   const record = view.get('stack', stack);
   const { formerKeys } = { ...record, ...formerKeysAfter(record, removals) };
-  return deriveStack({
+  const derivation = deriveStack({
     stack,
     objects: [...sharedObjects(view, stack), ...own],
     nodes,
     facts: { ...facts, formerKeys: new Map(formerKeys) },
     ...outside,
   });
+  return { ...derivation, borrow: outside.borrow };
 }
 
 function prepareChange(
@@ -136,7 +132,8 @@ function prepareChange(
   change: Change,
 ): { readonly deployment: ObjectDeployment; readonly next: readonly KubernetesObject[] } {
   const { view, stack, objects, written, held, removals } = change;
-  const { plan, outcomes, impliedClaims } = derive(change);
+  const { plan, outcomes, impliedClaims, borrow } = derive(change);
+  const byId = new Map(objects.map((one) => [one.id, one]));
   const whole = toDefinition(plan);
   const specs = new Map(whole.services.map((spec) => [spec.name, spec]));
   const contents = new Map([
@@ -159,7 +156,9 @@ function prepareChange(
     const running = view.byName('service', outcome.service ?? '');
     const pinned = derived && withPins(derived, object);
     const spec = pinned && (request.manifests ? pinned : withHookOrder(pinned, running, specs));
-    const auth = spec && pullCredentials(objects, object, spec);
+    const pull = pullSecretsOf(object, byId, borrow);
+    const auth = spec && pullCredentials(pull.secrets, spec);
+    const uses = [...outcome.uses, ...pull.uses];
     const derivation = spec && digestOf(spec, contents, auth);
     const isWritten = written.has(object.id);
     let { former } = object;
@@ -190,14 +189,14 @@ function prepareChange(
       former,
       boundTo: outcome.boundTo ?? object.boundTo,
       pending: outcome.waits.length === 0 ? undefined : outcome.waits.map((one) => `waits for ${one}`),
-      uses: outcome.uses.length === 0 ? undefined : outcome.uses,
+      uses: uses.length === 0 ? undefined : uses,
     }) as KubernetesObject;
   });
   const writer = request.by ?? OWN_CALLER;
   const warningsOf = networkWarnings({ view, stack, objects: next, writer });
+  const marks = new Map(change.writes.map((one) => [objectId(stack, one), one.node?.mark]));
   for (const one of next.filter(({ id }) => written.has(id))) {
-    const { file = STORED, line = 1 } =
-      change.writes.find((draft) => objectId(stack, draft) === one.id)?.node?.mark ?? {};
+    const { file = STORED, line = 1 } = marks.get(one.id) ?? {};
     warnings.push(
       ...warningsOf(one).map((message) => ({ file, line, key: `${one.kind}/${one.name}`, message })),
     );

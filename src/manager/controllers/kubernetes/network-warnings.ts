@@ -11,7 +11,8 @@ import { documentOf, isDerivedFrom, type KubernetesObject } from '../../../model
 import { isOfferedTo, type PodNetwork, reaches } from '../../../model/network/reach.ts';
 import type { Labels } from '../../../model/spec.ts';
 import { Field } from '../../../stacks/formats/field.ts';
-import { documentNode } from '../../../stacks/formats/kubernetes/documents.ts';
+import { withoutStringData } from '../../../stacks/formats/kubernetes/apply/merge.ts';
+import { nodeOf } from '../../../stacks/formats/kubernetes/given.ts';
 import { matchesLabels, readLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
 import { Report } from '../../../stacks/formats/report.ts';
 import { reachActions } from '../../admission/reach-grants.ts';
@@ -66,15 +67,13 @@ function runsPods({ kind, service }: KubernetesObject): boolean {
 
 /** The values that a program may take for a host. */
 function textsOf(object: KubernetesObject): string[] {
-  const document = documentOf(object);
+  const document = withoutStringData(documentOf(object));
   const valuesOf = (key: string): unknown[] => (isObject(document[key]) ? Object.values(document[key]) : []);
   const strings = (values: readonly unknown[]): string[] => values.filter((one) => typeof one === 'string');
   if (object.kind === 'ConfigMap') return strings(valuesOf('data'));
   if (object.kind === 'Service') return strings([valueAt(document, 'spec', 'externalName')]);
-  if (object.kind === 'Secret') {
-    const decoded = strings(valuesOf('data')).map((one) => Buffer.from(one, 'base64').toString());
-    return [...decoded, ...strings(valuesOf('stringData'))];
-  }
+  if (object.kind === 'Secret')
+    return strings(valuesOf('data')).map((one) => Buffer.from(one, 'base64').toString());
   const spec = runsPods(object) ? podSpecOf(object) : undefined;
   return [...listAt(spec, 'initContainers'), ...listAt(spec, 'containers')].flatMap((one) =>
     strings([
@@ -146,7 +145,9 @@ function selects(policy: KubernetesObject, workload: KubernetesObject): boolean 
   const selector = valueAt(documentOf(policy), 'spec', 'podSelector') ?? {};
   const labels = valueAt(templateOf(workload), 'metadata', 'labels');
   const report = new Report();
-  const read = report.attempt(() => readLabelSelector(new Field(documentNode(selector, ''), '', report)));
+  const read = report.attempt(() =>
+    readLabelSelector(new Field(nodeOf({ document: selector, file: '', lines: 1 }), '', report)),
+  );
   return read !== undefined && matchesLabels(read, (isObject(labels) ? labels : {}) as Labels);
 }
 

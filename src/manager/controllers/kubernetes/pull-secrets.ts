@@ -4,25 +4,43 @@ import { isObject } from '../../../base/is-object.ts';
 import { tryParseJson } from '../../../base/json.ts';
 import { registryOf } from '../../../model/image-reference.ts';
 import { valueAt } from '../../../model/kubernetes/document.ts';
-import { documentOf, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import { documentOf, type KubernetesObject, objectId } from '../../../model/kubernetes/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { withoutStringData } from '../../../stacks/formats/kubernetes/apply/merge.ts';
+import type { DerivationInput } from '../../../stacks/formats/kubernetes/derive.ts';
+import { idOf } from '../../../stacks/formats/kubernetes/manifests.ts';
 import { listAt, podSpecOf } from './surroundings.ts';
 
 const KEY = '.dockerconfigjson';
 
-/** The `X-Registry-Auth` value for the main container's image, from the Secrets among `objects`. */
-export function pullCredentials(
-  objects: readonly KubernetesObject[],
+/** Those that exist, among the stack's `objects` by id or in another stack, and the `uses` of those that the stack lacks. */
+export function pullSecretsOf(
   workload: KubernetesObject,
+  objects: ReadonlyMap<string, KubernetesObject>,
+  borrow: DerivationInput['borrow'],
+): { readonly secrets: KubernetesObject[]; readonly uses: string[] } {
+  const uses: string[] = [];
+  const secrets = listAt(podSpecOf(workload), 'imagePullSecrets').flatMap((entry) => {
+    const name = valueAt(entry, 'name');
+    if (typeof name !== 'string') return [];
+    const wanted = { kind: 'Secret', namespace: workload.namespace, name };
+    const own = objects.get(objectId(workload.stack, wanted));
+    if (own === undefined) uses.push(idOf(wanted));
+    const found = own ?? borrow(wanted, workload);
+    return typeof found === 'object' ? found : [];
+  });
+  return { secrets, uses };
+}
+
+/** The `X-Registry-Auth` value for the main container's image, from the first of the Secrets that has one. */
+export function pullCredentials(
+  secrets: readonly KubernetesObject[],
   { task }: ServiceSpec,
 ): string | undefined {
   const registry = registryOf(task.container.image);
-  for (const entry of listAt(podSpecOf(workload), 'imagePullSecrets')) {
-    const secret = objects.find(
-      ({ kind, namespace, name }) =>
-        kind === 'Secret' && namespace === workload.namespace && name === valueAt(entry, 'name'),
-    );
-    const auths = secret && valueAt(tryParseJson(configOf(secret)), 'auths');
+  for (const secret of secrets) {
+    const config = decoded(valueAt(withoutStringData(documentOf(secret)), 'data', KEY));
+    const auths = valueAt(tryParseJson(config), 'auths');
     for (const [address, login] of Object.entries(isObject(auths) ? auths : {})) {
       const [host] = address.replace(/^https?:\/\//, '').split('/');
       if (registryOf(`${host}/image`) !== registry) continue;
@@ -35,11 +53,6 @@ export function pullCredentials(
     }
   }
   return undefined;
-}
-
-function configOf(secret: KubernetesObject): string {
-  const plain = valueAt(documentOf(secret), 'stringData', KEY);
-  return typeof plain === 'string' ? plain : decoded(valueAt(documentOf(secret), 'data', KEY));
 }
 
 function decoded(base64: unknown): string {

@@ -41,6 +41,7 @@ import {
   type NewRevision,
   objectPartsOf,
   packageOf,
+  retainPayload,
   revisionOf,
   revisionsOf,
   servicesOf,
@@ -96,6 +97,8 @@ export interface Deployment {
   objectActions(): readonly Action[];
   /** The first action writes the stack. */
   actions(): readonly Action[];
+  /** The same without a revision, which would end the watch of an atomic deployment and push users' revisions out. */
+  unrecordedActions(): readonly Action[];
 }
 
 /** Throws if the target cannot be deployed. Use the result before the state changes. */
@@ -199,6 +202,10 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     objectActions: () => [...changes(), ...retries],
     actions: () =>
       withRenewals(view, request, plan, withRevisions(context, recorded, plan, pruned, changes()), retries),
+    unrecordedActions: () => {
+      const retained = pruned.flatMap(({ object }) => retainPayload(view, object));
+      return withRenewals(view, request, plan, [...changes(), ...retained], retries);
+    },
   };
 }
 

@@ -8,6 +8,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { secretIdsOf } from '../../../model/file-references.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
+import { crashingMember } from '../../../model/status/restarts.ts';
 import { compareTaskStates, hasEnded, isDesired } from '../../../model/task-state.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
 import {
@@ -22,8 +23,6 @@ import type { TaskPatch } from '../../state/actions.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder } from '../orchestrator/plan-builder.ts';
-
-const CRASH_LOOP_RESTARTS = 2;
 
 export function planLiveFiles(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -50,10 +49,7 @@ export function missesNewFiles(view: StateView, latest: TaskSpec, task: Task): b
   const update = fileUpdate(task.spec, latest);
   if (update !== null && !canRewrite(view, task, update)) return true;
   // A container restarts with the values that it had, which may be why it fails.
-  const keepsFailing = task.status.members?.some(
-    ({ state, restarts }) => state === 'backoff' && restarts >= CRASH_LOOP_RESTARTS,
-  );
-  return keepsFailing === true && withKeptFiles(task.spec, latest) !== task.spec;
+  return crashingMember(task.status)?.state === 'backoff' && withKeptFiles(task.spec, latest) !== task.spec;
 }
 
 function isSent({ status }: Task): boolean {

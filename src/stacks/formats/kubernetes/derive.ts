@@ -9,8 +9,8 @@ import type { YamlNode } from '../../compose/yaml/tree.ts';
 import { Field } from '../field.ts';
 import { Report } from '../report.ts';
 import { type ClusterFacts, StackBuilder } from '../stack-builder.ts';
-import { documentNode } from './documents.ts';
 import { READ_KINDS, type Translated, translateManifests } from './front-end.ts';
+import { nodeOf } from './given.ts';
 import { idOf, readObject } from './manifests.ts';
 import type { Manifest, Neighbours } from './objects.ts';
 
@@ -59,7 +59,7 @@ export function deriveStack({
   const read = (object: KubernetesObject, key: string): Manifest | undefined => {
     const report = new Report();
     owners.set(report, object);
-    const node = nodes.get(object.id) ?? documentNode(documentOf(object), STORED);
+    const node = nodes.get(object.id) ?? nodeOf({ document: documentOf(object), file: STORED, lines: 1 });
     const field = new Field(node, '', report);
     const stated = report.attempt(() =>
       readObject(field, field.required('kind').text(), undefined, READ_KINDS),

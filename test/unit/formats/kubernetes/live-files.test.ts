@@ -160,7 +160,7 @@ test('a task keeps its variables, unless it keeps failing', () => {
   assert.deepEqual(filesOf(cluster), ['1', '1']);
   const { id, nodeId, status } = cluster.tasks()[0] as Task;
   assert.ok(nodeId !== '');
-  const members = [{ name: '', state: 'backoff', isReady: false, restarts: 2 }] as const;
+  const members = [{ name: '', state: 'backoff', isReady: false, restarts: 2, exitsInRow: 3 }] as const;
   cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, healthy: false, members } }]);
   cluster.advance(600_000);
   assert.deepEqual(filesOf(cluster).sort(), ['1', '2']);

@@ -5,7 +5,7 @@ import { normalize } from '../../../../src/kubernetes/schema/normalize.ts';
 import { canonicalQuantity } from '../../../../src/kubernetes/schema/quantity.ts';
 import { resources } from '../../../../src/kubernetes/schema/resources.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
-import { documentNode } from '../../../../src/stacks/formats/kubernetes/documents.ts';
+import { nodeOf } from '../../../../src/stacks/formats/kubernetes/given.ts';
 import { loadManifests } from '../../../../src/stacks/formats/load.ts';
 import { publicUnits } from '../../../support/fixtures/public-units.ts';
 import { readData } from '../../../support/shared-data.ts';
@@ -172,7 +172,10 @@ test('public manifests give the same services through the API as from files, als
 }, () => {
   const planOf = (documents: readonly KubernetesDocument[]): ReturnType<typeof loadManifests> =>
     loadManifests(
-      { format: 'kubernetes', documents: documents.map((one) => documentNode(one, 'f')) },
+      {
+        format: 'kubernetes',
+        documents: documents.map((document) => nodeOf({ document, file: 'f', lines: 1 })),
+      },
       'shop',
     );
   let compared = 0;

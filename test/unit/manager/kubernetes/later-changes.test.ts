@@ -82,6 +82,17 @@ test("another stack cannot choose the password that a chart's Secret keeps", asy
   assert.deepEqual(valuesIn(cluster, 'db'), ['drawn']);
 });
 
+test("a pull Secret that kubectl creates later serves a stack's pods", async () => {
+  const cluster = new KubernetesCluster();
+  const pod = podSpec({ image: 'registry.test/app' }, { imagePullSecrets: [{ name: 'pull' }] });
+  await cluster.deployFiles('blog', [workload('Deployment', 'web', {}, pod, SHOP)]);
+  const config = JSON.stringify({ auths: { 'registry.test': { auth: btoa('ann:a') } } });
+  await cluster.put(object('Secret', 'pull', { stringData: { '.dockerconfigjson': config } }));
+  await cluster.keep();
+  const stored = cluster.store.get('credential', cluster.service('blog_web').id);
+  assert.deepEqual(Object.keys(stored?.auths ?? {}), ['registry.test']);
+});
+
 test('only an admin writes what the pods of all stacks can get', async () => {
   const cluster = new KubernetesCluster();
   const deployer = { ...deployerOf(), stacks: null };
