@@ -14,10 +14,12 @@ import { errorMessage, ignoreMissing } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { isId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
+import type { MemberStatus } from '../../../model/pod.ts';
 import { owedHookWarning } from '../../../model/status/texts.ts';
 import { hasBackupHook } from '../../../model/volumes/hooks.ts';
 import type { VolumeRef } from '../../../model/volumes/steps.ts';
 import type { LocalTask } from '../../core/local-task.ts';
+import { namedContainers } from '../../core/pod-checks.ts';
 import type { BackupHooks } from '../../tasks/hooks.ts';
 import { hookVariable } from './hook-processes.ts';
 
@@ -60,6 +62,11 @@ interface Owed extends Stored {
 }
 
 const slotOf = ({ serviceAnnotations, slot }: Task): string => `${serviceAnnotations.name}.${slot}`;
+
+function takesPart({ spec }: Task, { name, state }: MemberStatus): boolean {
+  const { preBackup, postBackup } = namedContainers(spec).get(name)?.hooks ?? {};
+  return state === 'running' && (preBackup ?? postBackup) !== undefined;
+}
 
 export class OwedHooks {
   readonly #directory: string;
@@ -109,8 +116,10 @@ export class OwedHooks {
         owed.volumes.some((one) => volumes.some(({ name }) => name === one.name))
       )
         owed.isSuperseded = true;
-    const task = tasks().find((one) => one.task?.id === taskId)?.task;
+    const { task, status } = tasks().find((one) => one.task?.id === taskId) ?? {};
     if (!task || !(hasBackupHook(task, 'preBackup') || hasBackupHook(task, 'postBackup'))) return null;
+    // A pod runs on while a container is down. Where no hook can lock anything, none is owed.
+    if (!this.#owed.has(taskId) && status?.members?.every((one) => !takesPart(task, one))) return null;
     const slot = hasBackupHook(task, 'postBackup') ? slotOf(task) : '';
     this.#inBackup.set(taskId, slot);
     for (const owed of this.#owed.values())

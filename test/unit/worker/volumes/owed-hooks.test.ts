@@ -159,3 +159,19 @@ test('no hook runs in a one-off', async (t) => {
   for (const hook of ['preBackup', 'postBackup'] as const) await hooks.run(id, hook, NEVER);
   assert.equal(await node.ranAfter(0), '');
 });
+
+test('a pod owes nothing if the container with the hooks was in its back-off', async (t) => {
+  const node = aNode(t);
+  const hooks = node.daemon();
+  const backUp = async (state: 'backoff' | 'running'): Promise<string> => {
+    const task = taskOf('a');
+    const main = { name: '', state, isReady: false, restarts: 1 };
+    const members = [main, { ...main, name: 'side', state: 'running' } as const];
+    node.tasks = [{ ...task, status: { ...task.status, members } }];
+    await hooks.run(id, 'preBackup', NEVER);
+    await hooks.run(id, 'postBackup', NEVER);
+    return await node.ranAfter(0);
+  };
+  assert.equal(await backUp('backoff'), '');
+  assert.equal(await backUp('running'), 'preBackup a,postBackup a');
+});
