@@ -254,6 +254,12 @@ test('imagePullSecrets become the credentials of the service', async () => {
     username: 'ann',
     password: 'a:b',
   });
+  const warningsWith = async (image: string): Promise<string> => {
+    const pod = { imagePullSecrets: [{ name: 'pull' }], initContainers: [{ name: 'init', image }] };
+    return JSON.stringify((await cluster.put(web({ image: 'registry.test/app' }, pod))).warnings);
+  };
+  assert.doesNotMatch(await warningsWith('busybox'), /imagePullSecrets/);
+  assert.match(await warningsWith('other.test/init'), /a credential helper for other\.test/);
 });
 
 test('bad writes change nothing', async () => {

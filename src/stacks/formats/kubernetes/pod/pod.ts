@@ -1,7 +1,8 @@
 /** A pod as a task: one container is the main one, and the others are its init containers and sidecars. */
 import { defaultTaskSpec } from '../../../../model/defaults.ts';
+import { registryOf } from '../../../../model/image-reference.ts';
 import { usesNodeKernel } from '../../../../model/network/engine-runtimes.ts';
-import { POD_CONTAINERS_MAX } from '../../../../model/pod.ts';
+import { containersOf, POD_CONTAINERS_MAX } from '../../../../model/pod.ts';
 import type { PodContainer, PodOptions, PortConfig, TaskSpec } from '../../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { NO_API } from '../kinds.ts';
@@ -88,6 +89,7 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
       discoveryVariables: (spec.get('enableServiceLinks')?.boolean() ?? true) || undefined,
     }),
   };
+  reportPullSecrets(pod, task);
   return { task, ports, hostPorts: readHostPorts(pod), claims: volumes.claims };
 }
 
@@ -132,7 +134,7 @@ function readMembers(pod: PodContext, shared: Shared): Member[] {
   });
 }
 
-function reportInapplicable({ spec, payloads, manifest, stack }: PodContext): void {
+function reportInapplicable({ spec }: PodContext): void {
   const unless = (key: string, usual: string): Field | undefined => {
     const field = spec.get(key);
     return field?.text() === usual || field?.text() === '' ? undefined : field;
@@ -150,13 +152,27 @@ function reportInapplicable({ spec, payloads, manifest, stack }: PodContext): vo
   nonEmpty('schedulingGates')?.ignore('the tasks are placed at once');
   nonEmpty('resourceClaims')?.ignore('swarmd allocates no devices by claims');
   nonEmpty('ephemeralContainers')?.notApplicable('debug a task with `swarmd exec`');
-  for (const origin of spec.list('imagePullSecrets')) {
+}
+
+/** The managers store a login for one registry of a service, which is that of its main container. */
+function reportPullSecrets({ spec, payloads, manifest, stack }: PodContext, task: TaskSpec): void {
+  const [main, ...others] = new Set(containersOf(task).map(({ image }) => registryOf(image)));
+  const entries = spec.list('imagePullSecrets');
+  for (const origin of entries) {
     // The lookup counts as a use, so that the Secret is not reported as well.
     const name = origin.get('name')?.text() ?? '';
-    payloads.content({ kind: 'Secret', namespace: manifest.namespace, name, origin }, '.dockerconfigjson');
+    const reference = { kind: 'Secret', namespace: manifest.namespace, name, origin } as const;
+    const config = payloads.content(reference, '.dockerconfigjson');
+    const unserved = others.find((registry) => config?.includes(registry));
+    if (unserved !== undefined && stack.isStored)
+      origin.warn(
+        `only its login for ${main}, the main container's registry, is used; the nodes need a credential helper for ${unserved}`,
+      );
   }
-  if (stack.isStored) return;
-  nonEmpty('imagePullSecrets')?.ignore(
-    'for a private image, run `docker login` and deploy with --with-registry-auth',
-  );
+  if (entries.length > 0 && !stack.isStored)
+    spec
+      .get('imagePullSecrets')
+      ?.ignore(
+        'they apply only where the managers store the objects, not to a compose file or before an upgrade from 0.2.0; there, deploy with --with-registry-auth',
+      );
 }
