@@ -7,6 +7,8 @@ import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { NodeDescription, NodeVolumes } from '../model/objects.ts';
 import { REPORTED_VOLUMES_MAX } from '../model/placement/local-volumes.ts';
 import type { NetworkCapabilities } from '../network/capabilities.ts';
+import { redirectsDns } from '../network/task-resolvers.ts';
+import { seesProcessesOf } from '../worker/runtime/docker/liveness.ts';
 import type { Runtime } from '../worker/types.ts';
 import { version } from '../system/program.ts';
 
@@ -91,6 +93,12 @@ export function nodeDescriber(
       warnings: lostEngine === undefined ? warnings() : [ENGINE_LOST, ...warnings()],
     };
   };
+}
+
+/** The daemon must be able to enter the network namespaces of containers, and to route by marks there. */
+export function canLinkPods(capabilities: NetworkCapabilities, engineHost: string | null): boolean {
+  const canEnter = redirectsDns(capabilities) && seesProcessesOf(engineHost ?? '');
+  return canEnter && capabilities.features?.policyRouting === true;
 }
 
 /** The engine's volumes and those of processes. */

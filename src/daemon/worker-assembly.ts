@@ -50,7 +50,7 @@ import { readBindings } from '../worker/tasks/port-faults.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
 import { askHelper } from './credential-helpers.ts';
 import { hostNetworks } from './addresses.ts';
-import { nodeDescriber } from './describe.ts';
+import { canLinkPods, nodeDescriber } from './describe.ts';
 import { emulatedArchitectures } from './emulators.ts';
 import type { Identity } from './identity/identity.ts';
 import { Predecessors } from './recovery/predecessors.ts';
@@ -206,6 +206,7 @@ export class WorkerAssembly {
     const commands = systemCommands();
     const executor = kernelExecutor(commands);
     const engine = engineHost === null ? null : dockerEngineNetworks(engineAddress(engineHost));
+    const linksPods = canLinkPods(capabilities, engineHost);
     this.#networks = new OverlayNetworks(
       {
         nodeId,
@@ -214,6 +215,7 @@ export class WorkerAssembly {
         vxlanPort: DATA_PATH_PORT,
         ownBridges: engine === null,
         redirectsDns: redirectsDns(capabilities),
+        linksPods,
       },
       {
         engine: this.#predecessors.claiming(engine ?? (overlay ? kernelNetworks(commands, executor) : null)),
@@ -329,6 +331,7 @@ export class WorkerAssembly {
               .filter((runtime) => runtime.canFence?.() !== false && watchdog.covers(runtime.kind))
               .map(({ kind }) => kind),
             hostNetworks: hostNetworks(),
+            ...(linksPods && { linksPods }),
             ...(emulates.length === 0 ? {} : { emulates }),
             ...(options.dns === null ? {} : { servesHostDns: true }),
             ...(goneContainers.length === 0 ? {} : { goneContainers }),

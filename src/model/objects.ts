@@ -163,6 +163,8 @@ export interface NodeDescription {
   readonly emulates?: readonly string[];
   /** Whether it mounts the subpaths of plain local volumes for an engine that cannot. */
   readonly mountsSubpaths?: true;
+  /** Whether it links pods to the ingress network itself, also while they run. */
+  readonly linksPods?: true;
   /** Which files of live directories it can change in a running container. Absent: none. */
   readonly rewritesFiles?: 'all' | 'not-executable';
   /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */

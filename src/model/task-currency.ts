@@ -1,5 +1,6 @@
 /** Whether a task is up to date with its service's spec. */
 import { deepEqual } from '../base/deep-equal.ts';
+import { gainsPortsInPlace } from './network/pod-link.ts';
 import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, ServiceSpec, TaskSpec } from './spec.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from './routes/task-ports.ts';
@@ -39,7 +40,7 @@ export function runSameTasks(a: Template, b: Template): boolean {
   return (
     isSameProgram(taskSpecOf(a), taskSpecOf(b)) &&
     taskEndpoint(a.endpoint, a.task) === taskEndpoint(b.endpoint, b.task) &&
-    reachesRoutedPorts(taskEndpointSpec(a), taskEndpointSpec(b))
+    (gainsPortsInPlace(a.task) || reachesRoutedPorts(taskEndpointSpec(a), taskEndpointSpec(b)))
   );
 }
 

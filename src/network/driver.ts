@@ -22,6 +22,7 @@ import { DriftRepair } from './drift.ts';
 import { applySteps } from './steps.ts';
 import { abortable, observeNetworks, whilePending } from './observe.ts';
 import { OwnAddresses } from './own-addresses.ts';
+import { PodLinks } from './pod-links.ts';
 import {
   desiredNetworks,
   isDisplaced,
@@ -39,7 +40,7 @@ import type { KernelEntry } from './plan/operations.ts';
 import type { NetworkStep, OverlaySettings } from './plan/types.ts';
 import { keepRouterAdvertisements } from './router-advertisements.ts';
 import { ServiceRules } from './service-rules.ts';
-import { taskNetworking } from './task-networking.ts';
+import { isLinked, taskNetworking } from './task-networking.ts';
 import { syncTunnel } from './tunnel.ts';
 import type { OverlayDependencies, OverlayOptions } from './overlay-options.ts';
 
@@ -73,6 +74,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   readonly containers: AttachedContainers | null;
   /** Null on a node that cannot load rules into a task. */
   readonly #ownAddresses: OwnAddresses | null;
+  readonly #links: PodLinks;
   #monitor: KernelMonitor | null = null;
   readonly #drift: DriftRepair;
   /** Null on a node without overlay networks. */
@@ -132,6 +134,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     });
     const { nodeId, address, redirectsDns = false } = options;
     this.#ownAddresses = redirectsDns ? new OwnAddresses(deps) : null;
+    this.#links = new PodLinks(deps);
     this.containers =
       deps.engine === null ? null : new AttachedContainers(deps.engine, deps.logger, redirectsDns);
     const features = options.capabilities.features;
@@ -202,6 +205,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       gatewayDns: this.#options.gatewayDns ?? this.#settings.overlay,
       mtuOf: (network) => networkMtu(network, this.#settings),
       services: this.#routing.services,
+      linksPods: this.#options.linksPods,
     });
     const policy = this.#routing.services.get(task.serviceId)?.networkPolicy;
     if (policy !== undefined) await this.#awaitPolicy(task, policy, signal);
@@ -216,12 +220,16 @@ export class OverlayNetworks implements TaskNetworkProvider {
       if (failed !== null) throw failed;
     }
     const isPaired =
-      taskAddresses(task, networks) !== null && (await this.#ownAddresses?.isSupported(signal));
+      taskAddresses(task, networks, 'ingressLink' in networking) !== null &&
+      (await this.#ownAddresses?.isSupported(signal));
     return isPaired ? { ...networking, isPaired } : networking;
   }
 
   async started(task: Task, state: StartedTask, signal: AbortSignal): Promise<void> {
-    const addresses = taskAddresses(task, this.#routing.networks);
+    const { networks } = this.#routing;
+    const hasLink = isLinked(task, this.#options.linksPods);
+    if (hasLink) await this.#links.connect(task, state, () => this.prepare(task, networks, signal), signal);
+    const addresses = taskAddresses(task, networks, hasLink);
     if (addresses !== null) await this.#ownAddresses?.load(task, addresses, state, signal);
   }
 
@@ -411,6 +419,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       this.#leaving = new Map([...failures].filter(([id]) => id !== '' && !outcomes.has(id)));
       this.#failure = null;
       if (steps.length > 0) this.#deps.onChange?.();
+      if (steps.length > 0) await this.#links.rejoin(signal).catch(() => {});
       return failures.size === 0;
     } catch (error) {
       if (signal.aborted) return false;

@@ -29,6 +29,8 @@ export interface OverlayOptions {
   readonly ownBridges?: boolean;
   /** Whether queries to the gateways are redirected to the DNS server's bridge ports. Default false. */
   readonly redirectsDns?: boolean;
+  /** Whether pods get their interface on the ingress network from `pod-links.ts`. Default false. */
+  readonly linksPods?: boolean;
 }
 
 export interface OverlayDependencies {

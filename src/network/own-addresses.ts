@@ -15,7 +15,7 @@ const SAMPLE: TaskAddresses = { own: '192.0.2.1', ingress: '192.0.2.2', further:
  * A pod gets the packets of other stacks on its own interface, although its route to them is on the ingress network. A strict
  * filter, which namespaces inherit from some hosts, would drop them.
  */
-function loosenReversePathFilter(): void {
+export function loosenReversePathFilter(): void {
   const path = (device: string): string => `/proc/sys/net/ipv4/conf/${device}/rp_filter`;
   if (['all', 'default'].some((device) => readFileSync(path(device), 'utf8').trim() === '1'))
     writeFileSync(path('all'), '2');

@@ -2,13 +2,15 @@
  * Computes how a task is attached to its networks on this node.
  *
  * Attachments keep the task's order, with the ingress network first because engines take the default route from the
- * first. A process task gets its own network namespace instead.
+ * first. A process task gets its own network namespace instead, and a pod a link to the ingress network that the engine
+ * does not know.
  */
 import { serviceNames } from '../model/network/name-claims.ts';
 import { namesOnlyNetworks } from '../model/network/names-only.ts';
+import { isLinkable } from '../model/network/pod-link.ts';
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork, ServiceRecord } from '../model/session/messages.ts';
-import type { TaskNamespace, TaskNetworking } from '../worker/types.ts';
+import type { IngressLink, TaskNamespace, TaskNetworking } from '../worker/types.ts';
 import { engineNetworkName } from './plan/networks.ts';
 import { bareAddress, bridgeName, taskMac } from './plan/family.ts';
 
@@ -19,6 +21,8 @@ export interface AttachmentFacts {
   /** Whether a DNS server answers on this node's gateway address of every network. */
   readonly gatewayDns: boolean;
   readonly mtuOf: (network: AssignedNetwork) => number;
+  /** Whether this node links pods to the ingress network itself. */
+  readonly linksPods?: boolean | undefined;
   /** The services that this node knows. */
   readonly services?: ReadonlyMap<string, ServiceRecord>;
 }
@@ -42,10 +46,14 @@ export function taskNetworking(
     };
   }
   const byId = new Map<string, AssignedNetwork>(networks.map((network) => [network.id, network]));
+  const link = isLinked(task, facts.linksPods) ? ingressLink(task, networks, facts) : undefined;
+  // Without overlay networks its ports are reached on the node, and the engine must not learn its host name either.
+  const skipsIngress = link !== undefined || (!facts.overlay && isLinkable(task.spec));
   const attached = task.networks
     .flatMap((attachment) => {
       const network = byId.get(attachment.networkId);
-      return network === undefined || forNames.includes(network.id) ? [] : [{ attachment, network }];
+      if (network === undefined || forNames.includes(network.id)) return [];
+      return network.ingress && skipsIngress ? [] : [{ attachment, network }];
     })
     .toSorted((a, b) => Number(b.network.ingress) - Number(a.network.ingress));
   return {
@@ -69,6 +77,30 @@ export function taskNetworking(
       ? [...resolver, ...dnsServersOn(attached.map(({ network }) => network))]
       : [],
     publishOnNode: !facts.overlay,
+    ...(link && { ingressLink: link }),
+  };
+}
+
+/** Whether the node links the task itself, if it is on the ingress network. */
+export function isLinked({ spec, networks }: Task, linksPods = false): boolean {
+  return linksPods && networks.length > 1 && isLinkable(spec);
+}
+
+function ingressLink(
+  task: Task,
+  networks: readonly AssignedNetwork[],
+  facts: AttachmentFacts,
+): IngressLink | undefined {
+  const ingress = networks.find((one) => one.ingress);
+  const { links: [link] = [], ownAddress: own } = taskNamespace(task, networks, facts) ?? {};
+  if (ingress === undefined || link === undefined || own === undefined) return undefined;
+  const { subnet, gateway, gateway6 } = ingress;
+  return {
+    ...link,
+    own,
+    subnet,
+    gateway: bareAddress(gateway),
+    ...(gateway6 && { gateway6: bareAddress(gateway6) }),
   };
 }
 

@@ -361,7 +361,8 @@ export class Agent {
         if (ROUTING_KINDS.some((kind) => kinds.has(kind))) this.#publishRouting();
         // A daemon that restarted with an older state would remove the rules of these tasks' network policies.
         if (putTasks.some(({ id }) => this.#assignments.tables.member.has(id))) this.#storeRouting();
-        for (const task of putTasks) this.#operations.files.refresh(task);
+        for (const task of putTasks)
+          this.#operations.refresh(task, this.#state.tasks.get(task.id)?.task, this.#abort.signal);
         if (complete || putTasks.length + removedTasks.length + unrouted.length > 0) {
           this.#dispatch({ kind: 'assignments', complete, put: putTasks, remove: removedTasks, unrouted });
         }

@@ -123,6 +123,21 @@ export class OperationRunner {
     this.#settled.add(work);
   }
 
+  /** Call it when the assignment of a task has changed, or has arrived. `before` is the one that the node had. */
+  refresh(task: Task, before: Task | null | undefined, signal: AbortSignal): void {
+    this.files.refresh(task);
+    if (task.networks.length <= (before?.networks.length ?? Infinity)) return;
+    // The pod has joined the ingress network. After a failure, the next listing of tasks links it.
+    const work = Promise.try(async () => {
+      const state = await this.#runtime(task.spec.runtime).inspect(task.id, signal);
+      await this.#prepareNetworks(task, signal);
+      if (state !== null) await this.#dependencies.networks.started?.(task, state, signal);
+    })
+      .catch(() => {})
+      .finally(() => this.#settled.delete(work));
+    this.#settled.add(work);
+  }
+
   /** Fetches the images and artifacts of all the task's containers. */
   async pull(task: Task, signal: AbortSignal, onProgress: (note: string) => void): Promise<void> {
     const runtime = this.#runtime(task.spec.runtime);
@@ -259,7 +274,11 @@ export class OperationRunner {
     try {
       const state = await runtime.inspect(taskId, signal);
       if (operation === 'start' && state?.phase === 'running')
-        await this.#dependencies.networks.started?.(required(task), state, signal);
+        await this.#dependencies.networks.started?.(
+          this.#dependencies.assignments().task.get(taskId) ?? required(task),
+          state,
+          signal,
+        );
       return applyProbes(runtime, taskId, state);
     } catch (error) {
       // The operation itself succeeded; only the inspection needs a retry.

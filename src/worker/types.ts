@@ -236,6 +236,8 @@ export interface TaskNetworking {
   readonly dnsServers: readonly string[];
   /** The task has several addresses, and rules will pass what arrives at the others to the one on its first network. */
   readonly isPaired?: true;
+  /** Instead of an attachment to the ingress network. */
+  readonly ingressLink?: IngressLink;
   /** Resolver options for the engine, instead of the service's and the host's. */
   readonly dnsOptions?: readonly string[];
   /** Content of a file to mount over /etc/resolv.conf: the engine's, or for a process the node's. */
@@ -245,6 +247,14 @@ export interface TaskNetworking {
   /** For a process task, the network namespace that the worker sets up. If absent, it uses the node's network. */
   readonly namespace?: TaskNamespace;
 }
+
+/** A pod's interface on the ingress network, which its node makes. Only `address` and `address6` have a prefix length. */
+export type IngressLink = TaskNamespace['links'][number] & {
+  readonly subnet: string;
+  readonly gateway6?: string;
+  /** The pod's address on its first network. */
+  readonly own: string;
+};
 
 /** The interfaces in a process task's network namespace. Addresses include their prefix length. */
 export interface TaskNamespace {

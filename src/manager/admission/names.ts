@@ -3,8 +3,9 @@
  * `shop_db` beside `shop`, owns them.
  */
 import { serviceNames } from '../../model/network/name-claims.ts';
+import { isLinkable } from '../../model/network/pod-link.ts';
 import type { Service } from '../../model/objects.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { need, type Need } from './needs.ts';
 import type { NeighbourNames } from './neighbour-names.ts';
 import { mayOverlap, namePattern, stackOf } from './patterns.ts';
@@ -82,17 +83,13 @@ function sharedNetwork(state: ProposedState, stack: string, id: string): string 
 
 const INGRESS = 'the ingress network';
 
-/** A pod's generated host name: one label, which ends with its task's ID or its ordinal. */
-const GENERATED_HOSTNAME = /^([a-z0-9][a-z0-9.-]*-)\{\{\.Task\.(ID|Ordinal)\}\}$/;
+/** No name ends with a future task's ID. */
+const UNIQUE_HOSTNAME = /^[a-z0-9][a-z0-9.-]*-\{\{\.Task\.ID\}\}$/;
+const ONE_LABEL = /^[a-z0-9-]+(?:\{\{\.Task\.\w+\}\})?$/;
 
-/**
- * Whether a host name can take nothing from a neighbour. No name ends with a future task's ID. A numbered one can equal a
- * later neighbour's, whose containers then hide it on the ingress network, as they do every name of their own networks.
- */
-function isHarmless(neighbours: NeighbourNames, stack: string, hostname: string, network: string): boolean {
-  const [, stem, end] = GENERATED_HOSTNAME.exec(hostname) ?? [];
-  if (stem === undefined || end === 'ID') return stem !== undefined;
-  return network === INGRESS && !stem.includes('.') && !neighbours.hasNumberedOutside(stack, stem);
+/** The engine does not know the pods that their nodes link. Where it links them, a dot could make an outside name. */
+function isUnknownOnIngress(task: TaskSpec): boolean {
+  return isLinkable(task) && ONE_LABEL.test(task.container.hostname ?? '');
 }
 
 /**
@@ -106,22 +103,20 @@ export function hostnameNeeds(
   spec: ServiceSpec,
 ): Need[] {
   const stack = stackOf(spec);
-  const networksOf = ({ task, endpoint, routes }: ServiceSpec): string[] => [
-    ...(routes !== undefined ||
+  const isOnIngress = ({ endpoint, routes }: ServiceSpec): boolean =>
+    routes !== undefined ||
     unpublishedPorts(endpoint).length > 0 ||
-    endpoint.ports.some(({ publishMode }) => publishMode === 'ingress')
-      ? [INGRESS]
-      : []),
-    ...task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
+    endpoint.ports.some(({ publishMode }) => publishMode === 'ingress');
+  const networksOf = (one: ServiceSpec): string[] => [
+    ...(isOnIngress(one) && !isUnknownOnIngress(taskSpecOf(one)) ? [INGRESS] : []),
+    ...one.task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
   ];
   const { hostname = '' } = taskSpecOf(spec).container;
   const name = namePattern(hostname, spec).toLowerCase();
-  if (hostname === '') return [];
+  if (hostname === '' || UNIQUE_HOSTNAME.test(hostname)) return [];
   const kept =
     before !== null && taskSpecOf(before.spec).container.hostname === hostname ? networksOf(before.spec) : [];
-  const network = networksOf(spec).find(
-    (one) => !kept.includes(one) && !isHarmless(neighbours, stack, hostname, one),
-  );
+  const network = networksOf(spec).find((one) => !kept.includes(one));
   const isOwn = isOwnDnsName(state, stack, name);
   if (network === undefined || (isOwn && !neighbours.isUsedOutside(stack, name))) return [];
   const advice = isOwn ? 'choose one that no other stack uses' : `start it with ${stack}_`;

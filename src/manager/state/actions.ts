@@ -14,6 +14,7 @@ export type TaskPatch = Partial<
     | 'nodeId'
     | 'networks'
     | 'endpointPorts'
+    | 'endpointSpec'
     | 'genericResources'
     | 'genericNames'
     | 'providers'

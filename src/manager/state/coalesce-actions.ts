@@ -16,6 +16,7 @@ const patchable = [
   'nodeId',
   'networks',
   'endpointPorts',
+  'endpointSpec',
   'genericResources',
   'genericNames',
   'providers',

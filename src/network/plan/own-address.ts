@@ -22,18 +22,24 @@ export interface TaskAddresses {
   readonly ports: readonly PortConfig[];
 }
 
-/** Null unless the task has several addresses, and rules can join them. */
+/** Null unless the task has several addresses, and rules can join them. A pod's link has rules of its own. */
 export function taskAddresses(
   { spec, networks: attached, endpointPorts: ports }: Task,
   networks: ReadonlyMap<string, AssignedNetwork>,
+  isLinked = false,
 ): TaskAddresses | null {
   if (!usesNodeKernel(spec.engineRuntime)) return null;
   const onIngress = attached.find(({ networkId }) => networks.get(networkId)?.ingress === true);
-  const ingress = bareAddress(onIngress?.address ?? '');
+  const ingress = isLinked ? '' : bareAddress(onIngress?.address ?? '');
   const [own, ...rest] = attached.flatMap((one) => (one === onIngress ? [] : bareAddress(one.address)));
   const further = rest.filter((address) => address !== '');
   if (own === undefined || (ingress === '' && further.length === 0)) return null;
   return { own, ingress, further, ports };
+}
+
+/** From the text of a namespace's /proc/net/fib_trie. */
+export function localAddresses(routes: string): Set<string> {
+  return new Set(Array.from(routes.matchAll(/(\S+)\s+\/32 host LOCAL/g), ([, address = '']) => address));
 }
 
 /**
@@ -41,9 +47,7 @@ export function taskAddresses(
  * if the engine chose several of its addresses.
  */
 export function foundIn(addresses: TaskAddresses, routes: string): TaskAddresses | null {
-  const local = new Set(
-    Array.from(routes.matchAll(/(\S+)\s+\/32 host LOCAL/g), ([, address = '']) => address),
-  );
+  const local = localAddresses(routes);
   const known = new Set([addresses.own, addresses.ingress, ...addresses.further].filter(Boolean));
   if (known.isDisjointFrom(local)) return null;
   if (addresses.own !== '') return addresses;

@@ -55,7 +55,7 @@ test('pods reach the Services and pods of other stacks under their own addresses
   const PORT = 'ports: [{port: 80, targetPort: 8080}]';
   const database = manifests('db', 'shop', 'worker', PORT);
   await apply('db', database);
-  // A published port gives this pod a second interface, which has its default route.
+  // A published port gives this pod a second interface.
   await apply(
     'web',
     manifests(
@@ -95,6 +95,27 @@ test('pods reach the Services and pods of other stacks under their own addresses
   await reaches(web, 'job.shop');
   const outside = await bed.client.exec(['curl', '-sf', '-m', '5', `${two.host.address}:30080/cgi-bin/who`]);
   assert.equal(outside.stdout.trim(), '10.78.0.5');
+
+  // This one gets its second interface while it runs.
+  await apply(
+    'job',
+    manifests(
+      'job',
+      'shop',
+      'manager',
+      'type: NodePort, ports: [{port: 80, targetPort: 8080, nodePort: 30081}]',
+    ),
+  );
+  await waitFor('the later node port', async () => {
+    const { stdout } = await bed.client.exec([
+      'curl',
+      '-sf',
+      '-m',
+      '2',
+      `${two.host.address}:30081/cgi-bin/who`,
+    ]);
+    return stdout.trim() === '10.78.0.5';
+  });
 
   await apply('db', database + POLICY);
   await isRefused(job, 'db');

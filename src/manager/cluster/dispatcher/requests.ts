@@ -122,6 +122,7 @@ const description = openObject<NodeDescription>({
   runsPods: capability,
   runsEarlySidecars: capability,
   mountsSubpaths: capability,
+  linksPods: capability,
   rewritesFiles: ifValid(z.enum(['all', 'not-executable'])),
   dialsConcurrently: capability,
   servesHostDns: capability,

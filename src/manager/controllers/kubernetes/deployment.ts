@@ -17,7 +17,7 @@ import {
   type KubernetesObject,
   objectId,
 } from '../../../model/kubernetes/objects.ts';
-import type { Service } from '../../../model/objects.ts';
+import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import type { ConfigSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import type { ManifestsOutcome } from '../../../model/stack/manifests.ts';
@@ -213,7 +213,7 @@ function prepareChange(
     ...(hasServices ? reachActions(view, stack, writer) : []),
   ];
   services.sort((a, b) => (a.name < b.name ? -1 : 1));
-  const definition = { ...definitionFor(whole, services), disabledServices: staying };
+  const definition = { ...definitionFor(view, whole, services), disabledServices: staying };
   if (request.by !== undefined) admitPlanning(view, request.by, { ...request, definition });
   const deployment = prepareDeployment(context, {
     ...request,
@@ -288,7 +288,11 @@ function specToWrite(
 }
 
 /** The definition of these services alone. Its secrets and configs are labelled, so that unused ones are found. */
-function definitionFor(whole: StackDefinition, services: readonly ServiceSpec[]): StackDefinition {
+function definitionFor(
+  view: StateView,
+  whole: StackDefinition,
+  services: readonly ServiceSpec[],
+): StackDefinition {
   const used = new Set<string>();
   for (const spec of services)
     mapServiceFiles(spec, (kind, reference) => {
@@ -299,7 +303,12 @@ function definitionFor(whole: StackDefinition, services: readonly ServiceSpec[])
     whole[`${kind}s`]
       .filter(({ name }) => used.has(`${kind}/${name}`))
       .map((spec) => ({ ...spec, labels: { ...spec.labels, [DERIVED_LABEL]: 'true' } }));
-  return { ...whole, services, secrets: files('secret'), configs: files('config') };
+  // No manifest has options for a network, so one that was created for the stack, such as an encrypted one, keeps its own.
+  const networks = whole.networks.map((spec) => {
+    const found = view.byName('network', spec.name)?.spec;
+    return found?.labels[STACK_LABEL] === whole.name ? found : spec;
+  });
+  return { ...whole, networks, services, secrets: files('secret'), configs: files('config') };
 }
 
 /** The objects that this change would let take effect beyond the rights of their writers, with the refusals. */

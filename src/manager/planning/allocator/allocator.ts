@@ -2,7 +2,7 @@
  * The allocation planner: subnets for networks, ports and VIPs for services, addresses for tasks and nodes.
  * Invariants:
  * - Everything in use is derived from the view, so a new leader resumes from the store alone.
- * - A task moves from NEW to PENDING once, with all its addresses and its service's ports.
+ * - A task moves from NEW to PENDING once, with all its addresses and its service's ports. Only a pod may get more later.
  * - A task that cannot be allocated carries the reason in its status, written only on change, and is retried in every
  *   plan.
  * - Terminated tasks hold nothing.
@@ -17,6 +17,7 @@ import type { StateView } from '../../state/view.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { joinsNetworks, namesOnlyProblem } from '../../../model/network/names-only.ts';
 import { connectedServices, isInMesh } from './connected-services.ts';
+import { findLatePods, lateArrivals, latePortActions } from './late-ports.ts';
 import { isAllocated, isManaged, planNetworks, type NetworkPlan } from './network-allocation.ts';
 import { buildPools, type NetworkPool } from './network-pools.ts';
 import { findAttachmentNeeds, planAttachmentActions, type AttachmentNeed } from './node-attachments.ts';
@@ -64,16 +65,21 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
     if (requested !== null) waiting.push({ task, requested });
   }
   const ingress = ports.usesIngress || view.derived(overlayIndex).needsIngress ? networks.ingress : null;
-  const needs = findAttachmentNeeds(view, networks.networks, ingress);
+  const late = networks.ingress === null ? [] : findLatePods(view, connected.dirty.values());
+  const arrivals = networks.ingress === null ? undefined : lateArrivals(late, networks.ingress);
+  const needs = findAttachmentNeeds(view, networks.networks, ingress, arrivals);
   const virtualIpNeeds = findVirtualIpNeeds(ports.services.values(), networks.networks, networks.ingress);
   const needingVips = new Set(virtualIpNeeds.map(({ service }) => service));
+  const withLatePods = new Set<string>(late.map(({ task }) => task.serviceId));
   for (const [id, service] of ports.services)
-    if (service === connected.dirty.get(id) && !needingVips.has(service)) connected.dirty.delete(id);
+    if (service === connected.dirty.get(id) && !needingVips.has(service) && !withLatePods.has(id))
+      connected.dirty.delete(id);
 
   const ids = poolIds([...needs, ...virtualIpNeeds]);
   for (const { requested } of waiting) {
     if (requested.ok) for (const { network } of requested.value) ids.add(network.id);
   }
+  if (late.length > 0 && networks.ingress !== null) ids.add(networks.ingress.id);
   const pools = buildPools(view, networks.networks, ids);
   // Nodes come first: without its gateway, no task on the node can reach the network.
   const attachments = planAttachmentActions(needs, pools);
@@ -87,6 +93,10 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
     return missing === undefined ? takeAddresses(requested.value, pools) : refuse(missing);
   };
   const taskActions = allocateTasks(waiting, addressesOf, portsOf, context.nowMs);
+  if (late.length > 0 && networks.ingress !== null)
+    taskActions.push(
+      ...latePortActions(view, late, networks.ingress, pools.get(networks.ingress.id), attachments.actions),
+    );
   return {
     actions: [...networks.actions, ...serviceActions(view, services), ...attachments.actions, ...taskActions],
     wakeAt: null,

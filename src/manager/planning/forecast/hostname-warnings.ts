@@ -4,6 +4,7 @@
  */
 import { canonicalName } from '../../../model/network/name-claims.ts';
 import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
+import { isLinkable } from '../../../model/network/pod-link.ts';
 import type { Service } from '../../../model/objects.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
@@ -14,7 +15,11 @@ import { publishesIngress, usesIngressNetwork } from '../allocator/connected-ser
 function isOnIngress(service: Service): boolean {
   const { task, endpoint } = service.spec;
   // New ports are not allocated yet.
-  return task.runtime === 'docker' && (publishesIngress(endpoint.ports) || usesIngressNetwork(service));
+  return (
+    task.runtime === 'docker' &&
+    !isLinkable(task) &&
+    (publishesIngress(endpoint.ports) || usesIngressNetwork(service))
+  );
 }
 
 /** '' for none. */

@@ -2,11 +2,13 @@
  * Decides which tasks an update must replace.
  *
  * A task with the service's current spec version is up to date. So is one whose spec differs only in placement, if its
- * node still matches, and one whose service merely changed a published port, or routes to ports that the task has.
+ * node still matches, and one whose service merely changed a published port, or routes to ports that the task has or can get.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
+import { gainsPortsInPlace } from '../../../model/network/pod-link.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
+import { hasEnded } from '../../../model/task-state.ts';
 import { isPinnedTo } from '../../../model/stack/project.ts';
 import { predatesRestart, taskEndpoint } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
@@ -45,6 +47,12 @@ function specDifference(task: TaskSpec, service: TaskSpec): SpecDifference {
   return difference;
 }
 
+/** Whether the task need not be replaced for ports that it lacks. */
+function keepsForNewPorts(view: StateView, task: Task): boolean {
+  const node = hasEnded(task) ? undefined : view.get('node', task.nodeId);
+  return gainsPortsInPlace(task.spec, node?.description);
+}
+
 /** Returns a predicate for the service's outdated tasks. */
 export function dirtyCheck(view: StateView, service: Service): (task: Task) => boolean {
   const fits = placementCheck(service.spec.task.placement);
@@ -55,7 +63,8 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
     if (predatesRestart(service, task)) return true;
     if (task.endpointSpec !== undefined && taskEndpoint(task.endpointSpec, task.spec) !== endpoint)
       return true;
-    if (!reachesRoutedPorts(task.endpointSpec ?? service.spec.endpoint, routed)) return true;
+    const hasPorts = reachesRoutedPorts(task.endpointSpec ?? service.spec.endpoint, routed);
+    if (!hasPorts && !keepsForNewPorts(view, task)) return true;
     if (missesNewFiles(view, taskSpecOf(service.spec), task)) return true;
     const difference = specDifference(task.spec, taskSpecOf(service.spec));
     if (difference !== 'placement') return difference === 'more';

@@ -501,13 +501,13 @@ describe('a deployer', () => {
     }
   });
 
-  test("cannot take a neighbour's name as a host name, nor compare its secrets", async (t) => {
+  test("needs no grant beside a neighbour with a pod's name, and cannot compare its secrets", async (t) => {
     const { cli, deploy } = await startManifestCli(t);
     const user = web({ envFrom: [{ secretRef: { name: 'pw' } }] });
     await deploy('services: {db-1: {image: a}}', 'blog');
     await deploy([user, object('Secret', 'pw', { stringData: { A: 'sesame' } })], 'shop_eu');
     cli.node.caller = deployerOf('shop');
-    assert.match((await deploy(site('shop'), 'shop', 1)).stderr, /name=db-\*/);
+    await deploy(site('shop'), 'shop');
     const guess = (A: string) => [
       web({ envFrom: [{ secretRef: { name: 'eu_pw' } }] }),
       object('Secret', 'eu_pw', { stringData: { A } }),

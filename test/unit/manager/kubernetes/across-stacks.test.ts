@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { memberOf } from '../../../../src/manager/cluster/dispatcher/core/members.ts';
 import { offerOf } from '../../../../src/manager/state/reach-index.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
+import { defaultNetwork } from '../../../../src/stacks/compose/declarations.ts';
 import { object, podSpec, workload } from '../../../support/fixtures/kubernetes.ts';
 import { deployerOf, KubernetesCluster } from '../../../support/fixtures/kubernetes-cluster.ts';
 import { startManifestCli } from '../../../support/fixtures/manifest-cli.ts';
@@ -117,4 +118,25 @@ test("a deployer's older namesake does not stand in for an admin's object, whoev
   await apply(cluster, LOCAL_ADMIN, 'web', within('shop', workload('Deployment', 'web', {}, pod)));
   assert.match(JSON.stringify(cluster.service('web_web').spec.task.container), /tools|ours/);
   assert.deepEqual(offerOf(cluster.stored(service(81)) ?? assert.fail()).creatorStacks, ['shop']);
+});
+
+test('a stack keeps the encrypted network that was created for it, and is not told to remove it', async () => {
+  const cluster = new KubernetesCluster();
+  const [node = assert.fail()] = cluster.store.all('node');
+  const able = { ...node, description: { ...node.description, wireguardKey: 'key' } };
+  cluster.log.apply([{ kind: 'update', table: 'node', object: able, expect: node.meta.version }]);
+  const spec = { ...defaultNetwork('shop'), name: 'shop_default', encrypted: true };
+  const { id } = await cluster.call('network.create', { spec });
+  const settings = object('ConfigMap', 'settings');
+  const warnings = [...(await cluster.put(settings)).warnings, ...(await cluster.put(app('db'))).warnings];
+  for (const one of [app('db'), settings]) await cluster.delete(one);
+  await cluster.run(5);
+  await cluster.keep(60);
+  warnings.push(...(await cluster.put(app('db'))).warnings);
+  assert.equal(cluster.service('shop_db').spec.task.networks[0]?.target, id);
+  assert.deepEqual(warnings, []);
+  assert.doesNotMatch(
+    JSON.stringify(await apply(cluster, LOCAL_ADMIN, 'shop', app('web'))),
+    /different options/,
+  );
 });
