@@ -65,10 +65,10 @@ export class TcpListeners {
     tls: TlsOptions,
   ): Promise<Pick<HttpServer, 'port' | 'setCredentials' | 'close'>> {
     const { KubernetesServer } = await import('../kubernetes/server/server.ts');
-    const { createReader } = await import('../kubernetes/views/reader.ts');
+    const { Reader } = await import('../kubernetes/views/reader.ts');
     const { http, clock, audit, manager } = this.#dependencies;
     if (tls.hasOwnCa) this.#ownCaPem = tls.credentials.caPem;
-    const server = new KubernetesServer(http, tls, createReader({ clock, log: http.log, audit, manager }));
+    const server = new KubernetesServer(http, tls, new Reader({ clock, log: http.log, audit, manager }));
     await server.listen().catch(async (cause: unknown) => {
       throw await listenError("Kubernetes' API", '--kube-api-addr', tls, cause);
     });

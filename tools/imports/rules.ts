@@ -210,7 +210,10 @@ export const importRules: readonly ImportRule[] = [
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
   // The front end of Kubernetes' API. The daemon loads it only when it is on.
   { files: ['kubernetes/**'], mayImport: [...LEAVES, 'kubernetes/schema/**'] },
-  { files: ['kubernetes/schema/**'], mayImport: [...LEAVES, 'stacks/compose/yaml/tree.ts'] },
+  {
+    files: ['kubernetes/schema/**'],
+    mayImport: [...LEAVES, 'stacks/compose/yaml/tree.ts', 'stacks/formats/kubernetes/apply/merge.ts'],
+  },
   { files: ['kubernetes/schema/published.ts'], mayImport: ['system/program.ts'] },
   {
     files: ['kubernetes/{views,tables}/**'],
@@ -218,7 +221,13 @@ export const importRules: readonly ImportRule[] = [
   },
   {
     files: ['kubernetes/server/**'],
-    mayImport: [...LEAVES, 'kubernetes/**', 'http/**', 'system/program.ts'],
+    mayImport: [
+      ...LEAVES,
+      'kubernetes/**',
+      'http/**',
+      'system/program.ts',
+      'stacks/formats/kubernetes/kinds.ts',
+    ],
   },
   { files: ['client/**'], mayImport: [...LEAVES, 'http/client.ts'] },
   { files: ['host/install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },

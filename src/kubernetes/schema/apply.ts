@@ -4,7 +4,15 @@
  * @see https://kubernetes.io/docs/reference/using-api/server-side-apply/
  */
 import { isObject } from '../../base/is-object.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
+import {
+  DEPTH_MAX,
+  isDeeperThan,
+  LAST_APPLIED,
+  listAt,
+  type Members,
+  membersAt,
+  valueAt,
+} from '../../model/kubernetes/document.ts';
 import { conform } from './conform.ts';
 import {
   changesOf,
@@ -20,7 +28,7 @@ import {
   stepOf,
   union,
 } from './field-set.ts';
-import { DEPTH_MAX, isDeeperThan, type JsonObject, listOf, objectOf, withValue } from './json.ts';
+import { withValue } from './json.ts';
 import {
   afterUpdate,
   isSameManager,
@@ -35,14 +43,14 @@ import { ANY, type ListShape, type Shape, shapeAt, type StructShape } from './sh
 import { badRequest, StatusError } from './status.ts';
 import { ANNOTATIONS_BYTES_MAX, sizeOfMap } from './validate-metadata.ts';
 
-const LAST_APPLIED = ['metadata', 'annotations', 'kubectl.kubernetes.io/last-applied-configuration'];
+const LAST_APPLIED_PATH = ['metadata', 'annotations', LAST_APPLIED];
 const CONFLICTS_MAX = 100;
 
 function merged(live: unknown, intent: unknown, shape: Shape, path: string): unknown {
   if (shape.kind === 'list' && shape.keys !== null)
-    return mergedList(listOf(live), listOf(intent), shape, path);
+    return mergedList(listAt(live), listAt(intent), shape, path);
   if (!isObject(intent) || ('isAtomic' in shape && shape.isAtomic)) return intent;
-  const members = new Map(Object.entries(objectOf(live)));
+  const members = new Map(Object.entries(membersAt(live)));
   for (const [key, value] of Object.entries(intent))
     members.set(key, merged(members.get(key), value, shapeAt(shape, key) ?? ANY, `${path}.${key}`));
   return Object.fromEntries(members);
@@ -95,17 +103,17 @@ function pruned(value: unknown, shape: Shape, former: FieldSet, owned: FieldSet)
     return has(was) && !has(is) ? [] : [pruned(part, partShape, was, is)];
   };
   if (shape.kind === 'list')
-    return listOf(value).flatMap((item) => kept(stepOf(item, shape), item, shape.item));
+    return listAt(value).flatMap((item) => kept(stepOf(item, shape), item, shape.item));
   return Object.fromEntries(
-    Object.entries(objectOf(value)).flatMap(([key, member]) =>
+    Object.entries(membersAt(value)).flatMap(([key, member]) =>
       kept(`f:${key}`, member, shapeAt(shape, key) ?? ANY).map((one) => [key, one] as const),
     ),
   );
 }
 
 /** The fields that `kubectl apply` without `--server-side` set, and that still have its values. */
-function appliedByClient(before: JsonObject, shape: StructShape): FieldSet {
-  const text = valueAt(before, ...LAST_APPLIED);
+function appliedByClient(before: Members, shape: StructShape): FieldSet {
+  const text = valueAt(before, ...LAST_APPLIED_PATH);
   let last: unknown;
   try {
     last = JSON.parse(typeof text === 'string' ? text : '');
@@ -138,32 +146,32 @@ function conflictError(conflicts: readonly Manager[]): StatusError {
 }
 
 /** Keeps the annotation of client-side apply true, so that a user can go back to it. */
-function withLastApplied(document: JsonObject, given: JsonObject): JsonObject {
-  if (valueAt(document, ...LAST_APPLIED) === undefined) return document;
+function withLastApplied(document: Members, given: Members): Members {
+  if (valueAt(document, ...LAST_APPLIED_PATH) === undefined) return document;
   const sorted = (_: string, value: unknown): unknown =>
     isObject(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
   const result = withValue(
     document,
-    LAST_APPLIED,
-    `${JSON.stringify(withValue(given, LAST_APPLIED, undefined), sorted)}\n`,
+    LAST_APPLIED_PATH,
+    `${JSON.stringify(withValue(given, LAST_APPLIED_PATH, undefined), sorted)}\n`,
   );
   const fits = sizeOfMap(valueAt(result, 'metadata', 'annotations')) <= ANNOTATIONS_BYTES_MAX;
-  return fits ? result : withValue(document, LAST_APPLIED, undefined);
+  return fits ? result : withValue(document, LAST_APPLIED_PATH, undefined);
 }
 
 export interface Application {
-  readonly before: JsonObject | null;
+  readonly before: Members | null;
   /** `before` without what the cluster filled in. Nobody owns that, so no apply removes it. */
-  readonly unfilled: JsonObject | null;
+  readonly unfilled: Members | null;
   /** The patch as the client sent it. */
-  readonly given: JsonObject;
+  readonly given: Members;
   /** The same with the schema's types, and without a status. */
-  readonly intent: JsonObject;
+  readonly intent: Members;
   readonly shape: StructShape;
   readonly writer: Writer;
   readonly force: boolean;
   /** Gives the merged object its defaults. Comparing after that keeps a default from counting as a change. */
-  readonly complete: (document: JsonObject) => JsonObject;
+  readonly complete: (document: Members) => Members;
 }
 
 /** The object after the apply, with its managers. Throws a StatusError. */
@@ -176,7 +184,7 @@ export function serverSideApply({
   writer,
   force,
   complete,
-}: Application): JsonObject {
+}: Application): Members {
   let managers = managersOf(before ?? {}) ?? [];
   if (unfilled !== null && managers.length === 0)
     managers = afterUpdate([], objectChanges(null, unfilled, shape), {
@@ -193,7 +201,7 @@ export function serverSideApply({
   const others = managers.filter((one) => one !== former);
   const owned = others.reduce((all, { fields }) => union(all, fields), union(own.fields, UNOWNED));
   const after = complete(
-    objectOf(pruned(merged(before, intent, shape, ''), shape, former?.fields ?? NO_FIELDS, owned)),
+    membersAt(pruned(merged(before, intent, shape, ''), shape, former?.fields ?? NO_FIELDS, owned)),
   );
 
   const { written, removed } = objectChanges(before, after, shape);

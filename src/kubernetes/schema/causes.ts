@@ -34,10 +34,6 @@ export function duplicate(field: string, value: unknown): StatusCause {
   return { reason: 'FieldValueDuplicate', message: `Duplicate value${shown(value)}`, field };
 }
 
-export function missing(field: string, value: unknown): StatusCause {
-  return { reason: 'FieldValueNotFound', message: `Not found${shown(value)}`, field };
-}
-
 export function forbiddenField(field: string, why: string): StatusCause {
   return { reason: 'FieldValueForbidden', message: `Forbidden: ${why}`, field };
 }

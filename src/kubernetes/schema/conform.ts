@@ -4,8 +4,8 @@
  */
 import { isObject } from '../../base/is-object.ts';
 import { booleanOfWord } from '../../base/boolean-word.ts';
-import { type JsonObject } from './json.ts';
-import { canonicalQuantity } from './quantity.ts';
+import type { Members } from '../../model/kubernetes/document.ts';
+import { canonicalQuantity } from '../../model/kubernetes/quantity.ts';
 import type { Member, ScalarShape, Shape, StructShape } from './shapes.ts';
 
 /**
@@ -16,7 +16,7 @@ import type { Member, ScalarShape, Shape, StructShape } from './shapes.ts';
 export type Reading = 'object' | 'file' | 'intent';
 
 export interface Conformed {
-  readonly value: JsonObject;
+  readonly value: Members;
   /** The paths of the fields that the schema lacks. They are left out. */
   readonly unknown: readonly string[];
   /** A sentence for each value of a wrong type. They are left out. */
@@ -33,7 +33,7 @@ const FINDINGS_MAX = 100;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)$/;
 
-export function conform(value: JsonObject, shape: StructShape, reading: Reading): Conformed {
+export function conform(value: Members, shape: StructShape, reading: Reading): Conformed {
   const walk: Walk = { reading, unknown: [], mistyped: [] };
   return { value: conformStruct(value, shape, '', walk), unknown: walk.unknown, mistyped: walk.mistyped };
 }
@@ -75,7 +75,7 @@ function conformKnown(
   return conformScalar(walk.reading === 'file' ? converted(value, shape) : value, shape);
 }
 
-function conformStruct(value: JsonObject, shape: StructShape, prefix: string, walk: Walk): JsonObject {
+function conformStruct(value: Members, shape: StructShape, prefix: string, walk: Walk): Members {
   const result: Record<string, unknown> = {};
   for (const key of Object.keys(value))
     if (!shape.members.has(key) && walk.unknown.length < FINDINGS_MAX) walk.unknown.push(prefix + key);

@@ -1,7 +1,8 @@
 /** The body of a request as a plain value of limited depth and size. Of duplicate keys, the last counts. */
+import { DEPTH_MAX, isDeeperThan } from '../../model/kubernetes/document.ts';
 import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
 import { parseYamlDocuments, YAML_TEXT_MAX, type YamlNode } from '../../stacks/compose/yaml/tree.ts';
-import { DEPTH_MAX, isDeeperThan, VALUES_MAX } from './json.ts';
+import { VALUES_MAX } from './json.ts';
 import { decodeProtobuf } from './protobuf.ts';
 import { badRequest, StatusError, unsupportedMediaType } from './status.ts';
 

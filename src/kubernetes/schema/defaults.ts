@@ -3,9 +3,15 @@
  * Invariant: each means what the translator assumes where the field is missing.
  */
 import { isObject } from '../../base/is-object.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
+import {
+  type KubernetesDocument,
+  listAt,
+  type Members,
+  membersAt,
+  valueAt,
+} from '../../model/kubernetes/document.ts';
+import { withoutStringData } from '../../stacks/formats/kubernetes/apply/merge.ts';
 import { conform } from './conform.ts';
-import { type JsonObject, listOf, objectOf } from './json.ts';
 import type { Shape, StructShape } from './shapes.ts';
 
 /** A struct of a private copy. Its keys are the schema's. */
@@ -16,7 +22,7 @@ const QUARTER = { maxSurge: '25%', maxUnavailable: '25%' };
 const RBAC = 'rbac.authorization.k8s.io';
 
 /** By the name of the struct. The schema's own defaults come on top. */
-const CONSTANTS: Readonly<Record<string, JsonObject>> = {
+const CONSTANTS: Readonly<Record<string, Members>> = {
   PodSpec: {
     dnsPolicy: 'ClusterFirst',
     restartPolicy: 'Always',
@@ -80,14 +86,14 @@ const CONSTANTS: Readonly<Record<string, JsonObject>> = {
   StorageClass: { reclaimPolicy: 'Delete', volumeBindingMode: 'Immediate' },
 };
 
-function fill(draft: unknown, values: JsonObject): void {
+function fill(draft: unknown, values: Members): void {
   if (!isObject(draft)) return;
   for (const [key, value] of Object.entries(values))
     (draft as Draft)[key] ??= typeof value === 'object' ? structuredClone(value) : value;
 }
 
 function draftsAt(value: unknown, ...keys: readonly string[]): Draft[] {
-  return listOf(valueAt(value, ...keys)) as Draft[];
+  return listAt(valueAt(value, ...keys)) as Draft[];
 }
 
 function rolling(strategy: Draft): void {
@@ -107,7 +113,7 @@ function pod({ spec }: Draft): void {
   for (const container of [...draftsAt(spec, 'containers'), ...draftsAt(spec, 'initContainers')]) {
     const resources = container.resources as Draft;
     if (isObject(resources.limits))
-      resources.requests = { ...resources.limits, ...objectOf(resources.requests) };
+      resources.requests = { ...resources.limits, ...membersAt(resources.requests) };
     if (valueAt(spec, 'hostNetwork') !== true) continue;
     for (const port of draftsAt(container, 'ports')) port.hostPort ??= port.containerPort;
   }
@@ -152,9 +158,7 @@ function scalingBehavior(behavior: Draft): void {
 }
 
 function secret(draft: Draft): void {
-  const texts = Object.entries(objectOf(draft.stringData));
-  const encoded = texts.map(([key, text]) => [key, Buffer.from(text as string).toString('base64')] as const);
-  draft.data = { ...objectOf(draft.data), ...Object.fromEntries(encoded) };
+  draft.data = membersAt(withoutStringData(draft as KubernetesDocument), 'data');
   delete draft.stringData;
 }
 
@@ -178,7 +182,7 @@ const RULES: Readonly<Record<string, (draft: Draft) => void>> = {
   ServicePort: (port) => fill(port, { targetPort: port.port }),
   Namespace: ({ metadata }) => {
     const draft = metadata as Draft;
-    draft.labels = { ...objectOf(draft.labels), 'kubernetes.io/metadata.name': draft.name ?? '' };
+    draft.labels = { ...membersAt(draft.labels), 'kubernetes.io/metadata.name': draft.name ?? '' };
   },
   ReplicationControllerSpec: (spec) =>
     fill(spec, { selector: valueAt(spec, 'template', 'metadata', 'labels') }),
@@ -196,11 +200,11 @@ const RULES: Readonly<Record<string, (draft: Draft) => void>> = {
     fill(spec, { policyTypes: spec.egress === undefined ? ['Ingress'] : ['Ingress', 'Egress'] }),
   LimitRangeItem: (item) => {
     if (item.type !== 'Container') return;
-    item.default = { ...objectOf(item.max), ...objectOf(item.default) };
+    item.default = { ...membersAt(item.max), ...membersAt(item.default) };
     item.defaultRequest = {
-      ...objectOf(item.min),
-      ...objectOf(item.default),
-      ...objectOf(item.defaultRequest),
+      ...membersAt(item.min),
+      ...membersAt(item.default),
+      ...membersAt(item.defaultRequest),
     };
   },
   RoleRef: (reference) => {
@@ -212,7 +216,7 @@ const RULES: Readonly<Record<string, (draft: Draft) => void>> = {
 };
 
 function applyDefaults(value: unknown, shape: Shape): void {
-  if (shape.kind === 'list') for (const item of listOf(value)) applyDefaults(item, shape.item);
+  if (shape.kind === 'list') for (const item of listAt(value)) applyDefaults(item, shape.item);
   if (shape.kind !== 'struct' || !isObject(value)) return;
   fill(value, CONSTANTS[shape.name] ?? {});
   RULES[shape.name]?.(value);
@@ -224,7 +228,7 @@ function applyDefaults(value: unknown, shape: Shape): void {
 }
 
 /** @param conformed a result of {@link conform} that nothing else refers to; it is changed. */
-export function withDefaults(conformed: JsonObject, shape: StructShape): JsonObject {
+export function withDefaults(conformed: Members, shape: StructShape): Members {
   applyDefaults(conformed, shape);
   return conform(conformed, shape, 'object').value;
 }

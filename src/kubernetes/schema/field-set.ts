@@ -5,8 +5,7 @@
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
-import { type JsonObject } from './json.ts';
+import { type Members, valueAt } from '../../model/kubernetes/document.ts';
 import { ANY, type ListShape, type Shape, shapeAt } from './shapes.ts';
 
 /** No child is empty. */
@@ -152,7 +151,7 @@ export function parseFields(value: unknown, isRoot = true): FieldSet | null {
   return setOf(!isRoot && (children.length === 0 || Object.hasOwn(value, '.')), children);
 }
 
-export function fieldsJson({ isMember, children }: FieldSet): JsonObject {
+export function fieldsJson({ isMember, children }: FieldSet): Members {
   const members = [...children]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([step, child]) => [step, fieldsJson(child)] as const);

@@ -1,15 +1,15 @@
 /** JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7386). Neither changes its arguments. */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
+import { DEPTH_MAX, isDeeperThan, type Members, membersAt } from '../../model/kubernetes/document.ts';
 import { KUBERNETES_OBJECT_BYTES_MAX } from '../../model/kubernetes/objects.ts';
-import { DEPTH_MAX, isDeeperThan, type JsonObject, objectOf } from './json.ts';
 import { badRequest, StatusError, tooLarge } from './status.ts';
 
 const OPERATIONS_MAX = 10_000;
 
 export function mergePatch(target: unknown, patch: unknown): unknown {
   if (!isObject(patch)) return patch;
-  const members = new Map(Object.entries(objectOf(target)));
+  const members = new Map(Object.entries(membersAt(target)));
   for (const [key, value] of Object.entries(patch)) {
     if (value === null) members.delete(key);
     else members.set(key, mergePatch(members.get(key), value));
@@ -35,7 +35,7 @@ function has({ parent, key }: Place): boolean {
 
 function read(place: Place): unknown {
   if (!has(place)) throw rejected(`the object has nothing at ${place.pointer}`);
-  return (place.parent as JsonObject)[place.key];
+  return (place.parent as Members)[place.key];
 }
 
 /** @param root has the document under the key ''. */
@@ -81,7 +81,7 @@ function shallow(value: unknown): unknown {
  * As in Kubernetes, `replace` also sets a member that an object lacks, `test` takes such a member for null, and a negative
  * index counts from the end.
  */
-export function jsonPatch(target: JsonObject, patch: unknown): unknown {
+export function jsonPatch(target: Members, patch: unknown): unknown {
   if (!Array.isArray(patch) || !patch.every(isObject))
     throw badRequest('a JSON patch must be a list of operations');
   if (patch.length > OPERATIONS_MAX)

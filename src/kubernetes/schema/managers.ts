@@ -1,5 +1,11 @@
 /** `metadata.managedFields`: which client last set, or applies, each field. */
-import { valueAt } from '../../model/kubernetes/document.ts';
+import {
+  listAt,
+  type Members,
+  membersAt,
+  SERVER_METADATA,
+  valueAt,
+} from '../../model/kubernetes/document.ts';
 import { conform } from './conform.ts';
 import {
   type Changes,
@@ -12,7 +18,7 @@ import {
   parseFields,
   union,
 } from './field-set.ts';
-import { type JsonObject, listOf, objectOf, withValue } from './json.ts';
+import { withValue } from './json.ts';
 import type { StructShape } from './shapes.ts';
 
 export interface Manager {
@@ -33,28 +39,19 @@ const UPDATERS_MAX = 10;
 /** A longer list from a client is ignored, as a malformed one is. */
 const STATED_MAX = 100;
 
-const SERVER_METADATA = [
-  'name',
-  'namespace',
-  'uid',
-  'resourceVersion',
-  'generation',
-  'creationTimestamp',
-  'selfLink',
-  'managedFields',
-];
+const OWN_METADATA = [...SERVER_METADATA, 'name', 'namespace', 'managedFields'];
 
 /** Nobody owns these. */
 export const UNOWNED = parseFields({
   'f:apiVersion': {},
   'f:kind': {},
-  'f:metadata': { '.': {}, ...Object.fromEntries(SERVER_METADATA.map((key) => [`f:${key}`, {}])) },
+  'f:metadata': { '.': {}, ...Object.fromEntries(OWN_METADATA.map((key) => [`f:${key}`, {}])) },
 }) as FieldSet;
 
 /** Null if an entry is malformed. */
-export function managersOf(document: JsonObject): Manager[] | null {
+export function managersOf(document: Members): Manager[] | null {
   const managers: Manager[] = [];
-  for (const entry of listOf(valueAt(document, ...MANAGED_FIELDS))) {
+  for (const entry of listAt(valueAt(document, ...MANAGED_FIELDS))) {
     const { manager = '', operation, apiVersion, subresource = '', time } = entry as Partial<Manager>;
     const fields = parseFields(valueAt(entry, 'fieldsV1') ?? {});
     if (fields === null || apiVersion === undefined || (operation !== 'Apply' && operation !== 'Update'))
@@ -88,7 +85,7 @@ function capped(managers: readonly Manager[]): readonly Manager[] {
   return inOrder([merged, ...managers.filter((one) => !oldest.has(one))]);
 }
 
-export function withManagers(document: JsonObject, managers: readonly Manager[]): JsonObject {
+export function withManagers(document: Members, managers: readonly Manager[]): Members {
   const entries = capped(inOrder(managers)).map(
     ({ manager, operation, apiVersion, subresource, time, fields }) => ({
       apiVersion,
@@ -104,8 +101,8 @@ export function withManagers(document: JsonObject, managers: readonly Manager[])
 }
 
 /** @param before null for a creation. */
-export function objectChanges(before: JsonObject | null, after: JsonObject, shape: StructShape): Changes {
-  const bare = (one: JsonObject): JsonObject => withValue(one, MANAGED_FIELDS, undefined);
+export function objectChanges(before: Members | null, after: Members, shape: StructShape): Changes {
+  const bare = (one: Members): Members => withValue(one, MANAGED_FIELDS, undefined);
   const { written, removed } = changesOf(
     bare(before ?? conform({}, shape, 'object').value),
     bare(after),
@@ -133,13 +130,13 @@ export function afterUpdate(
  * Helm do when they change to server-side apply, or clear it. An object without managers gets some only by an apply.
  */
 export function trackUpdate(
-  before: JsonObject | null,
-  after: JsonObject,
+  before: Members | null,
+  after: Members,
   shape: StructShape,
   writer: Writer,
-): JsonObject {
-  const stated = listOf(valueAt(after, ...MANAGED_FIELDS));
-  const isCleared = stated.length === 1 && Object.keys(objectOf(stated[0])).length === 0;
+): Members {
+  const stated = listAt(valueAt(after, ...MANAGED_FIELDS));
+  const isCleared = stated.length === 1 && Object.keys(membersAt(stated[0])).length === 0;
   const given = stated.length === 0 || stated.length > STATED_MAX ? null : managersOf(after);
   const managers = isCleared ? [] : (given ?? managersOf(before ?? {}) ?? []);
   if (before !== null && managers.length === 0) return withManagers(after, []);

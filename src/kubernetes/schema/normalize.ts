@@ -1,9 +1,8 @@
 /** A stored document as the API serves it. Files may have older versions and looser types than any client decodes. */
-import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
+import type { KubernetesDocument, Members } from '../../model/kubernetes/document.ts';
 import { storedKinds } from '../../model/kubernetes/kinds.ts';
 import { conform } from './conform.ts';
 import { withDefaults } from './defaults.ts';
-import type { JsonObject } from './json.ts';
 import { upgraded } from './old-versions.ts';
 import { shapeOfKind } from './shapes.ts';
 
@@ -21,7 +20,7 @@ export function normalize(document: KubernetesDocument): KubernetesDocument {
 }
 
 /** A copy that is normalized, except that it has no defaults. */
-export function inServedVersion(document: KubernetesDocument): JsonObject {
+export function inServedVersion(document: KubernetesDocument): Members {
   const apiVersion = storedKinds.get(document.kind)?.apiVersion ?? document.apiVersion;
   return conform({ ...upgraded(document), apiVersion }, shapeOfKind(document.kind), 'file').value;
 }

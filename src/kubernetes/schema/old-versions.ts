@@ -1,15 +1,21 @@
 /** What the translator reads in files and the served versions spell differently, or demand. */
 import { isObject } from '../../base/is-object.ts';
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { type JsonObject, listOf, objectOf, without, withValue } from './json.ts';
+import {
+  type KubernetesDocument,
+  listAt,
+  type Members,
+  membersAt,
+  valueAt,
+} from '../../model/kubernetes/document.ts';
+import { without, withValue } from './json.ts';
 
-type Upgrade = (spec: JsonObject, apiVersion: string) => JsonObject;
+type Upgrade = (spec: Members, apiVersion: string) => Members;
 
-function withDefault(object: JsonObject, keys: readonly string[], value: unknown): JsonObject {
+function withDefault(object: Members, keys: readonly string[], value: unknown): Members {
   return valueAt(object, ...keys) === undefined ? withValue(object, keys, value) : object;
 }
 
-function withSelector(spec: JsonObject): JsonObject {
+function withSelector(spec: Members): Members {
   return withDefault(spec, ['selector'], { matchLabels: valueAt(spec, 'template', 'metadata', 'labels') });
 }
 
@@ -37,9 +43,9 @@ function backend(given: unknown): unknown {
 const ingress: Upgrade = (spec) => ({
   ...spec,
   defaultBackend: backend(spec.defaultBackend ?? spec.backend),
-  rules: listOf(spec.rules).map((rule) => {
+  rules: listAt(spec.rules).map((rule) => {
     if (valueAt(rule, 'http') === undefined) return rule;
-    const paths = listOf(valueAt(rule, 'http', 'paths'))
+    const paths = listAt(valueAt(rule, 'http', 'paths'))
       .filter(isObject)
       .map((path) => ({
         ...path,
@@ -69,7 +75,7 @@ function metricSource(source: unknown): unknown {
 const autoscaler: Upgrade = (spec) => {
   const percent = valueAt(spec, 'targetCPUUtilizationPercentage');
   const cpu = { type: 'Resource', resource: { name: 'cpu', targetAverageUtilization: percent } };
-  const metrics = [...(percent === undefined ? [] : [cpu]), ...listOf(spec.metrics)].filter(isObject);
+  const metrics = [...(percent === undefined ? [] : [cpu]), ...listAt(spec.metrics)].filter(isObject);
   return {
     ...spec,
     metrics: metrics.map((metric) =>
@@ -80,7 +86,7 @@ const autoscaler: Upgrade = (spec) => {
 
 /** An empty selector selects no pod in `policy/v1beta1`, and all in `policy/v1`. */
 const budget: Upgrade = (spec, apiVersion) => {
-  const isEmpty = Object.values(objectOf(spec.selector)).every(
+  const isEmpty = Object.values(membersAt(spec.selector)).every(
     (part) => Object.keys(part ?? {}).length === 0,
   );
   return apiVersion === 'policy/v1beta1' && isEmpty ? without(spec, 'selector') : spec;
@@ -97,8 +103,8 @@ const UPGRADES: ReadonlyMap<string, Upgrade> = new Map([
 ]);
 
 /** The document with the fields of its kind's served version. It may keep fields that this version lacks. */
-export function upgraded(document: KubernetesDocument): JsonObject {
+export function upgraded(document: KubernetesDocument): Members {
   const upgrade = UPGRADES.get(document.kind);
   if (upgrade === undefined) return document;
-  return { ...document, spec: upgrade(objectOf(document.spec), document.apiVersion) };
+  return { ...document, spec: upgrade(membersAt(document.spec), document.apiVersion) };
 }

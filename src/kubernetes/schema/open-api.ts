@@ -129,16 +129,7 @@ function version2Protobuf(paths: readonly (readonly [string, Served])[]): OpenAp
   return { contentType: V2_PROTOBUF, body };
 }
 
-function version2(paths: readonly (readonly [string, Served])[]): OpenApiDocument {
-  const parameters = PARAMETERS.map((name) => ({ name, in: 'query', type: 'string' }));
-  const responses = { 200: { description: 'OK' } };
-  const items = paths.map(
-    ([path, one]) => [path, { patch: { parameters, responses, [GVK]: gvkOf(one) } }] as const,
-  );
-  return json({ swagger: '2.0', info: INFO, paths: Object.fromEntries(items), definitions: {} });
-}
-
-/** By path; version 2 in protobuf has the path `/openapi/v2.pb`. */
+/** By path. */
 export function openApiDocuments(groups: Groups): Map<string, OpenApiDocument> {
   const documents = new Map<string, OpenApiDocument>();
   const index = Array.from(groups, ([prefix, members]) => {
@@ -152,6 +143,5 @@ export function openApiDocuments(groups: Groups): Map<string, OpenApiDocument> {
   );
   return documents
     .set('/openapi/v3', json({ paths: Object.fromEntries(index) }))
-    .set('/openapi/v2', version2(paths))
-    .set('/openapi/v2.pb', version2Protobuf(paths));
+    .set('/openapi/v2', version2Protobuf(paths));
 }

@@ -1,14 +1,20 @@
 /** From a request's body to the document to store: patches, defaults, validation, immutability and field managers. */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import {
+  type KubernetesDocument,
+  type Members,
+  membersAt,
+  SERVER_METADATA,
+  valueAt,
+} from '../../model/kubernetes/document.ts';
 import { serverSideApply } from './apply.ts';
 import { forbiddenField, invalidValue, required, tooLong, unsupported } from './causes.ts';
 import { conform, type Reading } from './conform.ts';
 import { decodeBody, mediaTypeOf } from './decode.ts';
 import { withDefaults } from './defaults.ts';
-import { countOf, type JsonObject, objectOf, VALUES_MAX, without, withValue } from './json.ts';
+import { countOf, VALUES_MAX, without, withValue } from './json.ts';
 import { jsonPatch, mergePatch } from './json-patch.ts';
 import { MANAGED_FIELDS, trackUpdate, type Writer } from './managers.ts';
 import { normalize } from './normalize.ts';
@@ -66,16 +72,10 @@ type Target = Subject & Pick<Resource, 'version'>;
 const VALIDATIONS = ['', 'Ignore', 'Strict', 'Warn'];
 const MANAGER_LENGTH_MAX = 128;
 const CAUSES_MAX = 1_000;
-/** Only the server sets these. */
-const SERVER_METADATA = [
-  'creationTimestamp',
-  'generation',
-  'deletionTimestamp',
-  'deletionGracePeriodSeconds',
-  'selfLink',
-];
+/** With these, an update names the object that it changes. */
+const PRECONDITIONS = ['uid', 'resourceVersion'];
 
-function isApply({ input }: WriteRequest): boolean {
+export function isApply({ input }: Pick<WriteRequest, 'input'>): boolean {
   return input.kind === 'patch' && mediaTypeOf(input.contentType) === PATCH_TYPES.apply;
 }
 
@@ -104,7 +104,7 @@ function bounded<T>(value: T): T {
 }
 
 /** The object that the input asks for, or an apply patch itself. */
-function requested(input: WriteInput, current: JsonObject, { kind }: Target): JsonObject {
+function requested(input: WriteInput, current: Members, { kind }: Target): Members {
   const type = input.kind === 'patch' ? mediaTypeOf(input.contentType) : null;
   if (type !== null && !patchTypesOf(kind).includes(type)) throw unsupportedMediaType(patchTypesOf(kind));
   const body = bounded(input.kind === 'patch' ? decodeBody(type ?? '', input.body) : input.document);
@@ -119,13 +119,13 @@ function requested(input: WriteInput, current: JsonObject, { kind }: Target): Js
 
 interface Read {
   /** As the client wrote it, without a status; `value` if it has unknown fields. */
-  readonly given: JsonObject;
+  readonly given: Members;
   /** With the schema's types. */
-  readonly value: JsonObject;
+  readonly value: Members;
   readonly warnings: readonly string[];
 }
 
-function readInput(request: WriteRequest, current: JsonObject, target: Target): Read {
+function readInput(request: WriteRequest, current: Members, target: Target): Read {
   const { input, fieldValidation } = request;
   const given = requested(input, current, target);
   const reading: Reading = isApply(request) ? 'intent' : 'object';
@@ -161,41 +161,38 @@ function readInput(request: WriteRequest, current: JsonObject, target: Target): 
   };
 }
 
-function nameOf(document: JsonObject): string {
+function nameOf(document: Members): string {
   return (valueAt(document, 'metadata', 'name') ?? '') as string;
 }
 
 /** The workload that a Scale asks for; for an apply, the patch of the workload. */
-function ofScale(scale: JsonObject, before: JsonObject, isIntent: boolean): JsonObject {
-  const { resourceVersion, uid, name } = objectOf(scale.metadata);
+function ofScale(scale: Members, before: Members, isIntent: boolean): Members {
+  const { resourceVersion, uid, name } = membersAt(scale.metadata);
   const replicas = valueAt(scale, 'spec', 'replicas') ?? (isIntent ? undefined : 0);
   const base = isIntent ? {} : before;
   const stated = Object.entries({ resourceVersion, uid, name }).filter(([, value]) => value !== undefined);
-  const metadata = { ...objectOf(base.metadata), ...Object.fromEntries(stated) };
+  const metadata = { ...membersAt(base.metadata), ...Object.fromEntries(stated) };
   return withValue({ ...base, metadata }, ['spec', 'replicas'], replicas);
 }
 
 /** The object with its defaults, and with what the server keeps of `before`. */
-function completed(document: JsonObject, before: JsonObject | null, resource: Resource): JsonObject {
+function completed(document: Members, before: Members | null, resource: Resource): Members {
   const shape = shapeOfKind(resource.kind);
-  const old = objectOf(before?.metadata);
+  const old = membersAt(before?.metadata);
   const ignored = [
-    ...SERVER_METADATA,
-    ...(before === null ? ['uid', 'resourceVersion'] : []),
+    ...SERVER_METADATA.filter((key) => before === null || !PRECONDITIONS.includes(key)),
     ...(resource.isNamespaced ? [] : ['namespace']),
   ];
-  const kept = Object.fromEntries(
-    [...SERVER_METADATA, 'uid', 'resourceVersion', 'namespace'].map((key) => [key, old[key]]),
-  );
-  const metadata = { ...kept, ...without(objectOf(document.metadata), ...ignored) };
-  const defaulted = (one: JsonObject): JsonObject => withDefaults(conform(one, shape, 'object').value, shape);
+  const kept = Object.fromEntries([...SERVER_METADATA, 'namespace'].map((key) => [key, old[key]]));
+  const metadata = { ...kept, ...without(membersAt(document.metadata), ...ignored) };
+  const defaulted = (one: Members): Members => withDefaults(conform(one, shape, 'object').value, shape);
   const result = defaulted({ ...document, metadata });
   return before === null || resource.kind !== 'Service' ? result : defaulted(withAllocations(before, result));
 }
 
 /** What `stack deploy` accepted and Kubernetes would not stays, as long as an update leaves it alone. */
-function check(before: JsonObject | null, after: JsonObject, resource: Resource): void {
-  const causesOf = (one: JsonObject): IteratorObject<StatusCause> =>
+function check(before: Members | null, after: Members, resource: Resource): void {
+  const causesOf = (one: Members): IteratorObject<StatusCause> =>
     validate(one, shapeOfKind(resource.kind)).take(CAUSES_MAX);
   const known = new Set(before === null ? [] : causesOf(before).map((cause) => JSON.stringify(cause)));
   const causes = [
@@ -220,11 +217,11 @@ export function prepareWrite(request: WriteRequest): PreparedWrite {
     manager: request.fieldManager,
     apiVersion: apiVersionOf(resource),
     subresource: isScale ? 'scale' : '',
-    time: timestampOf(request.nowMs),
+    time: utcText(request.nowMs),
   };
   const unfilled = request.given ? without(normalize(request.given), 'status') : before;
   let stated = wanted;
-  const complete = (document: JsonObject): JsonObject => {
+  const complete = (document: Members): Members => {
     stated = conform(document, shape, 'object').value;
     return completed(
       before && unfilled ? withShownValues(document, before, unfilled) : document,

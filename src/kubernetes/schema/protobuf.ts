@@ -3,9 +3,10 @@
  * @see https://kubernetes.io/docs/reference/using-api/api-concepts/#protobuf-encoding
  */
 import protobuf from 'protobufjs/minimal.js';
-import { timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import type { Members } from '../../model/kubernetes/document.ts';
 import { zeroOf } from './conform.ts';
-import { type JsonObject, VALUES_MAX } from './json.ts';
+import { VALUES_MAX } from './json.ts';
 import { type Member, type Shape, shapeOfKind, type StructShape } from './shapes.ts';
 import { tooLarge } from './status.ts';
 
@@ -72,7 +73,7 @@ function decodeValue(wire: Wire, shape: Shape, count: Count): unknown {
   if (kind === 'int-or-string')
     return last(message, 1) === 1 ? textAt(message, 3) : numberOf(last(message, 2));
   if (message.size === 0) return undefined;
-  if (kind === 'time') return timestampOf(numberOf(last(message, 1)) * 1_000);
+  if (kind === 'time') return utcText(numberOf(last(message, 1)) * 1_000);
   return kind === 'quantity' ? textAt(message, 1) : JSON.parse(textAt(message, 1));
 }
 
@@ -94,7 +95,7 @@ function decodeMember(wires: readonly Wire[], { shape, presence }: Member, count
   return presence === 'unless-zero' && !value ? undefined : value;
 }
 
-function decodeStruct(message: Message, shape: StructShape, count: Count): JsonObject {
+function decodeStruct(message: Message, shape: StructShape, count: Count): Members {
   const result: Record<string, unknown> = {};
   const embedded = new Map<number, Message>();
   for (const [key, member] of shape.members) {
@@ -112,7 +113,7 @@ function decodeStruct(message: Message, shape: StructShape, count: Count): JsonO
 }
 
 /** Throws an Error if the bytes are no such message. Fields that this version of the schema lacks are skipped. */
-export function decodeProtobuf(bytes: Buffer): JsonObject {
+export function decodeProtobuf(bytes: Buffer): Members {
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) throw new Error('it does not start with "k8s"');
   const count = { fields: 0 };
   const envelope = readMessage(bytes.subarray(MAGIC.length), count);

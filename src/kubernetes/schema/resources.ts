@@ -1,5 +1,5 @@
 /** The resources that the API serves, and the discovery documents that list them. */
-import { storedKinds } from '../../model/kubernetes/kinds.ts';
+import { scalableKinds, storedKinds } from '../../model/kubernetes/kinds.ts';
 import { type OpenApiDocument, openApiDocuments } from './open-api.ts';
 
 export interface Resource {
@@ -49,10 +49,9 @@ const SHORT_NAMES: Readonly<Record<string, string>> = {
   StorageClass: 'sc',
 };
 
-const SCALABLE = new Set(['Deployment', 'StatefulSet', 'ReplicaSet', 'ReplicationController']);
 /** What `kubectl get all` lists. */
 const ALL = new Set([
-  ...SCALABLE,
+  ...scalableKinds,
   'Pod',
   'Service',
   'DaemonSet',
@@ -64,6 +63,7 @@ const ALL = new Set([
 const SUBRESOURCES: Readonly<Record<string, object>> = {
   scale: { group: 'autoscaling', version: 'v1', kind: 'Scale', verbs: ['get', 'patch', 'update'] },
   log: { kind: 'Pod', verbs: ['get'] },
+  attach: { kind: 'PodAttachOptions', verbs: ['create', 'get'] },
   exec: { kind: 'PodExecOptions', verbs: ['create', 'get'] },
   portforward: { kind: 'PodPortForwardOptions', verbs: ['create', 'get'] },
 };
@@ -87,7 +87,8 @@ function resourceOf(kind: string, apiVersion: string, isNamespaced: boolean, ver
     categories: ALL.has(kind) ? ['all'] : [],
     isNamespaced,
     verbs: kind === 'Namespace' ? verbs.filter((verb) => verb !== 'deletecollection') : verbs,
-    subresources: kind === 'Pod' ? ['exec', 'log', 'portforward'] : SCALABLE.has(kind) ? ['scale'] : [],
+    subresources:
+      kind === 'Pod' ? ['attach', 'exec', 'log', 'portforward'] : scalableKinds.has(kind) ? ['scale'] : [],
   };
 }
 
@@ -175,9 +176,9 @@ export function discovery(path: string): object | null {
 
 let described: ReadonlyMap<string, OpenApiDocument> | undefined;
 
-/** The document at `/openapi/v2`, `/openapi/v3` or below it; null for another path. */
+/** The document at `/openapi/v2`, which is only in protobuf, at `/openapi/v3` or below it; null for another path. */
 export function openApi(path: string, accept: string | undefined): OpenApiDocument | null {
   described ??= openApiDocuments(resourcesByPath);
-  const isProtobuf = path === '/openapi/v2' && accept?.includes('protobuf') === true;
-  return described.get(isProtobuf ? `${path}.pb` : path.replace(/\/$/, '')) ?? null;
+  if (path === '/openapi/v2' && accept?.includes('protobuf') !== true) return null;
+  return described.get(path.replace(/\/$/, '')) ?? null;
 }

@@ -72,7 +72,7 @@ export function badRequest(message: string): StatusError {
   return new StatusError(400, 'BadRequest', message);
 }
 
-export function unauthorized(message = 'Unauthorized'): StatusError {
+export function unauthorized(message: string): StatusError {
   return new StatusError(401, 'Unauthorized', message);
 }
 

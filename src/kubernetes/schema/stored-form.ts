@@ -7,9 +7,9 @@
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { isObject } from '../../base/is-object.ts';
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
+import { type KubernetesDocument, listAt, type Members, valueAt } from '../../model/kubernetes/document.ts';
 import { stepOf } from './field-set.ts';
-import { type JsonObject, listOf, without, withValue } from './json.ts';
+import { without, withValue } from './json.ts';
 import { inServedVersion, normalize } from './normalize.ts';
 import { ANY, type Shape, shapeAt, shapeOfKind } from './shapes.ts';
 
@@ -28,11 +28,11 @@ const TEMPLATES = [
 function unfilled(after: unknown, seen: unknown, stored: unknown, shape: Shape): unknown {
   if (deepEqual(seen, stored)) return after;
   if (deepEqual(after, seen)) return stored;
-  if (shape.kind === 'list' && shape.keys !== null && listOf(seen).length === listOf(stored).length) {
-    const positions = new Map(listOf(seen).map((item, index) => [stepOf(item, shape), index]));
-    return listOf(after).map((item) => {
+  if (shape.kind === 'list' && shape.keys !== null && listAt(seen).length === listAt(stored).length) {
+    const positions = new Map(listAt(seen).map((item, index) => [stepOf(item, shape), index]));
+    return listAt(after).map((item) => {
       const at = positions.get(stepOf(item, shape)) ?? -1;
-      return unfilled(item, listOf(seen)[at], listOf(stored)[at], shape.item);
+      return unfilled(item, listAt(seen)[at], listAt(stored)[at], shape.item);
     });
   }
   if (!isObject(after) || ('isAtomic' in shape && shape.isAtomic)) return after;
@@ -53,7 +53,7 @@ export interface Outcome {
   /** The object after the write, with its defaults. */
   readonly after: KubernetesDocument;
   /** The same before the defaults were added. */
-  readonly stated: JsonObject;
+  readonly stated: Members;
 }
 
 /** The document to store for a new object: `stated` if that is served as `after`. */
@@ -71,10 +71,10 @@ export function createdForm({ after, stated }: Outcome): KubernetesDocument {
  */
 export function updatedForm(
   { after, stated }: Outcome,
-  before: JsonObject,
+  before: Members,
   given: KubernetesDocument,
 ): KubernetesDocument {
-  const against = (document: JsonObject, stored: JsonObject): KubernetesDocument => {
+  const against = (document: Members, stored: Members): KubernetesDocument => {
     const seen = AS_SEEN.reduce((one, keys) => withValue(one, keys, valueAt(stored, ...keys)), before);
     return unfilled(document, seen, without(stored, 'status'), shapeOfKind(given.kind)) as KubernetesDocument;
   };
@@ -89,6 +89,6 @@ export function updatedForm(
   );
 }
 
-function contentOf(document: JsonObject): JsonObject {
+function contentOf(document: Members): Members {
   return without(document, 'metadata', 'status');
 }

@@ -3,8 +3,7 @@
  * @see https://github.com/kubernetes/community/blob/master/contributors/devel/sig-api-machinery/strategic-merge-patch.md
  */
 import { isObject } from '../../base/is-object.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
-import { type JsonObject, listOf, objectOf } from './json.ts';
+import { listAt, type Members, membersAt, valueAt } from '../../model/kubernetes/document.ts';
 import { ANY, type Shape, shapeAt } from './shapes.ts';
 import { badRequest } from './status.ts';
 
@@ -20,17 +19,17 @@ function directiveOf(patch: unknown): unknown {
   throw badRequest('unknown patch type: $patch must be replace, delete or merge');
 }
 
-function listIn(patch: JsonObject, key: string): readonly unknown[] | undefined {
+function listIn(patch: Members, key: string): readonly unknown[] | undefined {
   const value = valueAt(patch, key);
   if (value === undefined || Array.isArray(value)) return value;
   throw badRequest(`invalid patch: ${key} must be a list`);
 }
 
 /** Does not change its arguments. Throws a StatusError. */
-export function strategicPatch(target: unknown, patch: JsonObject, shape: Shape): JsonObject {
+export function strategicPatch(target: unknown, patch: Members, shape: Shape): Members {
   const directive = directiveOf(patch);
   if (directive === 'delete') return {};
-  const members = new Map(directive === 'replace' ? [] : Object.entries(objectOf(target)));
+  const members = new Map(directive === 'replace' ? [] : Object.entries(membersAt(target)));
   const retained = listIn(patch, '$retainKeys');
   const kept = new Set(retained);
   if (retained !== undefined) for (const key of members.keys()) if (!kept.has(key)) members.delete(key);
@@ -47,7 +46,7 @@ export function strategicPatch(target: unknown, patch: JsonObject, shape: Shape)
   return Object.fromEntries(members);
 }
 
-function patchMember(current: unknown, patch: JsonObject, key: string, outer: Shape): unknown {
+function patchMember(current: unknown, patch: Members, key: string, outer: Shape): unknown {
   const value = valueAt(patch, key);
   const shape = shapeAt(outer, key) ?? ANY;
   if (isObject(value)) {
@@ -59,8 +58,8 @@ function patchMember(current: unknown, patch: JsonObject, key: string, outer: Sh
   const deleted = new Set(listIn(patch, DELETE + key));
   const items =
     shape.mergeKey === null
-      ? listOf(value ?? current).filter((item) => directiveOf(item) === undefined)
-      : mergeList(listOf(current), listOf(value), listIn(patch, ORDER + key), shape.mergeKey, shape.item);
+      ? listAt(value ?? current).filter((item) => directiveOf(item) === undefined)
+      : mergeList(listAt(current), listAt(value), listIn(patch, ORDER + key), shape.mergeKey, shape.item);
   return items.filter((item) => !deleted.has(item));
 }
 

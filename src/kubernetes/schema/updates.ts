@@ -1,12 +1,12 @@
 /** What an update may not change, and what it keeps without being told. Both objects have their defaults. */
 import { deepEqual } from '../../base/deep-equal.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
+import { listAt, type Members, membersAt, valueAt } from '../../model/kubernetes/document.ts';
+import { parseQuantity } from '../../model/kubernetes/quantity.ts';
 import { forbiddenField, invalidValue } from './causes.ts';
-import { type JsonObject, listOf, objectOf, without, withValue } from './json.ts';
-import { parseQuantity } from './quantity.ts';
+import { without, withValue } from './json.ts';
 import type { StatusCause } from './status.ts';
 
-type Rule = (before: JsonObject, after: JsonObject) => StatusCause[];
+type Rule = (before: Members, after: Members) => StatusCause[];
 
 function fixed(fields: string, why = 'field is immutable'): Rule {
   return (before, after) =>
@@ -17,14 +17,10 @@ function fixed(fields: string, why = 'field is immutable'): Rule {
 }
 
 /** @param essence the part of a spec that must stay. */
-function fixedSpec(
-  essence: (spec: JsonObject, before: JsonObject) => unknown,
-  why: string,
-  field = 'spec',
-): Rule {
+function fixedSpec(essence: (spec: Members, before: Members) => unknown, why: string, field = 'spec'): Rule {
   return (before, after) => {
-    const old = objectOf(before.spec);
-    return deepEqual(essence(old, old), essence(objectOf(after.spec), old))
+    const old = membersAt(before.spec);
+    return deepEqual(essence(old, old), essence(membersAt(after.spec), old))
       ? []
       : [forbiddenField(field, why)];
   };
@@ -55,8 +51,8 @@ const statefulSet = fixedSpec(
 const pod = fixedSpec(
   (spec) => ({
     ...without(spec, 'activeDeadlineSeconds', 'tolerations', 'schedulingGates'),
-    containers: listOf(spec.containers).map((one) => without(objectOf(one), 'image')),
-    initContainers: listOf(spec.initContainers).map((one) => without(objectOf(one), 'image')),
+    containers: listAt(spec.containers).map((one) => without(membersAt(one), 'image')),
+    initContainers: listAt(spec.initContainers).map((one) => without(membersAt(one), 'image')),
   }),
   'pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations`',
 );
@@ -69,7 +65,7 @@ const claim = fixedSpec(
       'volumeAttributesClassName',
       ...['volumeName', 'storageClassName'].filter((key) => !(key in before)),
     ),
-    resources: without(objectOf(spec.resources), 'requests'),
+    resources: without(membersAt(spec.resources), 'requests'),
   }),
   'spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims',
 );
@@ -144,7 +140,7 @@ const RULES: Readonly<Record<string, readonly Rule[]>> = {
   StorageClass: [fixed('provisioner parameters reclaimPolicy volumeBindingMode')],
 };
 
-export function checkUpdate(before: JsonObject, after: JsonObject): StatusCause[] {
+export function checkUpdate(before: Members, after: Members): StatusCause[] {
   return (RULES[before.kind as string] ?? []).flatMap((rule) => rule(before, after));
 }
 
@@ -155,7 +151,7 @@ const OVERRIDDEN: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** To state such a field again as it was given is no change. */
-export function withShownValues(after: JsonObject, shown: JsonObject, given: JsonObject): JsonObject {
+export function withShownValues(after: Members, shown: Members, given: Members): Members {
   return (OVERRIDDEN[shown.kind as string] ?? []).reduce((result, key) => {
     const stated = valueAt(after, 'spec', key);
     const isRepeated = stated !== undefined && deepEqual(stated, valueAt(given, 'spec', key));
@@ -163,13 +159,13 @@ export function withShownValues(after: JsonObject, shown: JsonObject, given: Jso
   }, after);
 }
 
-function hasNodePorts({ type }: JsonObject): boolean {
+function hasNodePorts({ type }: Members): boolean {
   return type === 'NodePort' || type === 'LoadBalancer';
 }
 
 /** A Service keeps its address and node ports, and loses what only its former type had, unless the update sets it. */
-export function withAllocations(before: JsonObject, after: JsonObject): JsonObject {
-  const [old, given] = [objectOf(before.spec), objectOf(after.spec)];
+export function withAllocations(before: Members, after: Members): Members {
+  const [old, given] = [membersAt(before.spec), membersAt(after.spec)];
   const outdated = [
     ...(given.type === 'ExternalName'
       ? ['clusterIP', 'clusterIPs', 'ipFamilies', 'ipFamilyPolicy', 'internalTrafficPolicy']
@@ -183,10 +179,13 @@ export function withAllocations(before: JsonObject, after: JsonObject): JsonObje
     given.type === 'ExternalName' || old.clusterIP === undefined
       ? {}
       : { clusterIP: old.clusterIP, clusterIPs: old.clusterIPs };
-  const [oldPorts, ports] = [listOf(old.ports).map(objectOf), listOf(given.ports).map(objectOf)];
+  const [oldPorts, ports] = [
+    listAt(old.ports).map((one) => membersAt(one)),
+    listAt(given.ports).map((one) => membersAt(one)),
+  ];
   const byName = new Map(oldPorts.map(({ name, nodePort }) => [name, nodePort]));
   const [allocated, stated] = [oldPorts, ports].map((list) => new Set(list.map(({ nodePort }) => nodePort)));
-  const withNodePort = (port: JsonObject): JsonObject => {
+  const withNodePort = (port: Members): Members => {
     if (!hasNodePorts(given))
       return hasNodePorts(old) && allocated?.has(port.nodePort) === true ? without(port, 'nodePort') : port;
     const former = byName.get(port.name);

@@ -2,8 +2,8 @@
  * Kubernetes' rules for names, labels and annotations.
  * @see https://kubernetes.io/docs/concepts/overview/working-with-objects/names/
  */
+import { DNS_LABEL_PATTERN, type Members, membersAt } from '../../model/kubernetes/document.ts';
 import { invalidValue, required, tooLong } from './causes.ts';
-import { type JsonObject, objectOf } from './json.ts';
 import type { StatusCause } from './status.ts';
 
 export const ANNOTATIONS_BYTES_MAX = 262_144;
@@ -18,7 +18,7 @@ const ENDS = 'and must start and end with an alphanumeric character';
 
 export const DNS_LABEL: Syntax = {
   lengthMax: 63,
-  pattern: /^[a-z0-9](?:[-a-z0-9]*[a-z0-9])?$/,
+  pattern: DNS_LABEL_PATTERN,
   rule: `a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', ${ENDS}`,
 };
 const SUBDOMAIN: Syntax = {
@@ -75,7 +75,7 @@ function checkKey(field: string, key: string): StatusCause[] {
 }
 
 export function checkLabels(field: string, labels: unknown): StatusCause[] {
-  return Object.entries(objectOf(labels)).flatMap(([key, value]) => [
+  return Object.entries(membersAt(labels)).flatMap(([key, value]) => [
     ...checkKey(field, key),
     ...checkSyntax(field, value as string, LABEL_VALUE),
   ]);
@@ -83,24 +83,24 @@ export function checkLabels(field: string, labels: unknown): StatusCause[] {
 
 /** The bytes of the keys and values of a map of strings. */
 export function sizeOfMap(map: unknown): number {
-  return Object.entries(objectOf(map)).reduce(
+  return Object.entries(membersAt(map)).reduce(
     (sum, [key, value]) => sum + Buffer.byteLength(key + (value as string)),
     0,
   );
 }
 
 /** Of an object or a template. */
-export function checkMetadata({ labels, annotations }: JsonObject, path: string): StatusCause[] {
+export function checkMetadata({ labels, annotations }: Members, path: string): StatusCause[] {
   const field = `${path}.annotations`;
   return [
     ...checkLabels(`${path}.labels`, labels),
-    ...Object.keys(objectOf(annotations)).flatMap((key) => checkKey(field, key.toLowerCase())),
+    ...Object.keys(membersAt(annotations)).flatMap((key) => checkKey(field, key.toLowerCase())),
     ...(sizeOfMap(annotations) > ANNOTATIONS_BYTES_MAX ? [tooLong(field, ANNOTATIONS_BYTES_MAX)] : []),
   ];
 }
 
 /** An object with `generateName` may lack its name. */
-export function checkName(kind: string, metadata: JsonObject): StatusCause[] {
+export function checkName(kind: string, metadata: Members): StatusCause[] {
   const { name, generateName, namespace } = metadata as Readonly<Record<string, string | undefined>>;
   const syntax = NAMES.get(kind) ?? SUBDOMAIN;
   return [

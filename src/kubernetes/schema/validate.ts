@@ -3,9 +3,8 @@
  * whether a mount has its volume, is the translator's to check.
  */
 import { isObject } from '../../base/is-object.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
+import { listAt, type Members, membersAt, valueAt } from '../../model/kubernetes/document.ts';
 import { duplicate, invalidValue, required, tooLong, unsupported } from './causes.ts';
-import { type JsonObject, listOf, objectOf } from './json.ts';
 import type { Shape, StructShape } from './shapes.ts';
 import type { StatusCause } from './status.ts';
 import {
@@ -18,7 +17,7 @@ import {
 } from './validate-metadata.ts';
 
 /** @param path of the struct; '' for the object itself. */
-type Check = (value: JsonObject, path: string) => StatusCause[];
+type Check = (value: Members, path: string) => StatusCause[];
 
 const PAYLOAD_BYTES_MAX = 1_048_576;
 
@@ -79,7 +78,7 @@ function named(...lists: readonly string[]): Check {
   return (value, path) => {
     const seen = new Set<string>();
     return lists.flatMap((list) =>
-      listOf(value[list]).flatMap((item, i) => {
+      listAt(value[list]).flatMap((item, i) => {
         const [name, field] = [valueAt(item, 'name'), `${path}.${list}[${i}].name`];
         if (typeof name !== 'string' || name === '') return [];
         if (seen.has(name)) return [duplicate(field, name)];
@@ -108,7 +107,7 @@ function payload(encodings: Readonly<Record<string, BufferEncoding>>): Check {
     const seen = new Set<string>();
     let bytes = 0;
     const causes = Object.entries(encodings).flatMap(([member, encoding]) =>
-      Object.entries(objectOf(value[member])).flatMap(([key, text]) => {
+      Object.entries(membersAt(value[member])).flatMap(([key, text]) => {
         bytes += Buffer.byteLength(text as string, encoding);
         if (seen.has(key))
           return [invalidValue(`data[${key}]`, key, 'duplicate of key present in binaryData')];
@@ -126,7 +125,7 @@ const secretKeys: Check = ({ type, data }) =>
     .map((key) => required(`data[${key}]`));
 
 const servicePorts: Check = (spec, path) => {
-  const ports = listOf(spec.ports).map(objectOf);
+  const ports = listAt(spec.ports).map((one) => membersAt(one));
   if (ports.length === 0)
     return spec.type === 'ExternalName' || spec.clusterIP === 'None' ? [] : [required(`${path}.ports`)];
   return ports.length === 1 ? [] : ports.flatMap((port, i) => needs('name')(port, `${path}.ports[${i}]`));
@@ -167,7 +166,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
 
 function* causesOf(value: unknown, shape: Shape, path: string): Generator<StatusCause> {
   if (shape.kind === 'list')
-    for (const [i, item] of listOf(value).entries()) yield* causesOf(item, shape.item, `${path}[${i}]`);
+    for (const [i, item] of listAt(value).entries()) yield* causesOf(item, shape.item, `${path}[${i}]`);
   if (shape.kind === 'string' && value !== '' && shape.choices?.includes(value as string) === false)
     yield unsupported(path, value, shape.choices);
   if (shape.kind !== 'struct' || !isObject(value)) return;
@@ -181,7 +180,7 @@ function* causesOf(value: unknown, shape: Shape, path: string): Generator<Status
 }
 
 /** @param document conformed, and with its defaults. */
-export function* validate(document: JsonObject, shape: StructShape): Generator<StatusCause> {
-  yield* checkName(document.kind as string, objectOf(document.metadata));
+export function* validate(document: Members, shape: StructShape): Generator<StatusCause> {
+  yield* checkName(document.kind as string, membersAt(document.metadata));
   yield* causesOf(document, shape, '');
 }

@@ -23,7 +23,7 @@ export interface Call {
   readonly caller: Caller;
   /** Aborts when the client leaves or loses access, and when the server stops. */
   readonly signal: AbortSignal;
-  readonly reader: Reader;
+  readonly reader: Pick<Reader, keyof Reader>;
   /** Each of its calls passes the gate. */
   readonly endpoint: ApiEndpoint;
 }

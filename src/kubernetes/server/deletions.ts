@@ -1,6 +1,7 @@
 /** The verbs delete and deletecollection. */
+import { utcText } from '../../model/cron.ts';
 import { valueAt } from '../../model/kubernetes/document.ts';
-import { timestampOf } from '../../model/kubernetes/objects.ts';
+import { workloadKinds } from '../../stacks/formats/kubernetes/kinds.ts';
 import { decodeBody } from '../schema/decode.ts';
 import { badRequest, conflict, forbidden, invalid } from '../schema/status.ts';
 import {
@@ -18,9 +19,6 @@ import { formOf } from './forms.ts';
 import { jsonReply, listReply, type Reply } from './replies.ts';
 import { isSet } from './target.ts';
 import { commit, isDryRun, requireStored, requireUid, versionOf } from './writes.ts';
-
-/** The kinds that own pods. */
-const OWNERS = /^(?:Deployment|StatefulSet|DaemonSet|ReplicaSet|ReplicationController|Job|CronJob)$/;
 
 interface DeleteOptions {
   readonly dryRun: boolean;
@@ -40,7 +38,7 @@ async function readOptions(call: Call): Promise<DeleteOptions> {
   }
   const orphans =
     policy === 'Orphan' || valueAt(body, 'orphanDependents') === true || isSet(query, 'orphanDependents');
-  if (orphans && OWNERS.test(resource.kind)) {
+  if (orphans && workloadKinds.has(resource.kind) && resource.kind !== 'Pod') {
     const why =
       'swarmd cannot keep pods without their workload; delete it without --cascade=orphan, which stops them';
     throw forbidden(resource, target.name, why);
@@ -62,7 +60,7 @@ export async function remove(call: Call): Promise<Reply> {
   const warnings = await removeObject(call, found, options);
   const { name, uid } = object.metadata;
   if (resource.kind === 'Pod') {
-    const metadata = { deletionTimestamp: timestampOf(Date.now()), ...object.metadata };
+    const metadata = { deletionTimestamp: utcText(Date.now()), ...object.metadata };
     return jsonReply({ ...object, metadata }, 200, warnings);
   }
   const details = {

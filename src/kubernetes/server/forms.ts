@@ -2,12 +2,11 @@
 import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
 import { apiVersionOf, groupedEvents } from '../schema/resources.ts';
 import { badRequest, notAcceptable } from '../schema/status.ts';
-import { toTable } from '../tables/table.ts';
+import { META, partialObject, toTable } from '../tables/table.ts';
 import { groupedEvent } from '../views/events.ts';
 import type { Call } from './call.ts';
 import type { List } from './replies.ts';
 
-const META = 'meta.k8s.io/v1';
 const INCLUSIONS = ['None', 'Metadata', 'Object'] as const;
 
 export interface Form {
@@ -33,10 +32,7 @@ export function formOf({ request, resource, query }: Call): Form {
   const accepted = acceptedKind(request.headers.accept ?? '');
   const whole: Form['one'] = resource === groupedEvents ? groupedEvent : (object) => object;
   if (accepted === '') return plainForm(resource.kind, apiVersionOf(resource), whole);
-  if (accepted !== 'Table') {
-    const kind = 'PartialObjectMetadata';
-    return plainForm(kind, META, ({ metadata }) => ({ kind, apiVersion: META, metadata }));
-  }
+  if (accepted !== 'Table') return plainForm('PartialObjectMetadata', META, partialObject);
   const includeObject = INCLUSIONS.find((one) => one === (query.get('includeObject') || 'Metadata'));
   if (includeObject === undefined) throw badRequest(`includeObject must be one of ${INCLUSIONS.join(', ')}`);
   const table = (items: readonly KubernetesDocument[], metadata: object) => ({

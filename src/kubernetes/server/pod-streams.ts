@@ -1,7 +1,7 @@
 /** The subresources of a Pod that reach its task: log, exec, attach and portforward. */
 import { hasCode } from '../../base/errors.ts';
 import type { ServiceLogsParams } from '../../model/api.ts';
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
+import { type KubernetesDocument, listAt, valueAt } from '../../model/kubernetes/document.ts';
 import type { ChannelPurpose, TaskChannel } from '../../model/task-io.ts';
 import { readChannelParams } from '../../model/validation/task-io-schema.ts';
 import { badRequest, notFound } from '../schema/status.ts';
@@ -9,7 +9,7 @@ import { logText } from '../streams/logs.ts';
 import { FORWARD_PROTOCOLS, serveForwarding } from '../streams/port-forward.ts';
 import { COMMAND_PROTOCOLS, serveCommand } from '../streams/remote-command.ts';
 import { accept, negotiate } from '../streams/upgrade.ts';
-import { listAt, textAt } from '../views/fields.ts';
+import { textAt } from '../views/fields.ts';
 import type { FoundPod } from '../views/pods.ts';
 import type { Call } from './call.ts';
 import type { Reply } from './replies.ts';

@@ -26,25 +26,18 @@ export async function review(call: Call, rules: readonly Rule[]): Promise<Reply>
       { kind: resource.kind, apiVersion: apiVersionOf(resource), metadata: {}, spec: spec && {}, status },
       201,
     );
-  if (resource.kind === 'SelfSubjectAccessReview') return answer(await accessStatus(call, rules, spec));
-  if (resource.kind === 'SelfSubjectRulesReview') return answer(await rulesStatus(call, rules, spec));
+  if (resource.kind === 'SelfSubjectAccessReview') return answer(accessStatus(call, rules, spec));
+  if (resource.kind === 'SelfSubjectRulesReview') return answer(rulesStatus(call, rules, spec));
   const extra = caller.stacks === null ? {} : { 'swarmd/stacks': caller.stacks };
   const groups = [`swarmd:${caller.role}`, 'system:authenticated'];
   return answer({ userInfo: { username: caller.name, uid: caller.identityId, groups, extra } });
 }
 
 /** Returns the function that says why a rule does not hold in the namespace, or null if it does. '' is all of them. */
-async function judgeOf(
-  { caller, reader, signal }: Call,
-  namespace: string,
-): Promise<(rule: Rule) => string | null> {
+function judgeOf({ caller, reader }: Call, namespace: string): (rule: Rule) => string | null {
   const isOwn = isInScope(caller, namespace);
   // A stack that was deployed from files may have objects in any namespace.
-  const seen =
-    isOwn || namespace === ''
-      ? null
-      : await reader.list({ kind: 'Namespace', namespace: null }, signal, caller);
-  const isUsed = seen?.items.some(({ metadata }) => metadata.name === namespace) === true;
+  const isUsed = namespace !== '' && reader.reaches(caller, namespace);
   return ({ resource, operation, verb, subresource }) => {
     const denial = denialOf(caller, operation);
     if (denial !== null || caller.stacks === null) return denial?.message ?? null;
@@ -57,7 +50,7 @@ async function judgeOf(
   };
 }
 
-async function accessStatus(call: Call, rules: readonly Rule[], spec: unknown): Promise<object> {
+function accessStatus(call: Call, rules: readonly Rule[], spec: unknown): object {
   const asked = valueAt(spec, 'resourceAttributes');
   if (asked === undefined) {
     if (valueAt(spec, 'nonResourceAttributes') === undefined)
@@ -74,7 +67,7 @@ async function accessStatus(call: Call, rules: readonly Rule[], spec: unknown): 
       matches('verb', verb),
   );
   if (named.length === 0) return { allowed: false, reason: 'swarmd does not serve this' };
-  const judge = await judgeOf(
+  const judge = judgeOf(
     call,
     textAt(asked, textAt(asked, 'resource') === 'namespaces' ? 'name' : 'namespace'),
   );
@@ -82,8 +75,8 @@ async function accessStatus(call: Call, rules: readonly Rule[], spec: unknown): 
   return reason === undefined ? { allowed: true } : { allowed: false, reason };
 }
 
-async function rulesStatus(call: Call, rules: readonly Rule[], spec: unknown): Promise<object> {
-  const judge = await judgeOf(call, textAt(spec, 'namespace'));
+function rulesStatus(call: Call, rules: readonly Rule[], spec: unknown): object {
+  const judge = judgeOf(call, textAt(spec, 'namespace'));
   const nameOf = ({ resource, subresource }: Rule): string =>
     [resource.plural, subresource].filter(Boolean).join('/');
   const allowed = rules.filter((rule) => rule.subresource !== 'status' && judge(rule) === null);

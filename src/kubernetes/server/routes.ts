@@ -78,6 +78,7 @@ function absentRoutes(resource: Resource): Route[] {
 function withoutObjects({ reader }: Call): Call['reader'] {
   const none = { kind: 'Namespace', namespace: null, fieldSelector: 'metadata.name=' };
   return {
+    reaches: reader.reaches.bind(reader),
     findPod: reader.findPod.bind(reader),
     servicesOf: reader.servicesOf.bind(reader),
     list: (_query, ...rest) => reader.list(none, ...rest),

@@ -11,7 +11,6 @@ import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { systemClock } from '../../base/clock.ts';
 import { hasCode, SwarmdError, toSwarmdError } from '../../base/errors.ts';
-import { tally } from '../../base/tally.ts';
 import { Authenticator, callerOf } from '../../http/access/authentication.ts';
 import { Gate } from '../../http/access/gate.ts';
 import { RefusalPacer } from '../../http/access/pacer.ts';
@@ -28,10 +27,9 @@ import {
 } from '../../http/server.ts';
 import { CALLER_STREAMS_MAX } from '../../http/streams/server.ts';
 import { admitPipelined, foreignError } from '../../http/web/front.ts';
-import type { Caller } from '../../model/access/caller.ts';
 import { forbidden, serviceUnavailable, StatusError } from '../schema/status.ts';
 import type { Upgrade } from '../streams/upgrade.ts';
-import type { Reader } from '../views/reader.ts';
+import { countOpen, type Reader } from '../views/reader.ts';
 import { documentAt } from './documents.ts';
 import { failureReply, statusOf } from './failures.ts';
 import { type Reply, sendStream, sendWhole, textReply, type WholeReply } from './replies.ts';
@@ -163,7 +161,9 @@ export class KubernetesServer {
       if (foreign !== null && request.headers.authorization === undefined) throw foreign;
       target = targetOf(request.method ?? '', path, exchange.query);
       const isLong = LONG.test(target?.subresource ?? '');
-      using _stream = isLong ? this.#countStream(callerOf(request)) : null;
+      using _stream = isLong
+        ? countOpen(this.#streams, callerOf(request), 'streams', CALLER_STREAMS_MAX)
+        : null;
       const reply = await this.#reply(exchange, target, signal);
       if ('body' in reply) await sendWhole(response, reply);
       else if ('chunks' in reply) await sendStream(response, reply, signal);
@@ -230,16 +230,5 @@ export class KubernetesServer {
         ? forbidden(resource, target.name, (error as Error).message)
         : error;
     }
-  }
-
-  #countStream({ identityId, name }: Caller): Disposable {
-    const key = identityId ?? name;
-    if ((this.#streams.get(key) ?? 0) >= CALLER_STREAMS_MAX)
-      throw new SwarmdError(
-        'RESOURCE_EXHAUSTED',
-        `${name} has ${CALLER_STREAMS_MAX} open streams; close some`,
-      );
-    tally(this.#streams, key, 1);
-    return { [Symbol.dispose]: () => tally(this.#streams, key, -1) };
   }
 }

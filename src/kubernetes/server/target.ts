@@ -27,15 +27,13 @@ export function targetOf(method: string, path: string, query: URLSearchParams): 
   if (root !== 'api' && root !== 'apis') return null;
   const [group = '', version = '', ...parts] = root === 'api' ? ['', ...rest] : rest;
   if (parts.length === 0) return null;
-  const hasWatchPrefix = parts[0] === 'watch' && method === 'GET';
-  if (hasWatchPrefix) parts.shift();
   // A Namespace's own subresources look like resources in it.
   const isInNamespace =
     parts[0] === 'namespaces' && parts.length > 2 && !/^(?:status|finalize)$/.test(parts[2] ?? '');
   const namespace = isInNamespace ? (parts.splice(0, 2)[1] ?? '') : '';
   const [resource = '', name = '', subresource = ''] = parts;
   const plain = VERBS[method]?.[name === '' ? 0 : 1] ?? method.toLowerCase();
-  const verb = hasWatchPrefix || (plain === 'list' && isSet(query, 'watch')) ? 'watch' : plain;
+  const verb = plain === 'list' && isSet(query, 'watch') ? 'watch' : plain;
   return { verb, group, version, resource, subresource, namespace, name };
 }
 

@@ -3,9 +3,8 @@ import { randomInt } from 'node:crypto';
 import { isObject } from '../../base/is-object.ts';
 import type { ObjectWrite, WriteResult } from '../../model/kubernetes/api.ts';
 import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { decodeBody, mediaTypeOf } from '../schema/decode.ts';
-import { PATCH_TYPES } from '../schema/open-api.ts';
-import { type PreparedWrite, prepareWrite, type WriteInput as Input } from '../schema/prepare.ts';
+import { decodeBody } from '../schema/decode.ts';
+import { isApply, type PreparedWrite, prepareWrite, type WriteInput as Input } from '../schema/prepare.ts';
 import type { Resource } from '../schema/resources.ts';
 import { scaleOf } from '../schema/scale.ts';
 import {
@@ -126,11 +125,10 @@ async function change(call: Call, input: Input): Promise<Reply> {
   const { resource, target, query } = call;
   const { name, subresource } = target;
   const dryRun = isDryRun(query.getAll('dryRun'));
-  const isApply = input.kind === 'patch' && mediaTypeOf(input.contentType) === PATCH_TYPES.apply;
   for (let attempt = 1; ; attempt++) {
     const found = await findObject(call);
     const before = found?.object ?? null;
-    if (before === null && (!isApply || subresource !== '')) throw notFound(resource, name);
+    if (before === null && (!isApply({ input }) || subresource !== '')) throw notFound(resource, name);
     if (found !== null) requireStored(call, found);
     const prepared = prepare(call, found, input);
     const { document, stored } = prepared;

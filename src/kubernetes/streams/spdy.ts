@@ -21,7 +21,7 @@ const ID_MASK = 0x7fff_ffff;
 /** Clients send at most 32 KiB. */
 const FRAME_BYTES_MAX = 1024 * 1024;
 /** A forwarded connection takes two. */
-export const STREAMS_MAX = 1_024;
+const STREAMS_MAX = 1_024;
 
 export interface SpdyStream {
   readonly headers: ReadonlyMap<string, string>;

@@ -1,7 +1,7 @@
 /** Columns, and the texts that the cells of several kinds share. */
-import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
+import { type KubernetesDocument, listAt } from '../../model/kubernetes/document.ts';
 import { selectorText } from '../../stacks/formats/kubernetes/label-selector.ts';
-import { listAt, numberAt, textAt } from '../views/fields.ts';
+import { numberAt, textAt } from '../views/fields.ts';
 import { selectorAt } from '../views/policies.ts';
 
 export type Cell = (object: KubernetesDocument, nowMs: number) => string | number | boolean;

@@ -1,6 +1,6 @@
 /** Objects as the Table that `kubectl get` prints, with Kubernetes' columns. */
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { listAt, membersAt, textAt } from '../views/fields.ts';
+import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../model/kubernetes/document.ts';
+import { textAt } from '../views/fields.ts';
 import { AGE, age, type Column, column, count, each, hasCondition, NAME, NONE, text, wide } from './cells.ts';
 import { networkColumns } from './network.ts';
 import { workloadColumns } from './workloads.ts';
@@ -19,7 +19,7 @@ export interface Table {
   readonly rows: readonly { readonly cells: readonly unknown[]; readonly object: unknown }[];
 }
 
-const META = 'meta.k8s.io/v1';
+export const META = 'meta.k8s.io/v1';
 const UNKNOWN = '<unknown>';
 const ROLE_LABEL = 'node-role.kubernetes.io/';
 const ACCESS_MODES = {
@@ -170,6 +170,10 @@ const columnsByKind: ReadonlyMap<string, readonly Column[]> = new Map(
   }),
 );
 
+export function partialObject({ metadata }: KubernetesDocument): object {
+  return { kind: 'PartialObjectMetadata', apiVersion: META, metadata };
+}
+
 export function toTable(
   kind: string,
   items: readonly KubernetesDocument[],
@@ -178,9 +182,7 @@ export function toTable(
   const columns = columnsByKind.get(kind) ?? OTHERS;
   const included = (object: KubernetesDocument): unknown => {
     if (includeObject === 'None') return null;
-    return includeObject === 'Object'
-      ? whole(object)
-      : { kind: 'PartialObjectMetadata', apiVersion: META, metadata: object.metadata };
+    return includeObject === 'Object' ? whole(object) : partialObject(object);
   };
   return {
     kind: 'Table',

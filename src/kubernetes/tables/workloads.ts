@@ -1,6 +1,6 @@
 /** The columns of pods, and of what runs and scales them. */
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { listAt, membersAt, numberAt, textAt } from '../views/fields.ts';
+import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../model/kubernetes/document.ts';
+import { numberAt, textAt } from '../views/fields.ts';
 import {
   AGE,
   age,

@@ -7,6 +7,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SetMap } from '../../base/set-map.ts';
 import { type Authority, isInScope } from '../../model/access/caller.ts';
+import { scalableKinds } from '../../model/kubernetes/kinds.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { nodeVerdict } from '../../manager/planning/orchestrator/global.ts';
@@ -20,7 +21,6 @@ import { objectEvents, podEvents } from './events.ts';
 import { objectViews, type Surroundings } from './objects.ts';
 import { type Pod, PodSet } from './pod-set.ts';
 import { podView } from './pods.ts';
-import { SCALED_KINDS } from './policies.ts';
 import { type OnFailure, type Producer, Sources } from './sources.ts';
 import { claimTemplatesOf, replicaClaimView } from './storage.ts';
 
@@ -125,7 +125,7 @@ export class ViewCache {
       }
     }
     const { stack, namespace, kind } = (after ?? before) as KubernetesObject;
-    if (SCALED_KINDS.includes(kind)) sources.changed(`scaled/${stack}/${namespace}`);
+    if (scalableKinds.has(kind)) sources.changed(`scaled/${stack}/${namespace}`);
     if (namespace !== '' && (before === null || after === null))
       this.#noteUse(id, stack, namespace, after !== null);
     sources.set(`object/${id}`, after && ((read) => objectViews(after, this.#surroundings(read))));
@@ -259,7 +259,7 @@ export class ViewCache {
       scalables: ({ stack, namespace }) => {
         read(`scaled/${stack}/${namespace}`);
         const all = view.derived(kubernetesIndex).ofStack(stack);
-        return all.filter((one) => one.namespace === namespace && SCALED_KINDS.includes(one.kind));
+        return all.filter((one) => one.namespace === namespace && scalableKinds.has(one.kind));
       },
       claim: ({ name, stack }) => {
         read(`claim/${name}`);

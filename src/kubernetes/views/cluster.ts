@@ -1,10 +1,12 @@
 /** Nodes and Namespaces. */
 import { compact } from '../../base/compact.ts';
-import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import type { Members } from '../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import { type ClusterNode, isNodeUp, stateSince } from '../../model/objects.ts';
 import { normalArchitecture } from '../../model/placement/platform.ts';
-import { type Members, unlessEmpty } from './fields.ts';
-import { condition, servedDocument, storedView, uidOf, type View } from './view.ts';
+import { unlessEmpty } from './fields.ts';
+import { condition, storedView, uidOf, type View } from './view.ts';
 
 const EFFECTS = {
   'no-schedule': 'NoSchedule',
@@ -56,7 +58,7 @@ export function nodeView(node: ClusterNode): View {
   const document = {
     apiVersion: 'v1',
     kind: 'Node',
-    metadata: { name: hostname, uid: id, creationTimestamp: timestampOf(meta.createdAt), labels },
+    metadata: { name: hostname, uid: id, creationTimestamp: utcText(meta.createdAt), labels },
     spec: compact({
       unschedulable: spec.availability !== 'active' || undefined,
       taints: unlessEmpty(taints),
@@ -83,9 +85,7 @@ export function nodeView(node: ClusterNode): View {
 }
 
 export function namespaceView(object: KubernetesObject): View {
-  const { metadata } = servedDocument(object);
-  const labels = { ...metadata.labels, [NAME_LABEL]: object.name };
-  return storedView(object, { metadata: { ...metadata, labels }, status: { phase: 'Active' } });
+  return storedView(object, { status: { phase: 'Active' } });
 }
 
 /** A namespace that a stack uses, whether or not it is stored. It is the same for all stacks. */
@@ -93,7 +93,7 @@ export function usedNamespaceView(name: string, stack: string, createdAt: number
   const metadata = {
     name,
     uid: uidOf('Namespace', name),
-    creationTimestamp: timestampOf(createdAt),
+    creationTimestamp: utcText(createdAt),
     labels: { [NAME_LABEL]: name },
   };
   return {

@@ -1,13 +1,14 @@
 /** The statuses of a pod's containers. A task without `members` says the same of all of them. */
 import { compact } from '../../base/compact.ts';
-import { timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import { listAt, type Members } from '../../model/kubernetes/document.ts';
 import type { Task } from '../../model/objects.ts';
 import { type MemberRun, type MemberStatus, podContainers } from '../../model/pod.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { lastExitOf } from '../../model/status/restarts.ts';
 import { exitIn, failedMemberIn, isPullError } from '../../model/status/texts.ts';
 import { compareTaskStates, hasEnded, isHeldBack } from '../../model/task-state.ts';
-import { listAt, type Members, textAt } from './fields.ts';
+import { textAt } from './fields.ts';
 import type { Pod } from './pod-set.ts';
 
 export interface Containers {
@@ -68,7 +69,7 @@ function memberOfTask(task: Task, name: string, runsToEnd: boolean): MemberStatu
 
 function terminated({ startedAt, finishedAt = startedAt, exitCode = 0, isOutOfMemory }: MemberRun): Members {
   const reason = isOutOfMemory === true ? 'OOMKilled' : exitCode === 0 ? 'Completed' : 'Error';
-  const times = { startedAt: timestampOf(startedAt), finishedAt: timestampOf(finishedAt) };
+  const times = { startedAt: utcText(startedAt), finishedAt: utcText(finishedAt) };
   return { terminated: { exitCode, reason, ...times } };
 }
 
@@ -77,7 +78,7 @@ function stateOf(task: Task, { state, run }: MemberStatus, hasInit: boolean): Me
   // A node that is gone, or a rejection, ends a task without a last report of its containers.
   if (state === 'ended' || (hasEnded(task) && state !== 'waiting'))
     return terminated({ exitCode: task.status.state === 'complete' ? 0 : 1, ...own });
-  if (state === 'running') return { running: { startedAt: timestampOf(own.startedAt) } };
+  if (state === 'running') return { running: { startedAt: utcText(own.startedAt) } };
   if (state === 'backoff')
     return { waiting: { reason: 'CrashLoopBackOff', message: 'back-off restarting failed container' } };
   return { waiting: creationProblem(task) ?? { reason: hasInit ? 'PodInitializing' : 'ContainerCreating' } };

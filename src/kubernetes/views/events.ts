@@ -1,5 +1,6 @@
 /** Events. They follow from the state, so one lasts as long as what it tells of; `swarmd events` has the history. */
-import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { exitsOf } from '../../model/status/restarts.ts';
@@ -26,7 +27,7 @@ function eventViews(
 ): View[] {
   return notes.map(({ atMs, count = 1, ...note }) => {
     const uid = uidOf(key, note.reason);
-    const time = timestampOf(atMs);
+    const time = utcText(atMs);
     const { namespace } = owner;
     const metadata = {
       name: `${about.name}.${uid.slice(-12)}`,

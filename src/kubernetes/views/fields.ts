@@ -1,8 +1,5 @@
 /** Reads members of documents. One that is absent, or of another type, counts as empty. */
-import { isObject } from '../../base/is-object.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
-
-export type Members = Readonly<Record<string, unknown>>;
+import { membersAt, valueAt } from '../../model/kubernetes/document.ts';
 
 export function textAt(value: unknown, ...keys: readonly string[]): string {
   const found = valueAt(value, ...keys);
@@ -12,16 +9,6 @@ export function textAt(value: unknown, ...keys: readonly string[]): string {
 export function numberAt(value: unknown, ...keys: readonly string[]): number | undefined {
   const found = valueAt(value, ...keys);
   return typeof found === 'number' ? found : undefined;
-}
-
-export function listAt(value: unknown, ...keys: readonly string[]): readonly unknown[] {
-  const found = valueAt(value, ...keys);
-  return Array.isArray(found) ? found : [];
-}
-
-export function membersAt(value: unknown, ...keys: readonly string[]): Members {
-  const found = valueAt(value, ...keys);
-  return isObject(found) ? (found as Members) : {};
 }
 
 export function labelsAt(value: unknown, ...keys: readonly string[]): Readonly<Record<string, string>> {

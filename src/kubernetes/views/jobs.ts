@@ -1,8 +1,10 @@
 /** The status of Jobs and CronJobs, and the runs of a CronJob as Jobs. */
 import { compact } from '../../base/compact.ts';
-import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import { type Members, membersAt } from '../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import { JOB_FAILURE_MESSAGES, type JobResult, jobResults } from '../../model/status/job-status.ts';
-import { labelsAt, type Members, membersAt, textAt, unlessEmpty } from './fields.ts';
+import { labelsAt, textAt, unlessEmpty } from './fields.ts';
 import { NO_PODS } from './pod-set.ts';
 import {
   condition,
@@ -49,7 +51,7 @@ function resultConditions({ outcome, reason = 'BackoffLimitExceeded', endedAt = 
   const both = (types: readonly string[], why: string, message: string): Members[] =>
     types.map((type) => ({
       ...condition(type, true, endedAt, why, message),
-      lastProbeTime: timestampOf(endedAt),
+      lastProbeTime: utcText(endedAt),
     }));
   if (outcome === 'failed') return both(['FailureTarget', 'Failed'], reason, JOB_FAILURE_MESSAGES[reason]);
   return outcome === 'complete'
@@ -59,8 +61,7 @@ function resultConditions({ outcome, reason = 'BackoffLimitExceeded', endedAt = 
 
 function runStatus({ pods }: Workload, run: JobResult | undefined, more: readonly Members[] = []): Members {
   const { active, terminating, ready, succeeded, failed } = (run && pods?.tallyOf(run.iteration)) ?? NO_PODS;
-  const time = (ms: number | undefined): string | undefined =>
-    ms === undefined ? undefined : timestampOf(ms);
+  const time = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : utcText(ms));
   return compact({
     conditions: unlessEmpty([...(run ? resultConditions(run) : []), ...more]),
     startTime: time(run?.startedAt),
@@ -100,7 +101,7 @@ function runView(workload: Workload, run: JobResult): View {
     namespace: object.namespace,
     uid: job.uid,
     generation: 1,
-    creationTimestamp: timestampOf(run.dueAt ?? run.startedAt ?? object.meta.createdAt),
+    creationTimestamp: utcText(run.dueAt ?? run.startedAt ?? object.meta.createdAt),
     labels: unlessEmpty(labelsAt(template, 'metadata', 'labels')) ?? {
       ...labelsAt(template, 'spec', 'template', 'metadata', 'labels'),
       ...jobLabels(job),
@@ -129,8 +130,8 @@ export function cronJobViews(workload: Workload): View[] {
     .map(({ iteration }) => ({ ...jobOfRun(object, iteration), namespace: object.namespace }));
   const status = compact({
     active: unlessEmpty(active),
-    lastScheduleTime: last && timestampOf(last.dueAt ?? last.startedAt),
-    lastSuccessfulTime: succeededAt === undefined ? undefined : timestampOf(succeededAt),
+    lastScheduleTime: last && utcText(last.dueAt ?? last.startedAt),
+    lastSuccessfulTime: succeededAt === undefined ? undefined : utcText(succeededAt),
   });
   return [storedView(object, { status }, service?.id), ...runs.map((run) => runView(workload, run))];
 }

@@ -3,9 +3,15 @@ import { Buffer } from 'node:buffer';
 import { isObject } from '../../base/is-object.ts';
 import { isCommonWord, MASK, maskUrl } from '../../model/access/masks.ts';
 import { indexValues, withoutValues } from '../../model/access/value-search.ts';
-import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { listAt, type Members, membersAt, textAt } from './fields.ts';
-import { CHANGE_CAUSE, LAST_APPLIED } from './revisions.ts';
+import {
+  type KubernetesDocument,
+  LAST_APPLIED,
+  listAt,
+  type Members,
+  membersAt,
+} from '../../model/kubernetes/document.ts';
+import { textAt } from './fields.ts';
+import { CHANGE_CAUSE } from './revisions.ts';
 
 type Change = (value: unknown) => unknown;
 

@@ -4,6 +4,7 @@
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { tally } from '../../base/tally.ts';
+import { membersAt } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isFailedAttempt } from '../../model/status/job-status.ts';
@@ -15,7 +16,6 @@ import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import { dirtyCheck } from '../../manager/planning/update/dirty.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import { podNameStem } from '../../stacks/formats/kubernetes/names.ts';
-import { membersAt } from './fields.ts';
 import { type Template, templatesOf } from './templates.ts';
 import { servedDocument } from './view.ts';
 

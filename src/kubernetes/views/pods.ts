@@ -1,7 +1,14 @@
 /** Tasks as Pods. */
 import { compact } from '../../base/compact.ts';
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import {
+  type KubernetesDocument,
+  listAt,
+  type Members,
+  membersAt,
+  valueAt,
+} from '../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
 import { TASK_DEADLINE_ERROR } from '../../model/status/job-status.ts';
@@ -10,7 +17,7 @@ import { foundNoNode, hasEnded, isHeldBack } from '../../model/task-state.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import type { Entry } from './catalog.ts';
 import { containersOfPod, memberName } from './containers.ts';
-import { labelsAt, listAt, type Members, membersAt, textAt, unlessEmpty } from './fields.ts';
+import { labelsAt, textAt, unlessEmpty } from './fields.ts';
 import { jobLabels, jobOfRun } from './jobs.ts';
 import type { Pod } from './pod-set.ts';
 import { replicaSetOf, revisionName } from './revisions.ts';
@@ -94,7 +101,7 @@ function metadataOf(pod: Pod): KubernetesDocument['metadata'] {
   const isDeleted = owner.kind === 'Pod' ? pod.isOrphan : pod.state === 'terminating';
   const graceMs = task.spec.container.stopGraceMs;
   const deletion = isDeleted && {
-    deletionTimestamp: timestampOf((task.removedAt ?? task.meta.updatedAt) + graceMs),
+    deletionTimestamp: utcText((task.removedAt ?? task.meta.updatedAt) + graceMs),
     deletionGracePeriodSeconds: Math.round(graceMs / 1000),
   };
   if (owner.kind === 'Pod') return { ...servedDocument(owner).metadata, ...deletion };
@@ -104,7 +111,7 @@ function metadataOf(pod: Pod): KubernetesDocument['metadata'] {
     generateName: `${owner.name}-`,
     namespace: owner.namespace,
     uid: task.id,
-    creationTimestamp: timestampOf(task.meta.createdAt),
+    creationTimestamp: utcText(task.meta.createdAt),
     ...deletion,
     labels: { ...labelsAt(template, 'metadata', 'labels'), ...addedLabels(pod, controller) },
     annotations: unlessEmpty(labelsAt(template, 'metadata', 'annotations')),
@@ -187,7 +194,7 @@ function statusOf(pod: Pod): Members {
     hostIPs: hostIP && [{ ip: hostIP }],
     podIP,
     podIPs: podIP && [{ ip: podIP }],
-    startTime: node && timestampOf(createdAt),
+    startTime: node && utcText(createdAt),
     initContainerStatuses: isListed ? unlessEmpty(init) : undefined,
     containerStatuses: isListed ? others : undefined,
     qosClass: qosClass(pod.template.template['spec']),

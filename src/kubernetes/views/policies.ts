@@ -2,8 +2,10 @@
 import { compact } from '../../base/compact.ts';
 import type { AutoscaleView } from '../../model/api.ts';
 import { basisOf, scaledResources } from '../../model/autoscale.ts';
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
-import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import { type KubernetesDocument, listAt, membersAt, valueAt } from '../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { canonicalQuantity } from '../../model/kubernetes/quantity.ts';
 import type { Service } from '../../model/objects.ts';
 import { parseTaskCount, requiredTasks } from '../../model/workload/rollout-limits.ts';
 import {
@@ -12,13 +14,10 @@ import {
   type Requirement,
   selectorOfLabels,
 } from '../../stacks/formats/kubernetes/label-selector.ts';
-import { canonicalQuantity } from '../schema/quantity.ts';
-import { labelsAt, listAt, membersAt, textAt } from './fields.ts';
+import { labelsAt, textAt } from './fields.ts';
 import { templatesOf } from './templates.ts';
 import { condition, pendingConditions, servedDocument, storedView, type View } from './view.ts';
 import { replicasOf, type Workload } from './workloads.ts';
-
-export const SCALED_KINDS = ['Deployment', 'StatefulSet', 'ReplicaSet', 'ReplicationController'];
 
 export function selectorAt(value: unknown, ...keys: readonly string[]): LabelSelector {
   const selector = valueAt(value, ...keys);
@@ -46,7 +45,7 @@ export function autoscalerView(object: KubernetesObject, target: Workload | unde
       : condition('ScalingActive', true, at, 'ValidMetricFound', last?.reason);
   const status = compact({
     observedGeneration: object.generation,
-    lastScaleTime: last && timestampOf(last.at),
+    lastScaleTime: last && utcText(last.at),
     currentReplicas: target?.pods?.total.active,
     desiredReplicas: target === undefined ? 0 : replicasOf(target),
     conditions: [active, ...pendingConditions(object)],

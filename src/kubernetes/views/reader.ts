@@ -12,7 +12,7 @@ import type { Logger } from '../../base/log.ts';
 import { tally } from '../../base/tally.ts';
 import { type Caller, isInScope } from '../../model/access/caller.ts';
 import { authorize, type Operation } from '../../model/access/permissions.ts';
-import type { ObjectEvent, ObjectList, ObjectQuery, ObjectReader } from '../../model/kubernetes/api.ts';
+import type { ObjectEvent, ObjectList, ObjectQuery } from '../../model/kubernetes/api.ts';
 import { documentOf } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { CallerScope } from '../../manager/access/caller-scope.ts';
@@ -48,18 +48,6 @@ export interface ReaderDependencies {
   };
 }
 
-export interface Reader extends ObjectReader {
-  /** Undefined if the caller sees no such pod. */
-  findPod(
-    namespace: string,
-    name: string,
-    signal: AbortSignal,
-    caller: Caller,
-  ): Promise<FoundPod | undefined>;
-  /** The services that the selected objects have or act on, by the objects' uids. */
-  servicesOf(query: ObjectQuery, signal: AbortSignal, caller: Caller): Promise<Map<string, Service>>;
-}
-
 /** A cache, which ends when a snapshot replaces the state. */
 interface Session {
   readonly cache: ViewCache;
@@ -86,11 +74,24 @@ function listKey({ query, caller }: Selection, version: number): string {
   return [...client, kind, namespace, labelSelector, fieldSelector, version].join('\n');
 }
 
-export function createReader(dependencies: ReaderDependencies): Reader {
-  return new CachedReader(dependencies);
+/** Counts something that a caller has open, until the result is disposed. Throws RESOURCE_EXHAUSTED above `limit`. */
+export function countOpen(
+  counts: Map<string, number>,
+  { name, identityId = name }: Caller,
+  what: string,
+  limit: number,
+): Disposable {
+  if ((counts.get(identityId) ?? 0) >= limit)
+    throw new SwarmdError(
+      'RESOURCE_EXHAUSTED',
+      `${name} has ${limit} open ${what} on this manager, which is the limit; close some`,
+    );
+  tally(counts, identityId, 1);
+  return { [Symbol.dispose]: () => tally(counts, identityId, -1) };
 }
 
-class CachedReader implements Reader {
+/** Reads the stored kinds with their status, and those that follow from the state, such as the Pods of a Deployment. */
+export class Reader {
   readonly #dependencies: ReaderDependencies;
   readonly #sessions = new WeakMap<Replica, Session>();
   /** The latest lists. Their clients have all changes of the list's version. */
@@ -117,6 +118,7 @@ class CachedReader implements Reader {
     return { items, resourceVersion: store.index, ...given, isPrivate: owner?.isPrivate === true };
   }
 
+  /** Undefined if the caller sees no such pod. */
   async findPod(
     namespace: string,
     name: string,
@@ -130,6 +132,7 @@ class CachedReader implements Reader {
     return entry && foundPod(store, entry, selection.shower(store)(entry));
   }
 
+  /** The services that the selected objects have or act on, by the objects' uids. */
   async servicesOf(query: ObjectQuery, signal: AbortSignal, caller: Caller): Promise<Map<string, Service>> {
     const selection = new Selection(query, caller);
     const { replica, catalog } = await this.#begin(selection, signal);
@@ -142,7 +145,15 @@ class CachedReader implements Reader {
     return services;
   }
 
-  /** Ends only by throwing. */
+  /** Whether the namespace matches one of the caller's patterns, or one of its stacks has an object there. */
+  reaches(caller: Caller, namespace: string): boolean {
+    return (
+      isInScope(caller, namespace) ||
+      this.#sessionOf(this.#dependencies.manager()).cache.isUsedBy(caller, namespace)
+    );
+  }
+
+  /** The changes after a version. Ends only by throwing: CONFLICT with the reason `expired` if they are not kept. */
   async *watch(
     query: ObjectQuery,
     after: number,
@@ -157,7 +168,7 @@ class CachedReader implements Reader {
     const lapsed = new AbortController();
     const stop = AbortSignal.any([signal, ended, lapsed.signal]);
     using cleanup = new DisposableStack();
-    cleanup.defer(this.#count(caller));
+    cleanup.use(countOpen(this.#watchCounts, caller, 'watches', KUBERNETES_WATCHES_MAX));
     cleanup.defer(replica.identities.watch(caller, (reason) => lapsed.abort(reason)));
 
     // The events of one log entry have one version, so a client that names it may have lost some of them.
@@ -180,17 +191,6 @@ class CachedReader implements Reader {
         yield { type: 'BOOKMARK', resourceVersion: sent };
       }
     }
-  }
-
-  /** Returns the function that takes the watch off the count. */
-  #count({ name, identityId = name }: Caller): () => void {
-    if ((this.#watchCounts.get(identityId) ?? 0) >= KUBERNETES_WATCHES_MAX)
-      throw new SwarmdError(
-        'RESOURCE_EXHAUSTED',
-        `${name} has ${KUBERNETES_WATCHES_MAX} open watches on this manager, which is the limit; close some`,
-      );
-    tally(this.#watchCounts, identityId, 1);
-    return () => tally(this.#watchCounts, identityId, -1);
   }
 
   /** False if a bookmark is due first. */
@@ -218,11 +218,7 @@ class CachedReader implements Reader {
       await audit.call(caller, operation, params, async () => {
         await replica.catchUpFor(caller, signal);
         const namespace = query.kind === 'Namespace' ? query.name : query.namespace;
-        if (
-          namespace &&
-          !isInScope(caller, namespace) &&
-          !this.#sessionOf(replica).cache.isUsedBy(caller, namespace)
-        )
+        if (namespace && !this.reaches(caller, namespace))
           throw new CallerScope(caller, replica.stateMachine.store).denial('namespace', namespace);
       });
       const session = this.#sessionOf(replica);

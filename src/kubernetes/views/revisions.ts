@@ -1,15 +1,20 @@
 /** The templates of a Deployment as ReplicaSets, and those of a StatefulSet or DaemonSet as ControllerRevisions. */
 import { compact } from '../../base/compact.ts';
-import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
-import { labelsAt, type Members, membersAt } from './fields.ts';
+import { utcText } from '../../model/cron.ts';
+import {
+  type KubernetesDocument,
+  LAST_APPLIED,
+  type Members,
+  membersAt,
+} from '../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { labelsAt } from './fields.ts';
 import type { Tally } from './pod-set.ts';
 import type { Template } from './templates.ts';
 import { controlledBy, type Reference, referenceTo, servedDocument, uidOf } from './view.ts';
 
 export const REVISION_ANNOTATION = 'deployment.kubernetes.io/revision';
 export const CHANGE_CAUSE = 'kubernetes.io/change-cause';
-export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 
 const replicaSets = new WeakMap<Template, Reference>();
 
@@ -31,7 +36,7 @@ function metadataOf(owner: KubernetesObject, template: Template, hashLabel: stri
     name: revisionName(owner, template),
     namespace: owner.namespace,
     uid: uidOf(owner.uid, template.revision),
-    creationTimestamp: timestampOf(template.createdAt),
+    creationTimestamp: utcText(template.createdAt),
     labels: { ...labelsAt(template.template, 'metadata', 'labels'), [hashLabel]: template.hash },
     ownerReferences: controlledBy(referenceTo(servedDocument(owner))),
   };

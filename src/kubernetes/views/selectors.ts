@@ -12,7 +12,6 @@ const KEY = String.raw`([A-Za-z0-9][\w./-]*)`;
 const EXISTENCE = new RegExp(String.raw`^(!?)\s*${KEY}$`);
 const COMPARISON = new RegExp(String.raw`^${KEY}\s*(==?|!=)\s*([\w.-]*)$`);
 const MEMBERSHIP = new RegExp(String.raw`^${KEY}\s+(in|notin)\s*\(([\w.,\s-]*)\)$`);
-const BOUND = new RegExp(String.raw`^${KEY}\s*([<>])\s*(\d+)$`);
 
 /** The fields by which each kind can be selected, besides its name and namespace. */
 const SELECTABLE: ReadonlyMap<string, readonly string[]> = new Map(
@@ -54,19 +53,12 @@ function requirementOf(term: string): Requirement | undefined {
 
 function labelTest(term: string): Test {
   const requirement = requirementOf(term);
-  if (requirement !== undefined) {
-    const selector = [requirement];
-    return ({ metadata }) => matchesLabels(selector, metadata.labels ?? {});
-  }
-  const [, key, operator, bound] = BOUND.exec(term) ?? [];
-  if (key === undefined)
+  if (requirement === undefined)
     throw invalidArgument(
       `invalid label selector "${term.slice(0, 200)}": use KEY, !KEY, KEY=VALUE, KEY!=VALUE, KEY in (A,B) or KEY notin (A,B)`,
     );
-  return (document) => {
-    const value = textAt(document, 'metadata', 'labels', key);
-    return /^\d+$/.test(value) && Math.sign(Number(value) - Number(bound)) === (operator === '>' ? 1 : -1);
-  };
+  const selector = [requirement];
+  return ({ metadata }) => matchesLabels(selector, metadata.labels ?? {});
 }
 
 function fieldTest(kind: string, term: string): Test {

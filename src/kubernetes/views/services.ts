@@ -1,10 +1,11 @@
 /** Services with their allocated addresses and ports, Ingresses, and the endpoints of Services. */
 import { compact } from '../../base/compact.ts';
-import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import { type KubernetesDocument, listAt, type Members, membersAt } from '../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import { resolveTarget } from '../../model/network/selection.ts';
 import type { Service } from '../../model/objects.ts';
-import { listAt, type Members, membersAt, textAt, unlessEmpty } from './fields.ts';
+import { textAt, unlessEmpty } from './fields.ts';
 import type { Pod } from './pod-set.ts';
 import { podAddress, podReference } from './pods.ts';
 import {
@@ -110,7 +111,7 @@ function metadataOf(object: KubernetesObject, name: string, labels: Readonly<Rec
     name,
     namespace: object.namespace,
     uid: uidOf(object.uid, name),
-    creationTimestamp: timestampOf(object.meta.createdAt),
+    creationTimestamp: utcText(object.meta.createdAt),
     labels: { ...servedDocument(object).metadata.labels, ...labels },
   };
 }

@@ -1,9 +1,10 @@
 /** Claims and PersistentVolumes. A claim needs no provisioning, so it is bound unless it waits for something. */
 import { compact } from '../../base/compact.ts';
-import { valueAt } from '../../model/kubernetes/document.ts';
-import { type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import { listAt, type Members, membersAt, valueAt } from '../../model/kubernetes/document.ts';
+import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import { replicaVolumeStem } from '../../stacks/formats/kubernetes/names.ts';
-import { labelsAt, listAt, type Members, membersAt, textAt } from './fields.ts';
+import { labelsAt, textAt } from './fields.ts';
 import {
   derivedView,
   pendingConditions,
@@ -64,7 +65,7 @@ export function replicaClaimView(
     ...labelsAt(claim, 'metadata', 'labels'),
     ...labelsAt(servedDocument(set), 'spec', 'selector', 'matchLabels'),
   }));
-  const creationTimestamp = timestampOf(createdAt);
+  const creationTimestamp = utcText(createdAt);
   return derivedView(set, {
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',

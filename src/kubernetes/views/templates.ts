@@ -1,9 +1,8 @@
 /** The pod templates that a workload has or had. */
-import { type KubernetesDocument, valueAt } from '../../model/kubernetes/document.ts';
+import { type KubernetesDocument, type Members, podTemplateOf } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject, TemplateRevision } from '../../model/kubernetes/objects.ts';
 import { digestOf } from '../../stacks/formats/kubernetes/names.ts';
 import { normalize } from '../schema/normalize.ts';
-import { type Members, membersAt } from './fields.ts';
 import { servedDocument } from './view.ts';
 
 export interface Template extends Omit<TemplateRevision, 'json'> {
@@ -13,12 +12,6 @@ export interface Template extends Omit<TemplateRevision, 'json'> {
 }
 
 const known = new WeakMap<KubernetesObject, readonly Template[]>();
-
-function currentTemplate(document: KubernetesDocument): Members {
-  if (document.kind === 'Pod') return document;
-  const job = document.kind === 'CronJob' ? valueAt(document, 'spec', 'jobTemplate') : document;
-  return membersAt(job, 'spec', 'template');
-}
 
 /** Oldest first, and never empty. The last is that of the document. */
 export function templatesOf(object: KubernetesObject): readonly Template[] {
@@ -32,7 +25,7 @@ export function templatesOf(object: KubernetesObject): readonly Template[] {
     return revisions.map(({ json, ...revision }, index) => ({
       ...revision,
       hash: digestOf(`${revision.revision}/${object.uid}`),
-      template: currentTemplate(index === revisions.length - 1 ? document : former(json)),
+      template: podTemplateOf(index === revisions.length - 1 ? document : former(json)),
     }));
   });
 }

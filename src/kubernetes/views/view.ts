@@ -1,11 +1,11 @@
 /** A view is an object as the API serves it. These are the parts that the views of all kinds share. */
 import { hash } from 'node:crypto';
 import { compact } from '../../base/compact.ts';
-import type { KubernetesDocument } from '../../model/kubernetes/document.ts';
-import { documentOf, type KubernetesObject, timestampOf } from '../../model/kubernetes/objects.ts';
+import { utcText } from '../../model/cron.ts';
+import { type KubernetesDocument, type Members, membersAt } from '../../model/kubernetes/document.ts';
+import { documentOf, type KubernetesObject } from '../../model/kubernetes/objects.ts';
 import { precedence } from '../../manager/state/kubernetes-index.ts';
 import { normalize } from '../schema/normalize.ts';
-import { type Members, membersAt } from './fields.ts';
 
 export interface View {
   readonly document: KubernetesDocument;
@@ -72,7 +72,7 @@ export function condition(type: string, holds: boolean, atMs: number, reason = '
   return compact({
     type,
     status: holds ? 'True' : 'False',
-    lastTransitionTime: timestampOf(atMs),
+    lastTransitionTime: utcText(atMs),
     reason: reason || undefined,
     message: message || undefined,
   });

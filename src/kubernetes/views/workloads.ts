@@ -3,13 +3,14 @@
  * Invariant: an object and its service change in one commit, so the counts always refer to the current generation.
  */
 import { compact } from '../../base/compact.ts';
+import type { Members } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { rolloutVerdict } from '../../model/status/rollout-verdict.ts';
 import { currentRollout, rolloutStall } from '../../model/status/rollout-status.ts';
 import { isPaused } from '../../model/status/service-status.ts';
 import { hasLimits, updateLimits } from '../../model/workload/rollout-limits.ts';
-import { type Members, numberAt, textAt, unlessEmpty } from './fields.ts';
+import { numberAt, textAt, unlessEmpty } from './fields.ts';
 import { NO_PODS, type PodSet, type Tally } from './pod-set.ts';
 import {
   controllerRevision,

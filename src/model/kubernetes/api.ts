@@ -1,5 +1,4 @@
 /** How the front end of Kubernetes' API reads and writes the state. */
-import type { Caller } from '../access/caller.ts';
 import type { KubernetesDocument } from './document.ts';
 import type { ObjectName } from './objects.ts';
 
@@ -45,15 +44,3 @@ export type ObjectEvent =
   | { readonly type: 'ADDED' | 'MODIFIED' | 'DELETED'; readonly object: KubernetesDocument }
   /** Everything up to this version has been sent. */
   | { readonly type: 'BOOKMARK'; readonly resourceVersion: number };
-
-/** The stored kinds with their status, and those that follow from the state, such as the Pods of a Deployment. */
-export interface ObjectReader {
-  list(query: ObjectQuery, signal: AbortSignal, caller: Caller): Promise<ObjectList>;
-  /** The changes after `resourceVersion`. Fails with CONFLICT and the reason `expired` if they are not kept. */
-  watch(
-    query: ObjectQuery,
-    resourceVersion: number,
-    signal: AbortSignal,
-    caller: Caller,
-  ): AsyncIterable<ObjectEvent>;
-}

@@ -15,6 +15,14 @@ function group(apiVersion: string, kinds: string, traits: Partial<StoredKind> = 
 const CLUSTER = { isNamespaced: false } as const;
 const INERT = { isInert: true } as const;
 
+/** The workloads that have a count of replicas. */
+export const scalableKinds: ReadonlySet<string> = new Set([
+  'Deployment',
+  'StatefulSet',
+  'ReplicaSet',
+  'ReplicationController',
+]);
+
 export const storedKinds: ReadonlyMap<string, StoredKind> = new Map([
   ...group('v1', 'Pod ReplicationController Service Endpoints ConfigMap Secret PersistentVolumeClaim'),
   ...group('v1', 'Namespace PersistentVolume', CLUSTER),

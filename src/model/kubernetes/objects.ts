@@ -139,6 +139,3 @@ export function newUid(random: Random): string {
   const hex = Array.from({ length: 4 }, () => random.uint32().toString(16).padStart(8, '0')).join('');
   return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-');
 }
-
-/** Kubernetes' times have whole seconds. */
-export const timestampOf: (ms: number) => string = utcText;

@@ -1,6 +1,7 @@
 /** Parses the manifests of a deployment. The translator judges what their documents say. */
 import * as z from 'zod';
 import { isObject } from '../../base/is-object.ts';
+import { isDeeperThan } from '../kubernetes/document.ts';
 import type { Platform } from '../objects.ts';
 import { STACK_OBJECTS_MAX } from '../stack/limits.ts';
 import type { GivenDocument, Lines, StackManifests, WorkloadChoice } from '../stack/manifests.ts';
@@ -8,11 +9,6 @@ import { integer, list, object, parse, type Parsed, record, text } from './schem
 
 /** Documents are read by recursion. The YAML parser allows as many levels. */
 const DEPTH_MAX = 500;
-
-function isWithin(value: unknown, depth: number): boolean {
-  if (typeof value !== 'object' || value === null) return true;
-  return depth > 0 && Object.values(value).every((member) => isWithin(member, depth - 1));
-}
 
 function isLines(value: unknown, depth: number): boolean {
   if (!isObject(value)) return Number.isSafeInteger(value);
@@ -31,7 +27,7 @@ const manifestsSchema = object<StackManifests>({
     .array(
       object<GivenDocument>({
         document: z.custom(
-          (value) => isObject(value) && isWithin(value, DEPTH_MAX),
+          (value) => isObject(value) && !isDeeperThan(value, DEPTH_MAX),
           `must be an object of up to ${DEPTH_MAX} levels`,
         ),
         file: text.default('manifests'),

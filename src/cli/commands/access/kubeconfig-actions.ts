@@ -3,6 +3,7 @@ import { failedPrecondition } from '../../../base/errors.ts';
 import type { Authority } from '../../../model/access/caller.ts';
 import type { IdentityTerms } from '../../../model/access/identity.ts';
 import type { InfoView } from '../../../model/api.ts';
+import { DNS_LABEL_PATTERN } from '../../../model/kubernetes/document.ts';
 import { isWildcard } from '../../../model/network/ip-address.ts';
 import { formatAddress, type HostPort, parseEndpoint } from '../../../rpc/address.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
@@ -15,7 +16,6 @@ import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { createToken } from './create-token.ts';
 import { grantText, termsOf } from './token-terms.ts';
 
-const NAMESPACE = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 /** That of a certificate. */
 const LIFETIME_MS = 90 * 86_400_000;
 
@@ -28,11 +28,12 @@ interface User extends Authority {
   readonly warnings?: readonly string[] | undefined;
 }
 
+const isNamespace = (name: string): boolean => name.length <= 63 && DNS_LABEL_PATTERN.test(name);
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 export async function printKubeconfig(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   const { namespace, server, name } = command.opts<{ namespace?: string; server?: string; name?: string }>();
-  if (namespace !== undefined && !NAMESPACE.test(namespace))
+  if (namespace !== undefined && !isNamespace(namespace))
     throw new UsageError('--namespace: use up to 63 lowercase letters, digits and "-"', fullName(command));
   const given = server === undefined ? null : addressOf(server.replace(/^https:\/\/|\/$/g, ''));
   if (given?.host === '') throw new UsageError('--server needs a host', fullName(command));
@@ -54,7 +55,7 @@ export async function printKubeconfig(cli: CliEnv, command: SwarmdCommand): Prom
       // Every manager's certificate has this name, and no worker's. So any address of any manager will do.
       ...(info.kubeApiCaPem === undefined && { 'tls-server-name': 'localhost' }),
     };
-    const home = namespace ?? user.stacks?.find((stack) => NAMESPACE.test(stack)) ?? 'default';
+    const home = namespace ?? user.stacks?.find(isNamespace) ?? 'default';
     printLine(cli, kubeconfigText(`swarmd-${id.slice(0, 8)}`, cluster, user, home));
     const what = isIssued ? `the new identity ${user.name}` : 'your own credential';
     printError(cli, `The file holds ${what}, which ${grantText(user)}.`);

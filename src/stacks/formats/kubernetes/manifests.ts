@@ -1,4 +1,5 @@
 /** Turns documents into the objects to deploy: unpacks lists, reads metadata, and settles namespaces and duplicates. */
+import { SERVER_METADATA } from '../../../model/kubernetes/document.ts';
 import { isSameValue, type YamlNode } from '../../compose/yaml/tree.ts';
 import { keyOf } from '../../../model/kubernetes/objects.ts';
 import type { Field } from '../field.ts';
@@ -9,15 +10,15 @@ import type { Manifest } from './objects.ts';
 type Stated = Omit<Manifest, 'key'>;
 
 /** What the API server adds to `metadata`. */
-const SERVER_METADATA = [
-  ...['uid', 'resourceVersion', 'generation', 'creationTimestamp', 'selfLink', 'managedFields', 'finalizers'],
-  ...['deletionTimestamp', 'deletionGracePeriodSeconds', 'clusterName', 'ownerReferences', 'generateName'],
+const EXPORTED_METADATA = [
+  ...SERVER_METADATA,
+  ...['managedFields', 'finalizers', 'clusterName', 'ownerReferences', 'generateName'],
 ];
 
 const CLUSTER_KINDS = new Set(['Namespace', 'PersistentVolume']);
 
 export function acceptServerMetadata(metadata: Field): void {
-  for (const key of SERVER_METADATA) metadata.get(key)?.accept();
+  for (const key of EXPORTED_METADATA) metadata.get(key)?.accept();
 }
 
 /**

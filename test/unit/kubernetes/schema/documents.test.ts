@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { canonicalQuantity } from '../../../../src/model/kubernetes/quantity.ts';
 import { decodeBody } from '../../../../src/kubernetes/schema/decode.ts';
 import { normalize } from '../../../../src/kubernetes/schema/normalize.ts';
-import { canonicalQuantity } from '../../../../src/kubernetes/schema/quantity.ts';
 import { resources } from '../../../../src/kubernetes/schema/resources.ts';
 import type { KubernetesDocument } from '../../../../src/model/kubernetes/document.ts';
 import { nodeOf } from '../../../../src/stacks/formats/kubernetes/given.ts';

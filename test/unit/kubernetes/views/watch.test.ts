@@ -28,8 +28,7 @@ test('selectors have the syntax of queries', async () => {
     'tier notin (web,db)': 'c',
     'empty=': 'b',
     tier: 'ab',
-    'example.com/size>2': 'a',
-    'example.com/size<3': '',
+    'example.com/size=3': 'a',
     constructor: '',
   }))
     assert.equal((await cluster.names('ConfigMap', { labelSelector })).join(''), names, labelSelector);
@@ -37,7 +36,7 @@ test('selectors have the syntax of queries', async () => {
     await cluster.names('ConfigMap', { fieldSelector: 'metadata.name!=a,metadata.namespace==shop' }),
     ['b', 'c'],
   );
-  for (const labelSelector of ['tier in (a', 'a=b=c', 'a,,b', '=b', 'a b'])
+  for (const labelSelector of ['tier in (a', 'a=b=c', 'a,,b', '=b', 'a b', 'a>2'])
     await assert.rejects(cluster.list('ConfigMap', { labelSelector }), { code: 'INVALID_ARGUMENT' });
   await assert.rejects(
     cluster.list('Secret', { fieldSelector: 'data.password=x' }),

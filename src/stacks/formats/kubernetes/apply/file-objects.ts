@@ -1,5 +1,5 @@
 /** The objects that a deployment of files stores. */
-import { type KubernetesDocument, valueAt } from '../../../../model/kubernetes/document.ts';
+import { type KubernetesDocument, SERVER_METADATA, valueAt } from '../../../../model/kubernetes/document.ts';
 import { storedKinds } from '../../../../model/kubernetes/kinds.ts';
 import type { ObjectName } from '../../../../model/kubernetes/objects.ts';
 import type { GivenDocument } from '../../../../model/stack/manifests.ts';
@@ -25,10 +25,7 @@ export interface FileFacts {
 const STORED_KINDS: ReadonlySet<string> = new Set(storedKinds.keys());
 
 /** What an export has of the cluster that it came from. */
-const SERVER_METADATA: ReadonlySet<string> = new Set([
-  ...['uid', 'resourceVersion', 'generation', 'creationTimestamp', 'selfLink', 'managedFields'],
-  ...['deletionTimestamp', 'deletionGracePeriodSeconds'],
-]);
+const EXPORTED: ReadonlySet<string> = new Set([...SERVER_METADATA, 'managedFields']);
 
 /** The warnings are of what is left out. Throws a COMPOSE error that lists all errors found. */
 export function readFileObjects(
@@ -67,6 +64,6 @@ function asStored(
   { status: _status, ...document }: KubernetesDocument,
   { apiVersion, kind, name }: Manifest,
 ): KubernetesDocument {
-  const metadata = Object.entries(document.metadata).filter(([key]) => !SERVER_METADATA.has(key));
+  const metadata = Object.entries(document.metadata).filter(([key]) => !EXPORTED.has(key));
   return { ...document, apiVersion, kind, metadata: { ...Object.fromEntries(metadata), name } };
 }

@@ -5,10 +5,8 @@
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { isObject } from '../../../../base/is-object.ts';
-import type { KubernetesDocument } from '../../../../model/kubernetes/document.ts';
+import { type KubernetesDocument, type Members, membersAt } from '../../../../model/kubernetes/document.ts';
 import { workloadKinds } from '../kinds.ts';
-
-type Members = Readonly<Record<string, unknown>>;
 
 /** The members that identify an item, for the lists that Kubernetes merges. It replaces any other list as a whole. */
 const MERGE_KEYS: ReadonlyMap<string, readonly string[]> = new Map(
@@ -64,18 +62,14 @@ export function withoutStringData(document: KubernetesDocument): KubernetesDocum
     key,
     Buffer.from(String((value ?? '') as string)).toString('base64'),
   ]);
-  return { ...rest, data: { ...membersOf(document['data']), ...Object.fromEntries(encoded) } };
-}
-
-function membersOf(value: unknown): Members {
-  return isObject(value) ? value : {};
+  return { ...rest, data: { ...membersAt(document['data']), ...Object.fromEntries(encoded) } };
 }
 
 /** @param keys the key of the value, and those of what contains it. */
 function merge(live: unknown, last: unknown, files: unknown, keys: readonly string[]): unknown {
   if (Array.isArray(files)) return Array.isArray(live) ? mergeList(live, last, files, keys) : files;
   if (!isObject(files) || !isObject(live) || ALTERNATIVES.has(keys[0] ?? '')) return files;
-  const [before, stored] = [new Map(Object.entries(membersOf(last))), new Map(Object.entries(live))];
+  const [before, stored] = [new Map(Object.entries(membersAt(last))), new Map(Object.entries(live))];
   const merged = new Map(Object.entries(files));
   for (const [key, value] of stored) {
     const member = (own: unknown): unknown => merge(value, before.get(key), own, [key, ...keys]);
@@ -94,7 +88,7 @@ function mergeList(live: unknown[], last: unknown, files: unknown[], keys: reado
   if (names === undefined) return files;
   const idOf = (item: unknown): string =>
     names
-      .map((name) => String((membersOf(item)[name] ?? (name === 'protocol' ? 'TCP' : '')) as string))
+      .map((name) => String((membersAt(item)[name] ?? (name === 'protocol' ? 'TCP' : '')) as string))
       .join('/');
   const byId = (items: unknown): Map<string, unknown> =>
     new Map((Array.isArray(items) ? items : []).map((item) => [idOf(item), item]));
