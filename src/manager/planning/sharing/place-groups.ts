@@ -158,8 +158,9 @@ function awaitsImages({ view, time, placer }: Run, pending: readonly Member[], h
   return pulling.length > 0;
 }
 
+/** A task that waits for an object is not placed with its group. */
 function isPending({ current }: Member): boolean {
-  return current?.status.state === 'pending';
+  return current?.status.state === 'pending' && current.spec.waitsFor === undefined;
 }
 
 /** The group's node, or why it has none. */

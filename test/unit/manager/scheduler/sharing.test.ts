@@ -483,3 +483,12 @@ test('a service that shares with a gang neither places nor moves a task of it', 
   assert.equal(cluster.deploy({ app: { shares: [volumes('job')], on: 'c' } }).nodes('app'), '-');
   assert.deepEqual(ofJob(), before);
 });
+
+test('a member that waits for an object is not placed with its group', () => {
+  const task = { waitsFor: 'waits for ConfigMap app' };
+  const shares = [network('vpn')];
+  assert.equal(new Cluster().deploy({ vpn: { task }, app: { shares } }).nodes('vpn', 'app'), '- -');
+  const cluster = new Cluster().deploy({ vpn: { on: 'a' }, app: { shares, task } });
+  assert.equal(cluster.nodes('vpn', 'app'), 'a -');
+  assert.equal(cluster.deploy({ app: { shares } }).nodes('vpn', 'app'), 'a a');
+});
