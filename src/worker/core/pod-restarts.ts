@@ -192,7 +192,9 @@ export function restartingPodState(
   const names = [...shape.init, ...regularsOf(shape)];
   if ([...states.values()].every((state) => !hasRun(state))) {
     const isComplete = states.size === names.length + (shape.hasPause ? 1 : 0);
-    return { ...base, phase: 'created', ...(!isComplete && { needs: 'create' }) };
+    // An exit code would tell the managers that it has run, and that its volumes have data.
+    const { container = { containerId: '', pid: 0 } } = states.get('') ?? {};
+    return { ...base, container, phase: 'created', ...(!isComplete && { needs: 'create' }) };
   }
   const members = names.map((name) => memberStatus(shape, states, name));
   const running = names.filter((name) => states.get(name)?.phase === 'running');

@@ -283,3 +283,13 @@ test('a task is ready only once each set of its probes has passed', async () => 
     assert.equal((await pod.settle()).health, health);
   }
 });
+
+test('a pod that is only partly created has no exit code, which would say that its volumes have data', async () => {
+  const clock = new ManualClock(1_000_000);
+  const runtime = new PodRuntime(new Engine({ kind: 'docker', clock }), clock);
+  const task = makeTask({ spec: { runtime: 'docker', pod: { restart: 'always' } }, container: plain });
+  const { task: pause, ...place } = splitPod(task)[0] ?? assert.fail();
+  await runtime.create(pause, { ...plainSetup, ...place }, signal);
+  const { phase, needs, container } = (await runtime.inspect(task.id, signal)) ?? assert.fail();
+  assert.deepEqual([phase, needs, container.exitCode], ['created', 'create', undefined]);
+});
