@@ -49,6 +49,10 @@ type Missing = Exclude<keyof Task, (typeof taskMembers)[number]>;
 const nothingIsMissing: Missing extends never ? true : Missing = true;
 void nothingIsMissing;
 
+/** Shifts wrap at 32, so a 33rd member would be stored as the first. Fails to compile before that. */
+const maskHasRoom: '32' extends keyof typeof taskMembers ? never : true = true;
+void maskHasRoom;
+
 /** The first task with a given spec is written in full, later ones as rows. */
 export type TaskRow = Task | readonly unknown[];
 
