@@ -120,6 +120,38 @@ test("kubeconfig warns when the new deployer's pods reach other stacks", async (
   assert.match(stderr, /warning: whoever deploys stack blog can connect/);
 });
 
+test('rollout status fails at the progress deadline, which starts again after resume, restart and undo', async () => {
+  await output(admin('apply -f -', web('web:1').replace('spec:', 'spec:\n  progressDeadlineSeconds: 1')));
+  const stalls = async (): Promise<void> =>
+    assert.match(await failure(admin('rollout status deployment/web')), /exceeded its progress deadline/);
+  await stalls();
+  await output(admin('rollout pause deployment/web'));
+  assert.match(await output(admin('describe deployment web')), /Progressing +Unknown +DeploymentPaused/);
+  for (const verb of ['resume', 'restart', 'undo']) {
+    await output(admin(`rollout ${verb} deployment/web`));
+    await stalls();
+    const shown = await output(admin('get deployment web -o jsonpath={.spec.template.metadata}'));
+    assert.equal(shown.includes('restartedAt'), verb === 'restart');
+  }
+  await output(admin('delete -f -', web('web:1')));
+});
+
+test('kubectl warns of the policies of a Job that have no effect', async () => {
+  const job = `
+apiVersion: batch/v1
+kind: Job
+metadata: {name: once}
+spec:
+  completionMode: Indexed
+  completions: 2
+  podFailurePolicy: {rules: [{action: FailJob, onExitCodes: {operator: In, values: [42]}}]}
+  successPolicy: {rules: [{succeededCount: 1}]}
+  template: {spec: {restartPolicy: Never, containers: [{name: main, image: "app:1"}]}}
+`;
+  const { stderr } = await admin('create --dry-run=server -f -', job);
+  assert.match(stderr, /^Warning: .*podFailurePolicy: ignored: .*\nWarning: .*successPolicy: ignored: /);
+});
+
 test('kubectl shows what swarmd lacks', async () => {
   const objects = [
     'apiextensions.k8s.io/v1, kind: CustomResourceDefinition',

@@ -16,7 +16,7 @@ import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import { dirtyCheck } from '../../manager/planning/update/dirty.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import { podNameStem } from '../../stacks/formats/kubernetes/names.ts';
-import { type Template, templatesOf } from './templates.ts';
+import { type Template, templateAt, templatesOf } from './templates.ts';
 import { servedDocument } from './view.ts';
 
 export interface Pod {
@@ -128,9 +128,7 @@ export class PodSet {
     const templates = templatesOf(owner);
     const newest = templates.at(-1) as Template;
     const isCurrent = !this.#differs(task);
-    const template = isCurrent
-      ? newest
-      : (templates.findLast(({ specVersion }) => specVersion <= task.specVersion) ?? templates[0] ?? newest);
+    const template = isCurrent ? newest : templateAt(templates, task.specVersion);
     const ordinal = owner.kind === 'StatefulSet' || isIndexed(service.spec) ? taskOrdinal(task) : undefined;
     return {
       name:

@@ -29,3 +29,10 @@ export function templatesOf(object: KubernetesObject): readonly Template[] {
     }));
   });
 }
+
+/** The template of the tasks that were created at this version of the service; the oldest if it is forgotten. */
+export function templateAt(templates: readonly Template[], version: number): Template {
+  const since = ({ specVersion, formerSpecVersions = [] }: Template): number =>
+    [...formerSpecVersions, specVersion].findLast((one) => one <= version) ?? -1;
+  return templates.reduce((best, one) => (since(one) >= Math.max(0, since(best)) ? one : best));
+}

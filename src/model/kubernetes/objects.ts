@@ -33,6 +33,8 @@ export interface TemplateRevision {
   readonly createdAt: number;
   /** The `specVersion` of the service from which new tasks had it. */
   readonly specVersion: number;
+  /** The same for its earlier revisions, whose tasks may still run. */
+  readonly formerSpecVersions?: readonly number[];
   readonly changeCause?: string;
 }
 

@@ -22,8 +22,8 @@ import type { StateView } from '../../state/view.ts';
 
 const WITH_TEMPLATES = new Set(['Deployment', 'StatefulSet', 'DaemonSet']);
 const WITH_DATA = new Set(['Secret', 'ConfigMap', 'PersistentVolumeClaim', 'PersistentVolume', 'Namespace']);
-/** Kubernetes' default of `revisionHistoryLimit`. */
-const FORMER_TEMPLATES_MAX = 10;
+/** Kubernetes' default of `revisionHistoryLimit`. A lower one does not count, because pods may still run those. */
+const FORMER_TEMPLATES = 10;
 
 export function objectParts(view: StateView, stack: string): ObjectPart[] {
   return view
@@ -109,15 +109,25 @@ function templatesOf(
   // A template may also differ only in the defaults that it spells out. `kubectl annotate` gives a cause afterwards.
   if (last !== undefined && (deepEqual(running?.spec.task, service?.spec.task) || !isOther(last)))
     return typeof changeCause === 'string' ? known.with(-1, { ...last, changeCause }) : known;
+  const same = known.find((one) => !isOther(one));
+  const returns = same?.formerSpecVersions?.length ?? 0;
   const added = {
     revision: (last?.revision ?? 0) + 1,
     json: JSON.stringify(template),
     createdAt: nowMs,
     specVersion: service?.specVersion ?? 1,
+    // The first is kept, since its tasks outlast any number of failed rollouts.
+    ...(same && {
+      formerSpecVersions: [...(same.formerSpecVersions ?? []), same.specVersion].toSpliced(
+        1,
+        returns - FORMER_TEMPLATES,
+      ),
+    }),
     ...(typeof changeCause === 'string' && { changeCause }),
   };
   let room = KUBERNETES_OBJECT_BYTES_MAX / 2 - object.json.length - added.json.length;
-  const former = known.filter(isOther).slice(-FORMER_TEMPLATES_MAX).toReversed();
+  const limit = Math.max(FORMER_TEMPLATES, Number(valueAt(document, 'spec', 'revisionHistoryLimit')) || 0);
+  const former = known.filter(isOther).slice(-limit).toReversed();
   return [...former.filter(({ json }) => (room -= json.length) > 0).toReversed(), added];
 }
 

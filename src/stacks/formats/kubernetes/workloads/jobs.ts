@@ -10,6 +10,7 @@ import { readSeconds } from '../quantities.ts';
 import { contentDigest } from './template.ts';
 import { compact } from '../../../../base/compact.ts';
 
+const OWN_CONTROLLER = 'kubernetes.io/job-controller';
 const BACKOFF_LIMIT = 6;
 const BACKOFF = { factor: 2, maxDelayMs: 360_000 };
 /** The first and last value of each field of a schedule. */
@@ -35,10 +36,13 @@ export function readJob(
   if (suspend?.boolean() === true && isQueued)
     suspend.ignore('there is no Kueue to admit the job, so it starts at once');
   const isHeld = parallelism === 0 || (suspend?.boolean() === true && !isQueued);
-  for (const key of ['podFailurePolicy', 'successPolicy', 'maxFailedIndexes'])
-    spec.get(key)?.ignore('each task is retried until it succeeds or reaches backoffLimit');
+  spec.get('podFailurePolicy')?.ignore('every failure is retried and counts against backoffLimit');
+  spec.get('successPolicy')?.ignore('the job completes only when every index has succeeded');
+  spec.get('maxFailedIndexes')?.ignore('the other indexes run on, however many have failed');
   spec.get('podReplacementPolicy')?.notApplicable('a task is replaced once it has stopped');
-  spec.get('managedBy')?.notApplicable('swarmd runs the job');
+  const manager = spec.get('managedBy');
+  if (manager?.text() !== OWN_CONTROLLER)
+    manager?.ignore('no other controller takes the job, so swarmd runs it');
   spec.get('manualSelector')?.accept();
   const limit = spec.get('backoffLimit')?.integer();
   const limitPerIndex = spec.get('backoffLimitPerIndex')?.integer();
