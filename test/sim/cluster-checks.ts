@@ -268,6 +268,7 @@ export class ClusterChecks {
     if (state !== 'updating' && state !== 'rollback_started') return;
     const { parallelism, maxSurge, maxUnavailable } =
       state === 'updating' ? service.spec.update : (service.previousSpec ?? service.spec).rollback;
+    // A rollout has other bounds, which mix/promises/rollouts.ts checks.
     if ((maxSurge ?? maxUnavailable ?? service.spec.identity ?? service.spec.rollout) !== undefined) return;
     const { updateStatus } = service;
     // A resumed update counts as a new one; tasks that were in progress before the pause do not count.

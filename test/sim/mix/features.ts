@@ -122,12 +122,14 @@ export function drawFeatures(
   movesData = false,
   hasPressure = false,
   hasControllers = false,
+  hasObjects = false,
 ): Features {
   const drawn = dice.pick(movesData ? dataThemes : isRecovery ? recoveryThemes : themes) ?? [];
   const theme: readonly Feature[] = [
     ...drawn,
     ...(hasPressure ? (['pressure'] as const) : []),
-    ...(hasControllers ? ([...controllerFeatures, 'job', 'schedule', 'runJob'] as const) : []),
+    ...(hasControllers ? ([...controllerFeatures, 'job', 'schedule', 'runJob', 'surge'] as const) : []),
+    ...(hasControllers || hasObjects ? (['rollback', 'drain'] as const) : []),
   ];
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
     all

@@ -14,7 +14,7 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
       deviceRequests ipc pid artifacts artifactsDirectory expandVariables`,
     ),
     ...below('container.healthCheck', 'intervalMs timeoutMs startPeriodMs startIntervalMs retries'),
-    ...below('container.mounts', 'bindPropagation bind consistency group tmpfs'),
+    ...below('container.mounts', 'bindPropagation bind consistency tmpfs'),
     ...below('container.mounts.volume', 'noCopy labels subpath memory uid gid mode'),
     ...['secrets', 'configs'].flatMap((list) => below(`container.${list}`, 'file.uid file.gid file.mode')),
     ...['resources', 'initContainers', 'sidecars'].flatMap((owner) =>
@@ -32,7 +32,9 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
   ],
   'it opens a real socket; probes and hooks with commands, and other host ports, are planned alike': [
     ...['startup', 'readiness', 'liveness'].flatMap((probe) =>
-      below(`container.probes.${probe}.action`, 'port path scheme headers statusMin statusMax service'),
+      ['probes', 'moreProbes'].flatMap((set) =>
+        below(`container.${set}.${probe}.action`, 'port path scheme headers statusMin statusMax service'),
+      ),
     ),
     ...['postStart', 'preStop'].flatMap((hook) =>
       below(`container.hooks.${hook}`, 'port path scheme headers statusMin statusMax'),
@@ -61,7 +63,6 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
     ...below('cluster', 'certificateLifeMs autolock acme'),
   ],
   'it needs a registry; the result is an update of the image': ['service.autoUpdate'],
-  'it is run like `probes`': ['container.moreProbes'],
   'validation refuses it': ['cluster.logDriver'],
   'every zone has the same minutes': ['service.schedule.timeZone', 'service.volumePolicies.backup.timeZone'],
   'a node runs it within a capture, which is simulated as one step': below(

@@ -21,38 +21,103 @@ export type Call = <M extends ApiMethod>(
   caller?: Caller,
 ) => Promise<ApiResult<M>>;
 
-function anyDocument(dice: Dice): object {
-  const env = [{ name: 'PASSWORD', valueFrom: { secretKeyRef: { name: 'login', key: 'password' } } }];
-  const container = { command: ['run'], args: [String(dice.below(3))], env };
-  const mounted = (name: string) => ({ ...container, volumeMounts: [{ name, mountPath: '/data' }] });
-  const replicas = dice.below(3);
-  const volumes = [{ name: 'site', configMap: { name: 'site' } }];
-  const volumeClaimTemplates = [{ metadata: { name: 'data' }, spec: {} }];
-  return dice.oneOf(
+function anyPod(dice: Dice, mount: string, rest: object = {}, command = ['run']): object {
+  const env = [
+    { name: 'VERSION', value: String(dice.below(3)) },
+    { name: 'PASSWORD', valueFrom: { secretKeyRef: { name: 'login', key: 'password' } } },
+  ];
+  const container = {
+    command: dice.chance(80) ? ['exit', '1'] : command,
+    env,
+    volumeMounts: [{ name: mount, mountPath: '/data' }],
+  };
+  return podSpec(container, {
+    terminationGracePeriodSeconds: 3,
+    ...(mount === 'site' && { volumes: [{ name: 'site', configMap: { name: 'site' } }] }),
+    ...(dice.chance(300) && { securityContext: { fsGroup: 2_000 } }),
+    ...rest,
+  });
+}
+
+function anyDocuments(dice: Dice): object[] {
+  const replicas = dice.below(5);
+  const rollingUpdate = dice.oneOf<object>(
+    { maxSurge: 1, maxUnavailable: 0 },
+    { maxSurge: 0, maxUnavailable: '50%' },
+    {},
+  );
+  const strategy = (other: string, rolling: object) =>
+    dice.chance(250) ? { type: other } : { type: 'RollingUpdate', rollingUpdate: rolling };
+  const web = { replicas, strategy: strategy('Recreate', rollingUpdate), paused: dice.chance(100) };
+  const db = {
+    replicas,
+    updateStrategy: strategy('OnDelete', { partition: dice.oneOf(0, 0, 1) }),
+    volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: {} }],
+  };
+  const agent = { updateStrategy: strategy('OnDelete', rollingUpdate) };
+  const once = { restartPolicy: dice.oneOf('Never', 'OnFailure') };
+  return [
     object('Secret', 'login', { stringData: { password: `value-${dice.below(2)}` } }),
     object('ConfigMap', 'site', { data: { page: String(dice.below(3)) } }),
     object('Service', 'web', { spec: { selector: { app: dice.oneOf('web', 'db') }, ports: [{ port: 80 }] } }),
-    workload('Deployment', 'web', { replicas }, podSpec(mounted('site'), { volumes })),
-    workload('StatefulSet', 'db', { replicas, volumeClaimTemplates }, podSpec(mounted('data'))),
-  );
+    workload('Deployment', 'web', web, anyPod(dice, 'site')),
+    workload('StatefulSet', 'db', db, anyPod(dice, 'data')),
+    workload('DaemonSet', 'agent', agent, anyPod(dice, 'site')),
+    workload('Job', 'migrate', { backoffLimit: 1 }, anyPod(dice, 'site', once, ['work', '4000'])),
+  ];
+}
+
+export async function removeTask(ledger: Ledger, call: Call, name: string, caller?: Caller): Promise<void> {
+  const tasks = await call('task.list', { service: name, node: null, stack: null });
+  const task = ledger.world.dice.pick(tasks);
+  if (task === undefined) return;
+  ledger.removedTasks.add(task.id);
+  await call('task.remove', { ref: task.id }, caller);
+}
+
+/** `stack deploy` of some of the files. */
+async function deployFiles(ledger: Ledger, call: Call, caller?: Caller): Promise<void> {
+  const { dice } = ledger.world;
+  const documents = anyDocuments(dice)
+    .filter(() => dice.chance(700))
+    .map((one, index) => {
+      const { metadata } = one as KubernetesDocument;
+      const document = { ...one, metadata: { ...metadata, namespace: NAMESPACE } };
+      return { document, file: 'app.yaml', lines: index + 1 };
+    });
+  const options = { prune: dice.chance(100), ...(dice.chance(200) && { atomicTimeoutMs: 15_000 }) };
+  const target = { stack: NAMESPACE, definition: null, revision: null, digest: null };
+  await call('stack.apply', { ...target, ...options, manifests: { documents } }, caller);
+  ledger.count('action.object.deploy');
+}
+
+/** What swarmd's own commands do to the service of an object. */
+async function changeService(ledger: Ledger, call: Call, ref: string, caller?: Caller): Promise<void> {
+  const way = ledger.world.dice.oneOf('remove', 'rollback', 'removeTask');
+  if (way === 'removeTask') return removeTask(ledger, call, ref, caller);
+  const { meta } = await call('service.inspect', { ref });
+  if (way === 'remove') await call('service.remove', { ref }, caller);
+  else await call('service.rollback', { ref, version: meta.version }, caller);
 }
 
 export async function changeObject(ledger: Ledger, call: Call): Promise<void> {
   const { dice } = ledger.world;
   if (dice.chance(150)) return changeReach(ledger, call, NAMESPACE);
   const caller = dice.chance(300) ? DEPLOYER : undefined;
-  const document = anyDocument(dice) as KubernetesDocument;
+  if (dice.chance(250)) return deployFiles(ledger, call, caller);
+  const document = dice.pick(anyDocuments(dice)) as KubernetesDocument;
   const { kind, metadata } = document;
   const stored = ledger.store?.get('kubernetesObject', `${NAMESPACE}/${NAMESPACE}/${kind}/${metadata.name}`);
   const write = { kind, namespace: NAMESPACE, name: metadata.name, document, dryRun: false };
-  const way = stored === undefined ? 'create' : dice.oneOf('update', 'update', 'update', 'delete', 'other');
+  const way =
+    stored === undefined ? 'create' : dice.oneOf('update', 'update', 'update', 'delete', 'other', 'other');
   if (way !== 'other')
     await call(
       'kubernetes.write',
       { ...write, verb: way, ...(way === 'delete' && { document: null }) },
       caller,
     );
-  else if (stored?.service !== undefined) await call('service.remove', { ref: stored.service }, caller);
+  else if (stored?.service !== undefined) await changeService(ledger, call, stored.service, caller);
   else {
     const revision = Math.max(1, (ledger.store?.get('stack', NAMESPACE)?.revision ?? 1) - dice.below(4));
     await call(

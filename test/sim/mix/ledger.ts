@@ -79,6 +79,8 @@ export class Ledger {
   readonly accepted = new Set<string>();
   /** The permitted calls of `volume rm`, as `data|copies|backups NAME NODE`. */
   readonly removals = new Set<string>();
+  /** The tasks for which the operator has called `task rm`. */
+  readonly removedTasks = new Set<string>();
   /** The volumes whose promises outlast a loss of entries. */
   readonly knownVolumes = new Set<string>();
   /** Backups that a saved state names, and that retention had deleted before the cluster came back from it. */

@@ -9,7 +9,8 @@ import { MIX_EVENTS } from './mix.ts';
 /** A seed keeps its features when the product changes, but not its course. Several therefore aim at each occasion. */
 const SEEDS = [
   9, 28, 40, 41, 55, 80, 83, 93, 107, 124, 138, 139, 160, 161, 163, 173, 176, 177, 178, 192, 199, 202, 205,
-  207, 209, 211, 223, 239, 244, 269, 317, 340, 349, 368, 371, 416, 432, 441, 443, 471, 489, 752, 815,
+  207, 209, 211, 220, 223, 239, 244, 269, 317, 340, 349, 364, 368, 371, 376, 416, 432, 433, 441, 443, 471,
+  489, 752, 815,
 ];
 /** These operate on volumes. Those that catch the mutants come first. */
 const DATA_SEEDS = [
@@ -35,6 +36,10 @@ const OCCASIONS = [
   'jobName',
   'oneOff',
   'derived',
+  'rollout.unavailable',
+  'rollout.surge',
+  'rollout.recreate',
+  'removedTask',
   'done.complete',
   'done.failed',
   'retried',

@@ -13,8 +13,10 @@ import { noTrial } from './promises/no-trial.ts';
 import { oneWriter } from './promises/one-writer.ts';
 import { quotas } from './promises/quotas.ts';
 import { stalePins, staleRecords } from './promises/rejoined.ts';
+import { rollouts } from './promises/rollouts.ts';
 import { unsettled } from './promises/settled.ts';
 import { stops } from './promises/stops.ts';
+import { keptRemovals, withheld } from './promises/withheld.ts';
 import { VolumeSteps } from '../world/volume-steps.ts';
 import { backupContent, keptData, unfinishedData } from './promises/data.ts';
 import { Archive } from '../world/archive.ts';
@@ -60,6 +62,8 @@ export class Mix {
     this.ledger.checks.push(
       knownVolumes(this.ledger),
       leftovers(this.ledger),
+      rollouts(this.ledger),
+      withheld(this.ledger),
       keptData(this.ledger, this.#steps),
       goodCopies(this.ledger, this.#steps),
       ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts, sharedImages].map(
@@ -98,6 +102,7 @@ export class Mix {
     }
     const problems = [
       ...leftOneOffs(state.store),
+      ...keptRemovals(state.store),
       ...underived(this.ledger, state.store, clock.nowMs()),
       ...unfinishedData(state.store, clock.nowMs()),
       ...stalePins(this.ledger, state.store, machines.workers),

@@ -14,7 +14,7 @@ import type { Archive } from '../world/archive.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
 import { clusterSettings, nodeSettings } from './cluster-settings.ts';
 import { type ActionName, drawFeatures, type Features } from './features.ts';
-import { changeObject } from './kubernetes-actions.ts';
+import { changeObject, removeTask } from './kubernetes-actions.ts';
 import { isWanted, type Ledger } from './ledger.ts';
 import { checkRemoval } from './promises/removals.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
@@ -60,6 +60,7 @@ export class Operator {
       ledger.world.draws.movesData,
       ledger.world.draws.hasPressure,
       ledger.world.draws.hasControllers,
+      ledger.world.draws.hasObjects,
     );
     this.#dataActions = dataActions({
       ledger,
@@ -118,7 +119,7 @@ export class Operator {
       await this.#call('service.promote', await this.#current(ready ?? name));
     },
     runJob: (ref) => this.#call('service.run', { ref, replace: this.#dice.chance(500) }),
-    removeTask: (name) => this.#call('task.remove', { ref: `${name}.${this.#dice.below(3)}` }),
+    removeTask: (name) => removeTask(this.#ledger, this.#call.bind(this), name, this.#anyCaller()),
     remove: (ref) => this.#call('service.remove', { ref }),
     recreate: async (ref) => {
       await this.#call('service.remove', { ref });

@@ -157,6 +157,17 @@ export const controllerSettings = {
       configs: [{ ...file<ConfigId>(dice), ...(isSecretLive ? kept : live) }],
     });
   },
+  moreProbes: (dice) =>
+    container({
+      probes: {},
+      moreProbes: [{ startup: probe(dice), readiness: probe(dice), liveness: probe(dice) }],
+    }),
+  volumeGroup: (dice, { name }) =>
+    volume({
+      source: `${name}-group-{{.Task.Slot}}`,
+      target: '/group',
+      group: { gid: 2_000, when: dice.oneOf('always', 'root-mismatch') },
+    }),
   waitsFor: (dice) => task({ waitsFor: dice.chance(300) ? 'waits for ConfigMap app' : undefined }),
   rolloutStrategy: (dice) => ({
     rollout: {

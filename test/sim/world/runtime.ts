@@ -28,6 +28,8 @@ export interface Container {
   isHealthy: boolean;
   /** Its health check has passed at some time. */
   hasPassed?: true;
+  /** It has exited, and its pod's policy allows one more run, which is no second start of the task. */
+  mayRestart?: boolean;
   /** Set at the stop signal; resolves when it exits. */
   stopped?: Promise<void>;
 }
@@ -214,8 +216,14 @@ export class Engine {
       start: (taskId, signal) => around('start', () => fake.start(taskId, signal)),
       renew: (taskId, history, signal) =>
         around('create', async () => {
+          const container = this.#containers.get(taskId);
+          const exitCode = fake.exitCode(taskId);
           await fake.renew(taskId, history, signal);
-          delete this.#containers.get(taskId)?.stopped;
+          if (container === undefined || exitCode === undefined) return;
+          const policy = container.pod?.shape.restart;
+          const hasFailed = exitCode !== 0 || container.stopped !== undefined;
+          container.mayRestart = policy === 'always' || (policy === 'on-failure' && hasFailed);
+          delete container.stopped;
         }),
       stop: (taskId, signal) => around('stop', () => fake.stop(taskId, signal)),
       remove: (taskId, signal) => around('remove', () => fake.remove(taskId, signal)),
@@ -250,6 +258,7 @@ export class Engine {
     const { id, spec } = container.member;
     const { healthCheck, command: [verb, workMs] = [] } = spec.container;
     container.isHealthy = healthCheck === undefined;
+    container.mayRestart = false;
     this.observer?.started(container);
     for (const { source, readOnly } of namedVolumes(container))
       if (!readOnly) this.volumes.get(source)?.writers.add(container.taskId);
@@ -274,9 +283,7 @@ export class Engine {
     const container = this.#containers.get(taskId);
     const owner = container?.taskId ?? taskId;
     if (!this.mayStart(owner)) return this.fake.exit(taskId, 128, 'the task is fenced');
-    // A restart in place is no start of the task.
-    if (owner === taskId && !(container?.pod?.shape.restart && this.fake.starts(taskId) > 1))
-      this.#onStart(taskId);
+    if (owner === taskId && container?.mayRestart !== true) this.#onStart(taskId);
     if (container !== undefined) this.#run(container);
     const sick = this.sickness > 0 && this.#dice.chance(this.sickness);
     const isSlow = container?.member.spec.container.healthCheck?.test.includes('slow') === true;

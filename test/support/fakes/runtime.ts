@@ -148,6 +148,12 @@ export class FakeRuntime implements Runtime {
     return this.#tasks.get(taskId)?.starts ?? 0;
   }
 
+  /** Undefined unless it has exited. */
+  exitCode(taskId: TaskId): number | undefined {
+    const held = this.#tasks.get(taskId);
+    return held?.phase === 'exited' ? held.exitCode : undefined;
+  }
+
   /** What the task was made with. */
   setup(taskId: TaskId): TaskSetup {
     return this.#held(taskId).setup;

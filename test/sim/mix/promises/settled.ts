@@ -4,6 +4,8 @@ import { listTasks } from '../../../../src/manager/api/services.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
 import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
+import type { Task } from '../../../../src/model/objects.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { TaskView } from '../../../../src/model/status/conditions.ts';
 import { isUnpullable } from '../../world/runtime.ts';
 import { isWanted, type Ledger, type Run, slotOf, type TaskRecord } from '../ledger.ts';
@@ -68,10 +70,19 @@ function shortfall(service: ServiceView, wanted: readonly TaskView[], runs: read
     return `runs ${runs.length} tasks in ${slots} of ${count} slots`;
   if (updateStatus?.state.endsWith('completed') === false)
     return `is ${updateStatus.state} (${updateStatus.message})`;
-  const isOutdated = ({ record: { task } }: Run): boolean =>
-    task.slot > (spec.identity?.partition ?? -1) && task.spec.container.env[0] !== spec.task.container.env[0];
-  const isHeld = spec.rollout?.paused === true || spec.rollout?.strategy === 'on-delete';
-  return !isHeld && runs.some(isOutdated) ? 'runs an old version' : null;
+  const isOutdated = ({ record }: Run): boolean => !mayRun(spec, record.task) && !isHeld(spec, record);
+  return runs.some(isOutdated) ? 'runs an old version' : null;
+}
+
+function mayRun({ identity, task: latest }: ServiceSpec, { slot, spec }: Task): boolean {
+  return slot <= (identity?.partition ?? -1) || spec.container.env[0] === latest.container.env[0];
+}
+
+/** Under `on-delete` a task stays as it was created: with the version of that time, unless it restarted an older one. */
+function isHeld({ rollout }: ServiceSpec, { task, specs: [then] }: TaskRecord): boolean {
+  if (rollout?.strategy !== 'on-delete') return rollout?.paused === true;
+  const wasHeld = then.rollout?.paused === true || then.dependsOn !== undefined || then.canary !== undefined;
+  return mayRun(then, task) || wasHeld || task.origin?.kind === 'ended';
 }
 
 /** Whether the task's program exits at once or cannot be pulled, or that of a task that it shares with. */
@@ -108,7 +119,6 @@ function explanation(
 ): string | undefined {
   const [health] = service.conditions ?? [];
   if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
-  if (wanted.some(({ spec }) => spec.waitsFor !== undefined) && service.spec.task.waitsFor) return 'Waits';
   if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
   const repeats = ({ spec, jobIteration }: TaskView): boolean =>
     jobIteration === undefined && spec.restart.condition === 'any' && spec.container.command?.[0] === 'work';
@@ -132,7 +142,9 @@ function explanation(
   const isGivenUp = ({ finished, spec: { restart } }: TaskView): boolean =>
     finished === true && (restart.condition !== 'any' || restart.maxAttempts > 0);
   if ([...store.tasksOfService(service.id)].some(isGivenUp)) return 'RestartPolicy';
+  // A task that waits for an object says `Unschedulable`, which lasts only as long as its service waits too.
   return wanted
+    .filter(({ spec }) => spec.waitsFor === undefined || service.spec.task.waitsFor !== undefined)
     .flatMap(({ conditions = [] }) => conditions)
     .find(({ reason }) => lastingForTasks.includes(reason))?.reason;
 }

@@ -1,0 +1,39 @@
+/**
+ * - A task that waits for an object does not start.
+ * - A task is marked as removed only on request, and as late only once its time is over. Other promises allow both stops.
+ */
+import type { Store } from '../../../../src/manager/state/store.ts';
+import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/job-status.ts';
+import { isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+
+export function withheld(ledger: Ledger): PromiseCheck {
+  return {
+    started({ record: { task } }) {
+      if (task.spec.waitsFor !== undefined)
+        ledger.world.violation(`task ${task.id.slice(0, 5)} starts, although it ${task.spec.waitsFor}`);
+    },
+    committed(_, changes) {
+      for (const { table, id, before, after } of changes) {
+        if (table !== 'task' || after === null) continue;
+        if (after.removedAt !== undefined && before?.removedAt === undefined) {
+          ledger.count('check.removedTask');
+          if (!ledger.removedTasks.has(id))
+            ledger.world.violation(`task ${id.slice(0, 5)} is removed unasked`);
+        }
+        if (after.eviction !== TASK_DEADLINE_ERROR || before?.eviction === TASK_DEADLINE_ERROR) continue;
+        ledger.count('check.taskDeadline');
+        const activeMs = after.meta.updatedAt - (after.activeSince ?? Infinity);
+        const specs = ledger.records.get(id)?.specs;
+        if (specs?.every(({ taskDeadlineMs = Infinity }) => activeMs < taskDeadlineMs))
+          ledger.world.violation(`task ${id.slice(0, 5)} is stopped as late after ${activeMs} ms`);
+      }
+    },
+  };
+}
+
+export function keptRemovals(store: Store): string[] {
+  return store
+    .all('task')
+    .filter((task) => task.removedAt !== undefined && isWanted(task))
+    .map(({ id }) => `task ${id.slice(0, 5)} was removed, but is still wanted`);
+}
