@@ -49,15 +49,17 @@ export function loadCommit(
         warnings: [],
       });
     const plan = manifests === null ? loadStack(input) : loadManifests(manifests, stack, undefined, level);
-    const warnings = [
-      ...(input.notes ?? []),
-      ...plan.warnings
-        .filter(({ isNotApplicable }) => !isNotApplicable)
-        .map(({ file, line, key, message }) => `${file}:${line}: ${key}: ${message}`),
-    ];
+    const linesOf = (isOfUpgrade: boolean): string[] =>
+      plan.warnings
+        .filter(
+          ({ isNotApplicable, isTransitional = false }) => !isNotApplicable && isTransitional === isOfUpgrade,
+        )
+        .map(({ file, line, key, message }) => `${file}:${line}: ${key}: ${message}`);
+    const ofFiles = [...(input.notes ?? []), ...linesOf(false)];
+    const warnings = [...ofFiles, ...linesOf(true)];
     const problems = [
       ...localDependencies(plan),
-      ...(request.spec.strict ? warnings.map((text) => `${text} (refused by --strict)`) : []),
+      ...(request.spec.strict ? ofFiles.map((text) => `${text} (refused by --strict)`) : []),
     ];
     if (problems.length > 0) return refuse(shortened(problems).join('\n'));
     const definition = toDefinition(plan);

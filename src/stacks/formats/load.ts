@@ -1,7 +1,8 @@
 /** Turns Kubernetes manifests or Marathon definitions into a stack, or into the equivalent compose file. */
 import { SwarmdError } from '../../base/errors.ts';
 import { LEVEL_0_3 } from '../../base/feature-level.ts';
-import { markAdditions, withoutAdditions } from '../../compat/stacks/translations.ts';
+import { forOlderManagers } from '../../compat/stacks/older-managers.ts';
+import { markAdditions } from '../../compat/stacks/translations.ts';
 import { exportStack, type StackExport } from '../compose/export/export-stack.ts';
 import { checkStackName, type StackPlan } from '../compose/load-stack.ts';
 import type { Format, Manifests } from './detect.ts';
@@ -23,7 +24,7 @@ export function loadManifests(
   level = cluster?.level ?? LEVEL_0_3,
 ): StackPlan {
   const plan = translate(frontEnds[format], documents, name, cluster);
-  if (level < LEVEL_0_3) return { ...plan, services: plan.services.map(withoutAdditions) };
+  if (level < LEVEL_0_3) return forOlderManagers(plan, format === 'kubernetes');
   return format === 'marathon' ? { ...plan, services: plan.services.map(markAdditions) } : plan;
 }
 

@@ -36,8 +36,9 @@ import { sharedBundles } from '../../../model/stack/sent-files.ts';
 export function reportWarnings(cli: CliEnv, plan: StackPlan, strict: boolean): void {
   for (const note of warningLines(plan.warnings.filter(({ isNotApplicable }) => isNotApplicable)))
     printError(cli, `note: ${note}`);
-  const lines = warningLines(plan.warnings.filter(({ isNotApplicable }) => !isNotApplicable));
-  if (strict && lines.length > 0) {
+  const warnings = plan.warnings.filter(({ isNotApplicable }) => !isNotApplicable);
+  const lines = warningLines(warnings);
+  if (strict && warnings.some(({ isTransitional }) => !isTransitional)) {
     throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);
   }
   for (const line of lines) printError(cli, `warning: ${line}`);

@@ -27,6 +27,8 @@ export interface StackWarning {
   readonly unsetVariable?: string;
   /** Only a note, which `--strict` accepts: nothing that the setting promises is missing. */
   readonly isNotApplicable?: true;
+  /** It is of managers that are not upgraded yet. `--strict` accepts it, as their release accepted the files. */
+  readonly isTransitional?: true;
 }
 
 /** Collects warnings while a file is read. */
