@@ -84,6 +84,7 @@ export const importRules: readonly ImportRule[] = [
     files: ['manager/controllers/kubernetes/**'],
     mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', ...STACK_PLANS],
   },
+  { files: ['manager/controllers/kubernetes/load.ts'], mayImport: ['kubernetes/views/exported.ts'] },
   { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
   { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },
   { files: ['manager/records/events/core/**'], mayImport: [...STATE, 'stacks/plan/fields.ts'], pure: true },

@@ -1,4 +1,7 @@
 /** Loads the translator at its first use, so that a cluster without Kubernetes objects does not pay for it. */
+import type * as exported from '../../../kubernetes/views/exported.ts';
+import { valueAt } from '../../../model/kubernetes/document.ts';
+import type { StackManifests } from '../../../model/stack/manifests.ts';
 import type * as deployment from './deployment.ts';
 import type * as files from './files/apply.ts';
 import type * as write from './write.ts';
@@ -13,4 +16,17 @@ export async function loadDerivation(): Promise<Derivation> {
     ...(await import('./write.ts')),
     ...(await import('./files/apply.ts')),
   });
+}
+
+export type Exports = typeof exported;
+
+function isExport(document: unknown): boolean {
+  const items = valueAt(document, 'items');
+  return Array.isArray(items) ? items.some(isExport) : valueAt(document, 'metadata', 'uid') !== undefined;
+}
+
+/** Only files with the output of `kubectl get` need the schemas of the API. */
+export async function loadExports({ documents }: StackManifests): Promise<Exports | undefined> {
+  if (!documents.some(({ document }) => isExport(document))) return undefined;
+  return await import('../../../kubernetes/views/exported.ts');
 }

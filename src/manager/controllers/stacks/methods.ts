@@ -16,7 +16,7 @@ import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Deployment, DeploymentContext, DeploymentRequest } from './deployment.ts';
 import { prepareDefinition } from './displaced-objects.ts';
-import { loadDerivation } from '../kubernetes/load.ts';
+import { loadDerivation, loadExports } from '../kubernetes/load.ts';
 import { planRemoval } from './removal.ts';
 import { commitPrepared, type Prepared } from './staging.ts';
 import { findStack } from './views.ts';
@@ -54,7 +54,8 @@ async function preparer(view: StateView, { manifests }: DeploymentRequest): Prom
   if (manifests === undefined) return prepareDefinition;
   requireLevel(view, LEVEL_0_3, 'storing Kubernetes objects');
   const { prepareManifests } = await loadDerivation();
-  return (context, request) => prepareManifests(context, request, manifests);
+  const exports = view.count('kubernetesObject') === 0 ? undefined : await loadExports(manifests);
+  return (context, request) => prepareManifests(context, request, manifests, exports);
 }
 
 export async function planStack(context: StackContext, target: StackTarget): Promise<StackChanges> {

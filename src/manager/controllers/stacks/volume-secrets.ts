@@ -2,6 +2,7 @@
  * The secrets that the volumes of Kubernetes' workloads may depend on, as a database does on its first password.
  * Invariants: a workload gets no other value than its data has known without a warning. No message quotes a value.
  */
+import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { volumeName, writtenSources } from '../../../model/placement/local-volumes.ts';
@@ -9,10 +10,12 @@ import { containersOf } from '../../../model/pod.ts';
 import type { SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackTarget } from '../../../model/stack/api.ts';
 import { splitVersion } from '../../../stacks/plan/file-versions.ts';
+import { stackOf } from '../../admission/patterns.ts';
 import { lazy } from '../../admission/proposed-state.ts';
 import { locatesData } from '../../planning/scheduler/volume-data.ts';
-import { definitionOf, revisionsOf } from '../../records/stacks/revisions.ts';
+import { definitionOf, objectPartsOf, revisionOf, revisionsOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 
 /** A workload that writes a volume or a host path, with the values that it has or last had. */
@@ -122,7 +125,7 @@ export function predecessorOf(spec: ServiceSpec, holders: readonly Holder[]): Ho
 /** The warnings of a deployment that writes `services` and creates the secrets `added`. */
 export function secretWarnings(
   view: StateView,
-  request: Pick<StackTarget, 'stack' | 'manifests'> & { readonly with?: object },
+  request: Pick<StackTarget, 'stack' | 'revision' | 'manifests'> & { readonly with?: object },
   services: readonly Service[],
   added: readonly { readonly id: string; readonly spec: SecretSpec }[],
 ): string[] {
@@ -134,7 +137,7 @@ export function secretWarnings(
     added.find((one) => one.id === id)?.spec ?? view.get('secret', id)?.spec;
   const holders = lazy(() => holdersOf(view, stack));
   const dataOf = dataFinder(view);
-  return services.flatMap(({ spec }) => {
+  const own = services.flatMap(({ spec }) => {
     if (!isStateful(spec)) return [];
     const { secrets } = holderOf(spec, false, find);
     if (secrets.size === 0) return [];
@@ -153,6 +156,7 @@ export function secretWarnings(
     if (changed.length === 0) return [];
     return `${spec.name} gets another value for ${changed.join(', ')}, but may have the old one in ${shown(storageOf(spec))}; change it there too, or return to it: swarmd stack rollback ${stack}`;
   });
+  return [...own, ...borrowerWarnings(view, restoredObjects(view, request), 'changes')];
 }
 
 const stemOf = (name: string): string => splitVersion(name).stem;
@@ -166,9 +170,43 @@ function ownNames(stack: string, secrets: Holder['secrets']): string {
 /** What the removal of the stack takes from the data that it leaves. */
 export function lostSecretNotes(view: StateView, stack: string): string[] {
   const dataOf = dataFinder(view);
-  return holdersOf(view, stack).flatMap(({ spec, secrets }) => {
+  const own = holdersOf(view, stack).flatMap(({ spec, secrets }) => {
     const [storage, names] = [storageWithData(spec, dataOf), ownNames(stack, secrets)];
     if (storage.length === 0 || names === '') return [];
     return `the data of ${spec.name} stays in ${shown(storage)}, but its secrets go: ${names}. To use it again, deploy the same values; a chart may draw new passwords unless it is given the old ones`;
+  });
+  return [...own, ...borrowerWarnings(view, view.derived(kubernetesIndex).ofStack(stack), 'goes')];
+}
+
+/** A warning for each of these objects that is a Secret which a holder in another stack has borrowed. */
+export function borrowerWarnings(
+  view: StateView,
+  objects: readonly KubernetesObject[],
+  verb: 'changes' | 'goes',
+): string[] {
+  const holders = lazy(() => runningHolders(view, view.all('service')));
+  return objects.flatMap(({ kind, stack, namespace, name }) => {
+    const users = (kind === 'Secret' ? holders() : []).filter(
+      ({ spec, secrets }) =>
+        spec.task.container.labels[NAMESPACE_LABEL] === namespace &&
+        secrets.values().some((one) => one.name.startsWith(`${stackOf(spec)}_${stack}.${name}.`)),
+    );
+    const next = verb === 'goes' ? '; it gets the next Secret of this name in its namespace' : '';
+    return [...new Set(users.map(({ spec }) => stackOf(spec)))].map(
+      (other) =>
+        `Secret ${name} ${verb}, but a workload of stack ${other} may have the old value in its volume${next}`,
+    );
+  });
+}
+
+/** The stored objects that a rollback changes. */
+function restoredObjects(
+  view: StateView,
+  { stack, revision }: Pick<StackTarget, 'stack' | 'revision'>,
+): KubernetesObject[] {
+  const target = revisionOf(view, stack, revision ?? 0);
+  return (target === undefined ? [] : objectPartsOf(view, target)).flatMap(({ name, object }) => {
+    const stored = view.get('kubernetesObject', name);
+    return stored === undefined || stored.json === object.json ? [] : stored;
   });
 }

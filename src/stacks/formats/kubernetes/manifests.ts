@@ -1,7 +1,7 @@
 /** Turns documents into the objects to deploy: unpacks lists, reads metadata, and settles namespaces and duplicates. */
 import { SERVER_METADATA } from '../../../model/kubernetes/document.ts';
 import { isSameValue, type YamlNode } from '../../compose/yaml/tree.ts';
-import { keyOf } from '../../../model/kubernetes/objects.ts';
+import { keyOf, type ObjectName } from '../../../model/kubernetes/objects.ts';
 import type { Field } from '../field.ts';
 import { dismissObject, isBuiltIn, workloadKinds } from './kinds.ts';
 import type { Manifest } from './objects.ts';
@@ -24,11 +24,13 @@ export function acceptServerMetadata(metadata: Field): void {
 /**
  * The objects of `readKinds`, in the order of the files. The others are reported or refused.
  * @param isDeployed leaves out an object before it can count as a duplicate.
+ * @param stored the objects that the stack has already.
  */
 export function readManifests(
   documents: readonly Field[],
   readKinds: ReadonlySet<string>,
   isDeployed: (object: Stated) => boolean = () => true,
+  stored: readonly ObjectName[] = [],
 ): Manifest[] {
   const objects: Stated[] = [];
   const read = (document: Field, implied?: Pick<Manifest, 'kind' | 'apiVersion'>): void => {
@@ -45,7 +47,7 @@ export function readManifests(
     if (object !== undefined && isDeployed(object)) objects.push(object);
   };
   for (const document of documents) document.report.attempt(() => read(document));
-  return withKeys(withoutOwned(withoutDuplicates(withNamespaces(objects))));
+  return withKeys(withoutOwned(withoutDuplicates(withNamespaces(objects)), stored));
 }
 
 function hasItems(node: YamlNode): boolean {
@@ -149,8 +151,8 @@ function withoutDuplicates(objects: readonly Stated[]): Stated[] {
 }
 
 /** Leaves out the ReplicaSets, Jobs and Pods that an export lists beside the workload that created them. */
-function withoutOwned(objects: readonly Stated[]): Stated[] {
-  const workloads = new Set(objects.filter(({ kind }) => workloadKinds.has(kind)).map(idOf));
+function withoutOwned(objects: readonly Stated[], stored: readonly ObjectName[]): Stated[] {
+  const workloads = new Set([...objects, ...stored].filter(({ kind }) => workloadKinds.has(kind)).map(idOf));
   const ownerOf = ({ namespace, field }: Stated): string | undefined => {
     for (const reference of field.required('metadata').list('ownerReferences')) {
       const kind = reference.required('kind').text();

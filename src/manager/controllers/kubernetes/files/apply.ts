@@ -21,8 +21,10 @@ import { objectsOf } from '../../../records/stacks/snapshot.ts';
 import { kubernetesIndex } from '../../../state/kubernetes-index.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { Deployment, DeploymentContext, DeploymentRequest } from '../../stacks/deployment.ts';
+import { borrowerWarnings } from '../../stacks/volume-secrets.ts';
 import { prepareObjects } from '../deployment.ts';
 import type { ObjectDraft } from '../drafts.ts';
+import type { Exports } from '../load.ts';
 import { checkWorkloads, formerServices, namesakeWarnings } from './checks.ts';
 import { keepSecrets, renamedUses } from './secrets.ts';
 
@@ -33,14 +35,22 @@ export function prepareManifests(
   context: DeploymentContext,
   request: DeploymentRequest,
   { documents, workloads = [], changeSecrets = [] }: StackManifests,
+  exports?: Exports,
 ): Deployment {
   const { view } = context;
   const { stack } = request;
   const stored = view.derived(kubernetesIndex).ofStack(stack);
   const isUpgrade = objectsOf(view, stack).services.some(({ spec }) => spec.selector === undefined);
-  const files = readFileObjects(documents, { isUpgrade, impliedNamespace: impliedNamespace(stored) });
+  const files = readFileObjects(documents, { isUpgrade, impliedNamespace: impliedNamespace(stored), stored });
   const choices = new Map(workloads.map((one) => [idOf(one), one]));
-  const selected = files.objects.filter((one) => choices.get(idOf(one))?.isSkipped !== true);
+  const selected = files.objects.flatMap((one) => {
+    if (choices.get(idOf(one))?.isSkipped === true) return [];
+    if (exports === undefined || one.uid === undefined) return one;
+    const before = view.get('kubernetesObject', objectId(stack, one));
+    if (before === undefined) return exports.followsFrom(stored, one, one.uid) ? [] : one;
+    const document = exports.editedForm(view, before, one.document);
+    return document === null ? [] : { ...one, document };
+  });
   const named = new Set(files.objects.map(idOf));
   const removals = request.prune ? stored.filter((one) => one.fromFiles && !named.has(idOf(one))) : [];
   const prepare = (renamed?: ReturnType<typeof renamedUses>) => {
@@ -60,6 +70,7 @@ export function prepareManifests(
   const { workloads: own } = derived;
   const warnings = [
     ...ofSecrets,
+    ...borrowerWarnings(view, removals, 'goes'),
     ...checkWorkloads(view, request, { objects, workloads: own, removals }),
     ...namesakeWarnings(view, request, objects),
   ];

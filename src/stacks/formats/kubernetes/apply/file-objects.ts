@@ -14,12 +14,15 @@ import { isDeployed } from '../workloads/helm-hooks.ts';
 
 export interface FileObject extends ObjectName, GivenDocument {
   readonly document: KubernetesDocument;
+  /** Set if it is an export. */
+  readonly uid?: string;
 }
 
 export interface FileFacts {
   readonly isUpgrade: boolean;
   /** Where earlier files of the stack have put the objects that state no namespace. */
   readonly impliedNamespace: string | undefined;
+  readonly stored: readonly ObjectName[];
 }
 
 const STORED_KINDS: ReadonlySet<string> = new Set(storedKinds.keys());
@@ -30,11 +33,11 @@ const EXPORTED: ReadonlySet<string> = new Set([...SERVER_METADATA, 'managedField
 /** The warnings are of what is left out. Throws a COMPOSE error that lists all errors found. */
 export function readFileObjects(
   documents: readonly GivenDocument[],
-  { isUpgrade, impliedNamespace }: FileFacts,
+  { isUpgrade, impliedNamespace, stored }: FileFacts,
 ): { readonly objects: readonly FileObject[]; readonly warnings: readonly StackWarning[] } {
   const report = new Report();
   const fields = documents.map((given) => new Field(nodeOf(given), '', report));
-  const manifests = readManifests(fields, STORED_KINDS, (object) => isDeployed(object, isUpgrade));
+  const manifests = readManifests(fields, STORED_KINDS, (object) => isDeployed(object, isUpgrade), stored);
   for (const { field, kind, apiVersion } of manifests)
     if (storedKinds.get(kind)?.isInert === true) dismissObject(field, kind, apiVersion, STORED_KINDS);
   report.throwErrors();
@@ -47,7 +50,9 @@ export function readFileObjects(
       ? manifest.namespace
       : (impliedNamespace ?? manifest.namespace);
     const scope = storedKinds.get(kind)?.isNamespaced === true ? namespace : '';
-    return { ...given, kind, namespace: scope, name, document, isFromChart: charts.has(given.file) };
+    const uid = valueAt(given.document, 'metadata', 'uid');
+    const more = { isFromChart: charts.has(given.file), ...(typeof uid === 'string' && { uid }) };
+    return { ...given, kind, namespace: scope, name, document, ...more };
   });
   return {
     objects: [...new Map(objects.map((one) => [idOf(one), one])).values()],
@@ -59,11 +64,16 @@ export function statesNamespace(document: KubernetesDocument): boolean {
   return (valueAt(document, 'metadata', 'namespace') ?? '') !== '';
 }
 
-/** An item of a list may state no kind, and a generated name becomes the object's own. */
-function asStored(
-  { status: _status, ...document }: KubernetesDocument,
-  { apiVersion, kind, name }: Manifest,
-): KubernetesDocument {
+export function withoutServerMetadata({
+  status: _status,
+  ...document
+}: KubernetesDocument): KubernetesDocument {
   const metadata = Object.entries(document.metadata).filter(([key]) => !EXPORTED.has(key));
-  return { ...document, apiVersion, kind, metadata: { ...Object.fromEntries(metadata), name } };
+  return { ...document, metadata: Object.fromEntries(metadata) } as KubernetesDocument;
+}
+
+/** An item of a list may state no kind, and a generated name becomes the object's own. */
+function asStored(given: KubernetesDocument, { apiVersion, kind, name }: Manifest): KubernetesDocument {
+  const document = withoutServerMetadata(given);
+  return { ...document, apiVersion, kind, metadata: { ...document.metadata, name } };
 }
