@@ -4,16 +4,20 @@ import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite } from '../../../model/kubernetes/api.ts';
 import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
+import { Field } from '../../../stacks/formats/field.ts';
+import { documentNode } from '../../../stacks/formats/kubernetes/documents.ts';
+import { matchesLabels, readLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
+import { Report } from '../../../stacks/formats/report.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { listAt, workloadOf } from './surroundings.ts';
 
-/** Where each kind has the labels of the pods that it is about. */
-const SELECTORS: Readonly<Record<string, readonly string[]>> = {
-  Service: ['spec', 'selector'],
-  PodDisruptionBudget: ['spec', 'selector', 'matchLabels'],
-  NetworkPolicy: ['spec', 'podSelector', 'matchLabels'],
-};
+/** The member of its spec in which each kind selects the pods that it is about. */
+const SELECTORS = new Map([
+  ['Service', 'selector'],
+  ['PodDisruptionBudget', 'selector'],
+  ['NetworkPolicy', 'podSelector'],
+]);
 
 /** That of its namespace, unless it is about the objects of exactly one other stack, as after `kubectl expose`. */
 export function stackFor(
@@ -58,12 +62,22 @@ function meaningOf(
     const names = new Set(backends.map((one) => valueAt(one, 'service', 'name')));
     return ({ kind, name }) => kind === 'Service' && names.has(name);
   }
-  const selector =
-    Object.hasOwn(SELECTORS, document.kind) && valueAt(document, ...(SELECTORS[document.kind] ?? []));
-  const labels = Object.entries(isObject(selector) ? selector : {});
-  if (labels.length === 0) return undefined;
+  if (document.kind === 'HTTPRoute') {
+    const backends = listAt(document, 'spec', 'rules').flatMap((rule) => listAt(rule, 'backendRefs'));
+    return ({ kind, name }) => kind === 'Service' && backends.some((one) => valueAt(one, 'name') === name);
+  }
+  const stated = valueAt(document, 'spec', SELECTORS.get(document.kind) ?? '');
+  if (!isObject(stated)) return undefined;
+  const field = new Field(
+    documentNode(document.kind === 'Service' ? { matchLabels: stated } : stated, ''),
+    '',
+    new Report(),
+  );
+  // The translator reports a malformed one.
+  const selector = field.report.attempt(() => readLabelSelector(field)) ?? [];
+  if (selector.length === 0) return undefined;
   return (other) => {
-    const own = workloadOf(view, other)?.podLabels;
-    return labels.every(([key, value]) => valueAt(own, key) === value);
+    const labels = workloadOf(view, other)?.podLabels;
+    return labels !== undefined && matchesLabels(selector, labels);
   };
 }

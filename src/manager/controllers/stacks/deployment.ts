@@ -57,6 +57,7 @@ import {
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { newUid } from '../../../model/kubernetes/objects.ts';
 import { restoreObjects } from '../../records/stacks/kubernetes-objects.ts';
+import { formerKeysAfter } from '../kubernetes/drafts.ts';
 import { retriedServices } from './retries.ts';
 import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
@@ -374,8 +375,12 @@ function withRevisions(
     actions.length === 0 && request.failure === undefined
       ? earlier
       : atomicOf(context, request, earlier, { revision, previous });
+  const leaving = actions.flatMap((one) =>
+    one.kind === 'delete' && one.table === 'kubernetesObject' ? (view.get(one.table, one.id) ?? []) : [],
+  );
   const object: Stack = {
     ...rest,
+    ...formerKeysAfter(stack, leaving),
     ...request.with?.stack,
     revision,
     ...(atomic === undefined ? {} : { atomic }),
