@@ -14,6 +14,7 @@ import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
 import { assertProjectIsCorrected, deployProject, upProject } from './lib/earlier-project.ts';
+import { assertManifestsAreAdopted, deployManifests } from './lib/earlier-manifests.ts';
 import { Engine } from './lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from './lib/images.ts';
@@ -127,6 +128,7 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
   await startCluster(release);
   const hasUp = release !== '0.1.0';
   if (hasUp) await deployProject(managers[0]);
+  if (hasUp) await deployManifests(managers[0]);
   const ports = release === '0.1.0' ? [8080] : [8080, 80];
   const urls = [hosts[0], hosts[3]].flatMap(({ address }) =>
     ports.map((port) => `http://${address}:${port}/`),
@@ -171,6 +173,7 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
   await writer;
   await load.stop(30_000);
 
+  if (hasUp) await assertManifestsAreAdopted(managers[0]);
   assert.deepEqual(await placement(), placed);
   for (const manager of managers) {
     const stored = new Set((await manager.call('config.list', { stack: null })).map(({ spec }) => spec.name));

@@ -84,7 +84,11 @@ export const importRules: readonly ImportRule[] = [
     files: ['manager/controllers/kubernetes/**'],
     mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', ...STACK_PLANS],
   },
-  { files: ['manager/controllers/kubernetes/load.ts'], mayImport: ['kubernetes/views/exported.ts'] },
+  // Exports are read with the API's schemas, which load.ts loads on demand.
+  {
+    files: ['manager/controllers/kubernetes/{load,files/apply}.ts'],
+    mayImport: [...LEAVES, 'manager/*/**', 'stacks/**', 'kubernetes/views/exported.ts'],
+  },
   { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
   { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },
   { files: ['manager/records/events/core/**'], mayImport: [...STATE, 'stacks/plan/fields.ts'], pure: true },

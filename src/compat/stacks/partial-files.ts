@@ -2,6 +2,8 @@
  * A client of 0.2.0 translates manifests itself, so the managers have its services but not their objects. Some of its
  * files alone would strip what the others gave a service.
  */
+import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import { routeFileIds } from '../../model/routes/files.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 
 /** How much a service has of each thing that another object gives it. */
@@ -9,6 +11,11 @@ const PARTS: Readonly<Record<string, (spec: ServiceSpec) => readonly unknown[]>>
   'published ports': ({ endpoint }) => endpoint.ports.filter(({ publishMode }) => publishMode !== 'host'),
   'the ports of its Services': ({ endpoint }) => endpoint.exposed ?? [],
   routes: ({ routes = [] }) => routes,
+  'secrets or configs': (spec) => [
+    ...secretIdsOf(spec.task),
+    ...configIdsOf(spec.task),
+    ...routeFileIds(spec),
+  ],
   'its network policy': ({ networkPolicy: { ingress, egress } = {} }) => [ingress, egress].filter(Boolean),
   autoscaling: ({ autoscale }) => [autoscale].filter(Boolean),
   'its disruption budget': ({ disruptionBudget }) => [disruptionBudget].filter(Boolean),

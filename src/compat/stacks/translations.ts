@@ -4,6 +4,7 @@
  * keep its tasks, until its files change.
  */
 import { createHash } from 'node:crypto';
+import { compact } from '../../base/compact.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { LEVEL_0_3 } from '../../base/feature-level.ts';
 import type { FormerTranslation } from '../../model/kubernetes/objects.ts';
@@ -139,9 +140,24 @@ export function keepFormerTasks(
   const [is, was] = [comparable(reduced, derived.contentOf), comparable(running.spec, running.contentOf)];
   if (!deepEqual(programOf(is), programOf(was))) return null;
   const whole = comparable(derived.spec, derived.contentOf);
-  const now = { spec: digestOf(whole), task: digestOf(programOf(whole)) };
+  const template = derived.spec.job?.templateDigest;
+  const now = { spec: digestOf(whole), task: digestOf(programOf(whole)), ...compact({ template }) };
   const task = { ...running.spec.task, placement: reduced.task.placement };
   if (former === undefined || now.spec === former.spec) return { spec: { ...reduced, task }, former: now };
   if (now.task !== former.task) return null;
   return { spec: { ...derived.spec, task }, former };
+}
+
+/** Whether `running` is a Job of 0.2.0 with the template of `derived`. Any write of its task would run it again. */
+export function isSameFormerJob(
+  derived: ServiceSpec,
+  running: ServiceSpec,
+  former: FormerTranslation,
+): boolean {
+  return (
+    former.template !== undefined &&
+    former.template === derived.job?.templateDigest &&
+    running.job === undefined &&
+    deepEqual(withoutAdditions(derived).mode, running.mode)
+  );
 }

@@ -42,6 +42,8 @@ export interface TemplateRevision {
 export interface FormerTranslation {
   readonly spec: string;
   readonly task: string;
+  /** Of a Job: its `templateDigest`, which the service of 0.2.0 lacks. */
+  readonly template?: string;
 }
 
 export interface KubernetesObject extends ObjectName {

@@ -1,13 +1,13 @@
 /** Turns Kubernetes manifests or Marathon definitions into a stack, or into the equivalent compose file. */
 import { SwarmdError } from '../../base/errors.ts';
 import { LEVEL_0_3 } from '../../base/feature-level.ts';
-import { forOlderManagers } from '../../compat/stacks/older-managers.ts';
 import { markAdditions } from '../../compat/stacks/translations.ts';
 import { exportStack, type StackExport } from '../compose/export/export-stack.ts';
 import { checkStackName, type StackPlan } from '../compose/load-stack.ts';
 import type { Format, Manifests } from './detect.ts';
 import { readKubernetes } from './kubernetes/front-end.ts';
 import { readMarathon } from './marathon/front-end.ts';
+import { forOlderManagers } from './older-managers.ts';
 import type { ClusterFacts, FrontEnd } from './stack-builder.ts';
 import { translate } from './translate.ts';
 

@@ -171,7 +171,7 @@ function prepareChange(
         running,
         contents,
       );
-      services.push(kept.spec);
+      if (kept.spec !== undefined) services.push(kept.spec);
       former = kept.former;
       if (auth !== undefined) registryAuth[spec.name] = auth;
     }

@@ -18,15 +18,13 @@ export async function loadDerivation(): Promise<Derivation> {
   });
 }
 
-export type Exports = typeof exported;
-
 function isExport(document: unknown): boolean {
   const items = valueAt(document, 'items');
   return Array.isArray(items) ? items.some(isExport) : valueAt(document, 'metadata', 'uid') !== undefined;
 }
 
 /** Only files with the output of `kubectl get` need the schemas of the API. */
-export async function loadExports({ documents }: StackManifests): Promise<Exports | undefined> {
+export async function loadExports({ documents }: StackManifests): Promise<typeof exported | undefined> {
   if (!documents.some(({ document }) => isExport(document))) return undefined;
   return await import('../../../kubernetes/views/exported.ts');
 }

@@ -25,6 +25,7 @@ import { commitPrepared } from '../stacks/staging.ts';
 import { planRemoval } from '../stacks/removal.ts';
 import { derive, prepareObjects } from './deployment.ts';
 import { checkObjectName, type ObjectChanges, objectsAfter } from './drafts.ts';
+import { requireNoFormer } from './files/checks.ts';
 import { stackFor } from './home.ts';
 import { SHARED_KINDS } from './surroundings.ts';
 
@@ -84,6 +85,7 @@ function planWrite(
   requireReach(caller, stack, write);
   requireCurrent(write, before);
   if (verb === 'create') requireKubernetesStack(view, stack);
+  if (verb === 'create') requireNoFormer(view, caller, write);
   const id = objectId(stack, write);
   if (document === null) {
     const planned =

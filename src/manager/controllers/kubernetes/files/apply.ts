@@ -5,6 +5,7 @@
  */
 import { createHmac } from 'node:crypto';
 import { deepEqual } from '../../../../base/deep-equal.ts';
+import type * as exported from '../../../../kubernetes/views/exported.ts';
 import { type KubernetesDocument, valueAt } from '../../../../model/kubernetes/document.ts';
 import { type KubernetesObject, objectId, type ObjectName } from '../../../../model/kubernetes/objects.ts';
 import type { StackChanges } from '../../../../model/stack/api.ts';
@@ -24,7 +25,6 @@ import type { Deployment, DeploymentContext, DeploymentRequest } from '../../sta
 import { borrowerWarnings } from '../../stacks/volume-secrets.ts';
 import { prepareObjects } from '../deployment.ts';
 import type { ObjectDraft } from '../drafts.ts';
-import type { Exports } from '../load.ts';
 import { checkWorkloads, formerServices, namesakeWarnings } from './checks.ts';
 import { keepSecrets, renamedUses } from './secrets.ts';
 
@@ -35,7 +35,7 @@ export function prepareManifests(
   context: DeploymentContext,
   request: DeploymentRequest,
   { documents, workloads = [], changeSecrets = [] }: StackManifests,
-  exports?: Exports,
+  exports?: typeof exported,
 ): Deployment {
   const { view } = context;
   const { stack } = request;

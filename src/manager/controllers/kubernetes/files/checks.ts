@@ -5,7 +5,8 @@ import {
   objectId,
   type ObjectName,
 } from '../../../../model/kubernetes/objects.ts';
-import { isInScope } from '../../../../model/access/caller.ts';
+import { SwarmdError } from '../../../../base/errors.ts';
+import { type Caller, isInScope } from '../../../../model/access/caller.ts';
 import type { Service } from '../../../../model/objects.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import type { ManifestsOutcome } from '../../../../model/stack/manifests.ts';
@@ -14,6 +15,7 @@ import { NAME_LENGTH_MAX } from '../../../../model/validation/names.ts';
 import { isJob } from '../../../../model/workload/service-mode.ts';
 import { partsLost } from '../../../../compat/stacks/partial-files.ts';
 import type { FileObject } from '../../../../stacks/formats/kubernetes/apply/file-objects.ts';
+import { workloadKinds } from '../../../../stacks/formats/kubernetes/kinds.ts';
 import { idOf } from '../../../../stacks/formats/kubernetes/manifests.ts';
 import { fitName } from '../../../../stacks/formats/kubernetes/names.ts';
 import { NAMESPACE_LABEL } from '../../../../stacks/formats/kubernetes/objects.ts';
@@ -66,6 +68,19 @@ export function formerServices(view: StateView, stack: string, object: ObjectNam
     )
     .filter((one) => stackOf(one.spec) === stack && isFormer(view, one))
     .filter(({ spec }) => namespaceOf(spec) === namespace && fits(kind, spec));
+}
+
+/** Clients of the API do not see a workload of 0.2.0, and would start a second one beside it, on empty volumes. */
+export function requireNoFormer(view: StateView, caller: Caller, object: ObjectName): void {
+  if (object.kind !== 'Service' && !workloadKinds.has(object.kind)) return;
+  for (const { id: stack } of view.all('stack')) {
+    const [former] = isInScope(caller, stack) ? formerServices(view, stack, object) : [];
+    if (former === undefined) continue;
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `it runs as the service ${former.spec.name}, whose objects are not stored yet; deploy all files of stack ${stack} once with \`swarmd stack deploy\`, and then repeat this`,
+    );
+  }
 }
 
 /** Returns warnings. Throws FAILED_PRECONDITION for what must not happen. */

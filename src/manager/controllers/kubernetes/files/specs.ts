@@ -1,5 +1,5 @@
 /** What the service of an object from files has beside its translation: pinned images, and what it keeps. */
-import { keepFormerTasks } from '../../../../compat/stacks/translations.ts';
+import { isSameFormerJob, keepFormerTasks } from '../../../../compat/stacks/translations.ts';
 import type { FormerTranslation, KubernetesObject } from '../../../../model/kubernetes/objects.ts';
 import type { Service } from '../../../../model/objects.ts';
 import { mapContainers } from '../../../../model/pod.ts';
@@ -40,14 +40,17 @@ export function withHookOrder(
   return dependsOn.length === 0 ? rest : { ...rest, dependsOn };
 }
 
-/** @param contents the derived secrets and configs, by `KIND/NAME`. */
+/**
+ * Without a spec, the service stays as it is.
+ * @param contents the derived secrets and configs, by `KIND/NAME`.
+ */
 export function withFormerTasks(
   view: StateView,
   { service, former }: KubernetesObject,
   spec: ServiceSpec,
   running: Service | undefined,
   contents: ReadonlyMap<string, string>,
-): { readonly spec: ServiceSpec; readonly former?: FormerTranslation } {
+): { readonly spec?: ServiceSpec; readonly former?: FormerTranslation } {
   const isFirst = service === undefined;
   if (running === undefined || spec.selector !== undefined || (!isFirst && former === undefined))
     return { spec };
@@ -58,5 +61,5 @@ export function withFormerTasks(
     { spec: namedSpec(view, running.spec), contentOf: stored },
     former,
   );
-  return kept ?? { spec };
+  return kept ?? (former && isSameFormerJob(spec, running.spec, former) ? { former } : { spec });
 }
