@@ -18,7 +18,7 @@ function viewOf(view: StateView, stored: KubernetesObject): KubernetesDocument {
   const [own] = objectViews(stored, {
     service: () => service,
     workload: () => ({ object: stored, service, pods: undefined }),
-    neighbours: () => [],
+    scalables: () => [],
     claim: ({ name }) => [...view.all('kubernetesObject')].find(({ boundTo }) => boundTo === name),
     addresses: () => [],
     nodeCount: () => 0,

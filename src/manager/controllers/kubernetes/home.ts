@@ -4,10 +4,7 @@ import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite } from '../../../model/kubernetes/api.ts';
 import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
-import { Field } from '../../../stacks/formats/field.ts';
-import { documentNode } from '../../../stacks/formats/kubernetes/documents.ts';
-import { matchesLabels, readLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
-import { Report } from '../../../stacks/formats/report.ts';
+import { matchesLabels, tryLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { listAt, workloadOf } from './surroundings.ts';
@@ -68,13 +65,7 @@ function meaningOf(
   }
   const stated = valueAt(document, 'spec', SELECTORS.get(document.kind) ?? '');
   if (!isObject(stated)) return undefined;
-  const field = new Field(
-    documentNode(document.kind === 'Service' ? { matchLabels: stated } : stated, ''),
-    '',
-    new Report(),
-  );
-  // The translator reports a malformed one.
-  const selector = field.report.attempt(() => readLabelSelector(field)) ?? [];
+  const selector = tryLabelSelector(document.kind === 'Service' ? { matchLabels: stated } : stated) ?? [];
   if (selector.length === 0) return undefined;
   return (other) => {
     const labels = workloadOf(view, other)?.podLabels;

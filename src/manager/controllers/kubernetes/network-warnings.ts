@@ -10,11 +10,8 @@ import { valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import { isOfferedTo, type PodNetwork, reaches } from '../../../model/network/reach.ts';
 import type { Labels } from '../../../model/spec.ts';
-import { Field } from '../../../stacks/formats/field.ts';
 import { withoutStringData } from '../../../stacks/formats/kubernetes/apply/merge.ts';
-import { nodeOf } from '../../../stacks/formats/kubernetes/given.ts';
-import { matchesLabels, readLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
-import { Report } from '../../../stacks/formats/report.ts';
+import { matchesLabels, tryLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
 import { reachActions } from '../../admission/reach-grants.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { offerOf, reachIndex, reachOf } from '../../state/reach-index.ts';
@@ -144,10 +141,7 @@ function unreached(
 function selects(policy: KubernetesObject, workload: KubernetesObject): boolean {
   const selector = valueAt(documentOf(policy), 'spec', 'podSelector') ?? {};
   const labels = valueAt(templateOf(workload), 'metadata', 'labels');
-  const report = new Report();
-  const read = report.attempt(() =>
-    readLabelSelector(new Field(nodeOf({ document: selector, file: '', lines: 1 }), '', report)),
-  );
+  const read = tryLabelSelector(selector);
   return read !== undefined && matchesLabels(read, (isObject(labels) ? labels : {}) as Labels);
 }
 

@@ -1,6 +1,8 @@
 /** Label selectors, and an index that finds what they select without testing every object. */
 import type { Labels } from '../../../model/spec.ts';
-import type { Field } from '../field.ts';
+import { Field } from '../field.ts';
+import { Report } from '../report.ts';
+import { nodeOf } from './given.ts';
 import type { Workload } from './objects.ts';
 
 export interface Requirement {
@@ -28,6 +30,14 @@ export function readLabelSelector(field: Field): LabelSelector {
     return { key: expression.required('key').text(), operator, values };
   });
   return [...selectorOfLabels(field.get('matchLabels')?.textMap() ?? {}), ...expressions];
+}
+
+/** Of plain JSON. Undefined for a malformed one, which the translator reports. */
+export function tryLabelSelector(document: unknown): LabelSelector | undefined {
+  const report = new Report();
+  return report.attempt(() =>
+    readLabelSelector(new Field(nodeOf({ document, file: '', lines: 1 }), '', report)),
+  );
 }
 
 export function matchesLabels(selector: LabelSelector, labels: Labels): boolean {
