@@ -87,9 +87,13 @@ const INGRESS = 'the ingress network';
 const UNIQUE_HOSTNAME = /^[a-z0-9][a-z0-9.-]*-\{\{\.Task\.ID\}\}$/;
 const ONE_LABEL = /^[a-z0-9-]+(?:\{\{\.Task\.\w+\}\})?$/;
 
-/** The engine does not know the pods that their nodes link. Where it links them, a dot could make an outside name. */
-function isUnknownOnIngress(task: TaskSpec): boolean {
-  return isLinkable(task) && ONE_LABEL.test(task.container.hostname ?? '');
+/** The engine does not know the pods that their nodes link. On a node that joins later and cannot, a dot could make an outside name. */
+function isUnknownOnIngress({ view }: ProposedState, task: TaskSpec): boolean {
+  if (!isLinkable(task) || !ONE_LABEL.test(task.container.hostname ?? '')) return false;
+  return [...view.all('node')].every(
+    ({ description: { networkRung, engineVersion, linksPods } }) =>
+      linksPods === true || networkRung !== 'overlay' || engineVersion === '',
+  );
 }
 
 /**
@@ -108,7 +112,7 @@ export function hostnameNeeds(
     unpublishedPorts(endpoint).length > 0 ||
     endpoint.ports.some(({ publishMode }) => publishMode === 'ingress');
   const networksOf = (one: ServiceSpec): string[] => [
-    ...(isOnIngress(one) && !isUnknownOnIngress(taskSpecOf(one)) ? [INGRESS] : []),
+    ...(isOnIngress(one) && !isUnknownOnIngress(state, taskSpecOf(one)) ? [INGRESS] : []),
     ...one.task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
   ];
   const { hostname = '' } = taskSpecOf(spec).container;

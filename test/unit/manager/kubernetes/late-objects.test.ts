@@ -106,11 +106,17 @@ test('a node that cannot link a pod gets a new one', async () => {
 });
 
 test("a routed pod needs no grant, whatever other stacks are called, unless its name could be a domain's", async () => {
-  const cluster = new KubernetesCluster();
+  const { cluster } = await start(workload('Deployment', 'other'));
   const deployer = deployerOf('shop');
   await cluster.put(workload('Deployment', 'web-1', {}, podSpec(), { namespace: 'blog' }));
   for (const one of [service('NodePort'), ingress, workload('StatefulSet', 'web'), pod('web-1')])
     await cluster.put(one, deployer);
   assert.equal(cluster.service('shop_web-1').spec.endpoint.exposed?.[0]?.ingress, true);
   await cluster.denies(() => cluster.put(pod('example.com'), deployer), /name=example\.com/);
+});
+
+test("a routed pod's name needs a grant while a node leaves the link to its engine", async () => {
+  const { cluster } = await start(service('NodePort'), { engineVersion: '28.0.0' });
+  await cluster.put(workload('Deployment', 'web'), deployerOf('shop'));
+  await cluster.denies(() => cluster.put(pod('db'), deployerOf('shop')), /name=db/);
 });
