@@ -16,8 +16,11 @@ import { nodeDevice, pairCommand, POD_DEVICE, podCommands, podRules, REPLY_RULE 
 export class PodLinks {
   readonly #deps: Pick<OverlayDependencies, 'commands' | 'logger'>;
   readonly #attempts = new Map<string, Promise<void>>();
-  /** By the node's end of each link: its bridge, and the index which that had. One that is created again has another. */
-  readonly #joined = new Map<string, { readonly bridge: string; readonly index: number }>();
+  /** By the node's end of each link: the pod's pause process, its bridge, and the index which that had. */
+  readonly #joined = new Map<
+    string,
+    { readonly pid: number; readonly bridge: string; readonly index: number }
+  >();
 
   constructor(deps: Pick<OverlayDependencies, 'commands' | 'logger'>) {
     this.#deps = deps;
@@ -48,7 +51,9 @@ export class PodLinks {
 
   async #connect(task: Task, pid: number, link: IngressLink, signal: AbortSignal): Promise<void> {
     const device = nodeDevice(task.id);
-    if (this.#joined.get(device)?.index === deviceIndex(link.bridge) && deviceIndex(device) !== 0) return;
+    const joined = this.#joined.get(device);
+    // A pod that begins anew has another namespace, and a bridge that is created again has another index.
+    if (joined?.pid === pid && joined.index === deviceIndex(link.bridge) && deviceIndex(device) !== 0) return;
     const ip = (...lines: string[]): Promise<void> => this.#run('ip -batch -', lines, signal);
     const namespace = new NetworkNamespace(`/proc/${pid}/ns/net`);
     try {
@@ -68,18 +73,18 @@ export class PodLinks {
     } finally {
       namespace.close();
     }
-    this.#joined.set(device, { bridge: link.bridge, index: 0 });
+    this.#joined.set(device, { pid, bridge: link.bridge, index: 0 });
     await this.rejoin(signal);
   }
 
   /** The engine does not know the links, so `docker network prune` removes their bridge, which is then created again. */
   async rejoin(signal: AbortSignal): Promise<void> {
-    for (const [device, { bridge, index: before }] of this.#joined) {
+    for (const [device, { pid, bridge, index: before }] of this.#joined) {
       const index = deviceIndex(bridge);
       if (deviceIndex(device) === 0) this.#joined.delete(device);
       else if (index !== before && index !== 0) {
         await this.#run('ip -batch -', [`link set ${device} master ${bridge} up`], signal);
-        this.#joined.set(device, { bridge, index });
+        this.#joined.set(device, { pid, bridge, index });
       }
     }
   }

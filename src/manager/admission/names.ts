@@ -4,8 +4,9 @@
  */
 import { serviceNames } from '../../model/network/name-claims.ts';
 import { isLinkable } from '../../model/network/pod-link.ts';
-import type { Service } from '../../model/objects.ts';
-import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
+import { isNamesOnly } from '../../model/network/names-only.ts';
+import type { ClusterNode, Service } from '../../model/objects.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import { need, type Need } from './needs.ts';
 import type { NeighbourNames } from './neighbour-names.ts';
 import { mayOverlap, namePattern, stackOf } from './patterns.ts';
@@ -86,14 +87,24 @@ const INGRESS = 'the ingress network';
 /** No name ends with a future task's ID. */
 const UNIQUE_HOSTNAME = /^[a-z0-9][a-z0-9.-]*-\{\{\.Task\.ID\}\}$/;
 const ONE_LABEL = /^[a-z0-9-]+(?:\{\{\.Task\.\w+\}\})?$/;
+const NUMBERED = /^([a-z0-9-]+-)\{\{\.Task\.Ordinal\}\}$/;
 
-/** The engine does not know the pods that their nodes link. On a node that joins later and cannot, a dot could make an outside name. */
-function isUnknownOnIngress({ view }: ProposedState, task: TaskSpec): boolean {
-  if (!isLinkable(task) || !ONE_LABEL.test(task.container.hostname ?? '')) return false;
-  return [...view.all('node')].every(
-    ({ description: { networkRung, engineVersion, linksPods } }) =>
-      linksPods === true || networkRung !== 'overlay' || engineVersion === '',
+/**
+ * Whether a pod's host name takes nothing from others on the ingress network, whose engines do not know the pods that their
+ * nodes link. While a node cannot link, only a numbered name that no neighbour has passes. A dot could make an outside name.
+ */
+function isHarmlessOnIngress(state: ProposedState, neighbours: NeighbourNames, spec: ServiceSpec): boolean {
+  const task = taskSpecOf(spec);
+  const { hostname = '' } = task.container;
+  if (!isLinkable(task) || !ONE_LABEL.test(hostname)) return false;
+  const isOnOverlays = task.networks.every(
+    (one) => !isNamesOnly(one) && state.get('network', one.target)?.spec.driver === 'overlay',
   );
+  const canLink = ({ description: { networkRung, engineVersion, linksPods } }: ClusterNode): boolean =>
+    linksPods === true || networkRung !== 'overlay' || engineVersion === '';
+  if (isOnOverlays && [...state.view.all('node')].every(canLink)) return true;
+  const [, stem] = NUMBERED.exec(hostname) ?? [];
+  return stem !== undefined && !neighbours.hasNumberedOutside(stackOf(spec), stem);
 }
 
 /**
@@ -112,7 +123,7 @@ export function hostnameNeeds(
     unpublishedPorts(endpoint).length > 0 ||
     endpoint.ports.some(({ publishMode }) => publishMode === 'ingress');
   const networksOf = (one: ServiceSpec): string[] => [
-    ...(isOnIngress(one) && !isUnknownOnIngress(state, taskSpecOf(one)) ? [INGRESS] : []),
+    ...(isOnIngress(one) && !isHarmlessOnIngress(state, neighbours, one) ? [INGRESS] : []),
     ...one.task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
   ];
   const { hostname = '' } = taskSpecOf(spec).container;

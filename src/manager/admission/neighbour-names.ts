@@ -99,6 +99,13 @@ export class NeighbourNames {
     );
   }
 
+  /** Whether anything outside the stack is named `stem` and a number. Numbered tasks of several stacks may be namesakes. */
+  hasNumberedOutside(stack: string, stem: string): boolean {
+    const isNumbered = (name: string): boolean =>
+      name.startsWith(stem) && /^\d+$/.test(name.slice(stem.length));
+    return this.#everywhere().some((one) => one.stack !== stack && one.names.some(isNumbered));
+  }
+
   /** Whether, with `name` on that network, the service could answer where another stack now gets something else. */
   wouldTake(spec: ServiceSpec, networkId: string, name: string): boolean {
     const joined = this.#claimsOn(networkId);

@@ -3,10 +3,12 @@ import type { NodeDescription } from '../objects.ts';
 import type { TaskSpec } from '../spec.ts';
 import { usesNodeKernel } from './engine-runtimes.ts';
 import { isNamesOnly } from './names-only.ts';
+import { NAMESPACE_LABEL } from './reach.ts';
 
-/** A pause container holds its network namespace, and a network of its own has the default route. */
-export function isLinkable({ pod, runtime, engineRuntime, networks }: TaskSpec): boolean {
-  return pod !== undefined && runtime === 'docker' && usesNodeKernel(engineRuntime) && networks.length > 0;
+/** A pod of Kubernetes: a pause container holds its network namespace, and its stack's network has the default route. */
+export function isLinkable({ pod, container, runtime, engineRuntime, networks }: TaskSpec): boolean {
+  const isPod = pod !== undefined && NAMESPACE_LABEL in container.labels;
+  return isPod && runtime === 'docker' && usesNodeKernel(engineRuntime) && networks.length > 0;
 }
 
 /** Whether a task can get further routed and published ports while it runs. Without `node`: on some node. */

@@ -8,7 +8,13 @@ import type { Random } from '../../../base/random.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import { MASK, maskedPath } from '../../../model/access/masks.ts';
 import { PAYLOADS_BYTES_MAX } from '../../../model/defaults.ts';
-import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/document.ts';
+import {
+  DEPTH_MAX,
+  isDeeperThan,
+  type KubernetesDocument,
+  SERVER_METADATA,
+  valueAt,
+} from '../../../model/kubernetes/document.ts';
 import { storedKinds } from '../../../model/kubernetes/kinds.ts';
 import {
   documentOf,
@@ -46,7 +52,6 @@ export interface ObjectChanges {
   readonly removals: readonly KubernetesObject[];
 }
 
-const DEPTH_MAX = 100;
 /** The kinds whose keys name volumes. */
 const WITH_VOLUMES = new Set(['StatefulSet', 'PersistentVolumeClaim']);
 const FORMER_KEYS_MAX = 1_000;
@@ -166,16 +171,12 @@ function jsonOf(draft: ObjectDraft): string {
     !isObject(document.metadata)
   )
     throw invalidArgument(`the document of ${kind} ${name} needs that kind, an apiVersion and metadata`);
-  if (isDeeper(document, DEPTH_MAX))
+  if (isDeeperThan(document, DEPTH_MAX))
     throw invalidArgument(`${kind} ${name} nests more than ${DEPTH_MAX} levels deep`);
   const { status: _status, ...given } = document;
-  const {
-    uid: _u,
-    resourceVersion: _r,
-    generation: _g,
-    creationTimestamp: _c,
-    ...metadata
-  } = document.metadata;
+  const metadata = Object.fromEntries(
+    Object.entries(document.metadata).filter(([key]) => !SERVER_METADATA.includes(key)),
+  );
   const masked = maskedPath(given);
   if (masked !== null)
     throw invalidArgument(
@@ -189,9 +190,4 @@ function jsonOf(draft: ObjectDraft): string {
     `${kind} ${name} has ${bytes} bytes, over the limit of ${KUBERNETES_OBJECT_BYTES_MAX}`,
     { details: { bytes, limit: KUBERNETES_OBJECT_BYTES_MAX } },
   );
-}
-
-function isDeeper(value: unknown, levels: number): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  return levels === 0 || Object.values(value).some((one) => isDeeper(one, levels - 1));
 }

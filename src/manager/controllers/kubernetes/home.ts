@@ -2,12 +2,12 @@
 import { isObject } from '../../../base/is-object.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite } from '../../../model/kubernetes/api.ts';
-import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/document.ts';
+import { type KubernetesDocument, listAt, valueAt } from '../../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import { matchesLabels, tryLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { listAt, workloadOf } from './surroundings.ts';
+import { workloadOf } from './surroundings.ts';
 
 /** The member of its spec in which each kind selects the pods that it is about. */
 const SELECTORS = new Map([

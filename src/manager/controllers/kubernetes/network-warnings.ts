@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import { isObject } from '../../../base/is-object.ts';
 import { type Authority, isInScope } from '../../../model/access/caller.ts';
 import type { StackGrant } from '../../../model/access/grant.ts';
-import { valueAt } from '../../../model/kubernetes/document.ts';
+import { listAt, valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, isDerivedFrom, type KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import { isOfferedTo, type PodNetwork, reaches } from '../../../model/network/reach.ts';
 import type { Labels } from '../../../model/spec.ts';
@@ -16,7 +16,7 @@ import { reachActions } from '../../admission/reach-grants.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import { offerOf, reachIndex, reachOf } from '../../state/reach-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { listAt, podSpecOf, templateOf } from './surroundings.ts';
+import { podSpecOf, templateOf } from './surroundings.ts';
 
 /** One stack with all its objects after a change, and who makes it. */
 export interface Viewpoint {

@@ -3,13 +3,13 @@ import { Buffer } from 'node:buffer';
 import { isObject } from '../../../base/is-object.ts';
 import { tryParseJson } from '../../../base/json.ts';
 import { registryOf } from '../../../model/image-reference.ts';
-import { valueAt } from '../../../model/kubernetes/document.ts';
+import { listAt, valueAt } from '../../../model/kubernetes/document.ts';
 import { documentOf, type KubernetesObject, objectId } from '../../../model/kubernetes/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { withoutStringData } from '../../../stacks/formats/kubernetes/apply/merge.ts';
 import type { DerivationInput } from '../../../stacks/formats/kubernetes/derive.ts';
 import { idOf } from '../../../stacks/formats/kubernetes/manifests.ts';
-import { listAt, podSpecOf } from './surroundings.ts';
+import { podSpecOf } from './surroundings.ts';
 
 const KEY = '.dockerconfigjson';
 

@@ -1,6 +1,6 @@
 /** What the derivation of one stack takes from outside it. Invariant: a private object serves no other stack, except as a peer of its writer's policies. */
 import { isInScope } from '../../../model/access/caller.ts';
-import { valueAt } from '../../../model/kubernetes/document.ts';
+import { listAt, podTemplateOf, valueAt } from '../../../model/kubernetes/document.ts';
 import {
   documentOf,
   isDerivedFrom,
@@ -101,15 +101,9 @@ export function workloadOf(view: StateView, object: KubernetesObject): Neighbour
   };
 }
 
-export function listAt(value: unknown, ...keys: readonly string[]): readonly unknown[] {
-  const list = valueAt(value, ...keys);
-  return Array.isArray(list) ? list : [];
-}
-
-/** The template of a workload's pods; any other object itself. */
+/** The template of a workload's pods; a Namespace itself. */
 export function templateOf(object: KubernetesObject): unknown {
-  const spec = valueAt(documentOf(object), 'spec');
-  return valueAt(valueAt(spec, 'jobTemplate', 'spec') ?? spec, 'template') ?? documentOf(object);
+  return object.kind === 'Namespace' ? documentOf(object) : podTemplateOf(documentOf(object));
 }
 
 export function podSpecOf(object: KubernetesObject): unknown {

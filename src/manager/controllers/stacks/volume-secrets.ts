@@ -47,7 +47,7 @@ function isStateful(spec: ServiceSpec): boolean {
 }
 
 /** Its secrets by the variable or file in which it gets them, which outlasts the name of their Secret. */
-export function secretPlaces({ task }: ServiceSpec): Map<string, { id: string; name: string }> {
+function secretPlaces({ task }: ServiceSpec): Map<string, { id: string; name: string }> {
   const references = containersOf(task).flatMap(({ secrets }) => secrets);
   const places = new Map<string, { id: string; name: string }>();
   for (const one of references) {
@@ -116,7 +116,7 @@ export function holdersOf(view: StateView, stack: string): Holder[] {
 }
 
 /** The holder whose data a workload gets: its own earlier version, or else another with one of its volumes. */
-export function predecessorOf(spec: ServiceSpec, holders: readonly Holder[]): Holder | undefined {
+function predecessorOf(spec: ServiceSpec, holders: readonly Holder[]): Holder | undefined {
   const storage = storageOf(spec);
   const sharing = holders.filter((one) => !storageOf(one.spec).isDisjointFrom(storage));
   return sharing.find((one) => one.spec.name === spec.name) ?? sharing[0];

@@ -82,15 +82,18 @@ test('without data nothing is said, and nothing is kept', async (t) => {
   assert.equal((await run('stack rm shop')).stderr, '');
 });
 
-for (const name of ['login', 'renamed']) {
-  test(`a pruned workload returns to its data with its password: Secret ${name}`, async (t) => {
+for (const [name, warning, value] of [
+  ['login', /"password" keeps its deployed value/, 'first-one'],
+  ['renamed', /shop_db gets another value for PW/, 'second-one'],
+] as const) {
+  test(`a pruned workload that returns to its data keeps its password, or is warned of: Secret ${name}`, async (t) => {
     const { deploy, writeData, password } = await start(t);
     await deploy([web, ...chart('first-one')]);
     writeData();
     await deploy([web], '--prune shop');
     await deploy([web], '--prune shop');
-    assert.match((await deploy(chart('second-one', name))).stderr, /"password" keeps its deployed value/);
-    assert.equal(password(), 'first-one');
+    assert.match((await deploy(chart('second-one', name))).stderr, warning);
+    assert.equal(password(), value);
   });
 }
 
@@ -102,12 +105,11 @@ test('`stack rm` also names the password of a pruned workload', async (t) => {
   assert.match((await run('stack rm shop')).stderr, LOST);
 });
 
-test('a renamed Secret keeps the password, unless it is to change', async (t) => {
+// Its deployer may have no right to the former one.
+test('a Secret of another name is warned of, and never gets the value of the former one', async (t) => {
   const { deploy, password } = await start(t);
   await deploy(chart('first-one'));
-  assert.match((await deploy(chart('second-one', 'b'), '--prune shop')).stderr, /keeps .* --change-secret b/);
-  assert.equal(password(), 'first-one');
-  const { stderr } = await deploy(chart('third-one', 'c'), '--change-secret c shop');
+  const { stderr } = await deploy(chart('third-one', 'c'), '--prune shop');
   assert.match(stderr, /shop_db gets another value for PW, but may have the old one in shop_data-db-N/);
   assert.equal(password(), 'third-one');
 });

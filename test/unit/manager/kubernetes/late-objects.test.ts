@@ -117,6 +117,15 @@ test("a routed pod needs no grant, whatever other stacks are called, unless its 
 
 test("a routed pod's name needs a grant while a node leaves the link to its engine", async () => {
   const { cluster } = await start(service('NodePort'), { engineVersion: '28.0.0' });
-  await cluster.put(workload('Deployment', 'web'), deployerOf('shop'));
+  for (const kind of ['Deployment', 'StatefulSet'])
+    await cluster.put(workload(kind, 'web'), deployerOf('shop'));
   await cluster.denies(() => cluster.put(pod('db'), deployerOf('shop')), /name=db/);
+});
+
+test('the name of a pod on a bridge network needs a grant, because no node links it', async () => {
+  const { cluster } = await start(service('NodePort'));
+  const pod =
+    'image: a, hostname: db, ports: ["80"], labels: {swarmd.namespace: a}, x-pod: {restart: always}';
+  const file = `services: {x: {${pod}, networks: [b]}}\nnetworks: {b: {driver: bridge}}`;
+  await cluster.denies(() => cluster.deployAs(deployerOf('team'), file, 'team'), /name=db/);
 });

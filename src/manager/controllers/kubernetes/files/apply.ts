@@ -7,6 +7,7 @@ import { createHmac } from 'node:crypto';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import type * as exported from '../../../../kubernetes/views/exported.ts';
 import { type KubernetesDocument, valueAt } from '../../../../model/kubernetes/document.ts';
+import { scalableKinds } from '../../../../model/kubernetes/kinds.ts';
 import { type KubernetesObject, objectId, type ObjectName } from '../../../../model/kubernetes/objects.ts';
 import type { StackChanges } from '../../../../model/stack/api.ts';
 import type { ManifestChange, StackManifests, WorkloadChoice } from '../../../../model/stack/manifests.ts';
@@ -26,9 +27,7 @@ import { borrowerWarnings } from '../../stacks/volume-secrets.ts';
 import { prepareObjects } from '../deployment.ts';
 import type { ObjectDraft } from '../drafts.ts';
 import { checkWorkloads, formerServices, namesakeWarnings } from './checks.ts';
-import { keepSecrets, renamedUses } from './secrets.ts';
-
-const SCALED_KINDS = new Set(['Deployment', 'StatefulSet', 'ReplicaSet', 'ReplicationController']);
+import { keepSecrets } from './secrets.ts';
 
 /** Throws if the manifests cannot be deployed. */
 export function prepareManifests(
@@ -53,19 +52,9 @@ export function prepareManifests(
   });
   const named = new Set(files.objects.map(idOf));
   const removals = request.prune ? stored.filter((one) => one.fromFiles && !named.has(idOf(one))) : [];
-  const prepare = (renamed?: ReturnType<typeof renamedUses>) => {
-    const kept = keepSecrets(view, stack, selected, changeSecrets, renamed);
-    const writes = kept.objects.map((one) => draftOf(view, stack, one, choices.get(idOf(one))));
-    return { ...kept, writes, deployment: prepareObjects(context, request, { writes, removals }) };
-  };
-  // Only the derived services show that a Secret takes the place of another.
-  const first = prepare();
-  const renamed = renamedUses(
-    view,
-    stack,
-    first.deployment.derived.workloads.map(({ spec }) => spec),
-  );
-  const { objects, warnings: ofSecrets, writes, deployment } = renamed.size === 0 ? first : prepare(renamed);
+  const { objects, warnings: ofSecrets } = keepSecrets(view, stack, selected, changeSecrets);
+  const writes = objects.map((one) => draftOf(view, stack, one, choices.get(idOf(one))));
+  const deployment = prepareObjects(context, request, { writes, removals });
   const { derived } = deployment;
   const { workloads: own } = derived;
   const warnings = [
@@ -114,7 +103,7 @@ function impliedNamespace(stored: readonly KubernetesObject[]): string | undefin
 }
 
 function withReplicas(document: KubernetesDocument, replicas: number | undefined): KubernetesDocument {
-  if (replicas === undefined || !SCALED_KINDS.has(document.kind)) return document;
+  if (replicas === undefined || !scalableKinds.has(document.kind)) return document;
   return { ...document, spec: { ...(document['spec'] as object), replicas } };
 }
 

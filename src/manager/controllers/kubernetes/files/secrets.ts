@@ -7,6 +7,7 @@ import { Buffer } from 'node:buffer';
 import { isObject } from '../../../../base/is-object.ts';
 import { type KubernetesDocument, valueAt } from '../../../../model/kubernetes/document.ts';
 import { documentOf, keyOf, objectId } from '../../../../model/kubernetes/objects.ts';
+import { STACK_LABEL } from '../../../../model/objects.ts';
 import type { SecretSpec, ServiceSpec } from '../../../../model/spec.ts';
 import type { FileObject } from '../../../../stacks/formats/kubernetes/apply/file-objects.ts';
 import { withoutStringData } from '../../../../stacks/formats/kubernetes/apply/merge.ts';
@@ -15,15 +16,8 @@ import { payloadKey } from '../../../../stacks/formats/kubernetes/payloads.ts';
 import { StackBuilder } from '../../../../stacks/formats/stack-builder.ts';
 import { splitVersion } from '../../../../stacks/plan/file-versions.ts';
 import { stackOf } from '../../../admission/patterns.ts';
-import { lazy } from '../../../admission/proposed-state.ts';
 import type { StateView } from '../../../state/view.ts';
-import {
-  type Holder,
-  holdersOf,
-  predecessorOf,
-  runningHolders,
-  secretPlaces,
-} from '../../stacks/volume-secrets.ts';
+import { type Holder, holdersOf, runningHolders } from '../../stacks/volume-secrets.ts';
 import { placeOf } from './places.ts';
 
 /** A shorter value may be part of another by chance. */
@@ -34,8 +28,8 @@ interface Use {
   readonly service: string;
   readonly stack: string;
   readonly value: string;
-  /** Set if it had the value from another secret: that one's name. */
-  readonly formerName?: string;
+  /** The stack of the secret. */
+  readonly owner: string | undefined;
 }
 
 /** A key whose value in the files is not the one in use. */
@@ -68,8 +62,8 @@ function isRendered({ document, isFromChart }: FileObject): boolean {
 
 const namespaceOf = ({ task }: ServiceSpec): string => task.container.labels[NAMESPACE_LABEL] ?? '';
 
-function useOf({ spec }: Holder, { data }: SecretSpec): Use {
-  return { service: spec.name, stack: stackOf(spec), value: decode(data) };
+function useOf({ spec }: Holder, { data, labels }: SecretSpec): Use {
+  return { service: spec.name, stack: stackOf(spec), value: decode(data), owner: labels[STACK_LABEL] };
 }
 
 /** By the namespace and the secret's name without its version. It goes by services, so a stack needs no stored objects. */
@@ -85,32 +79,11 @@ function usesOf(view: StateView, stack: string): Map<string, Use> {
   return uses;
 }
 
-/** The values that these derived services had from other secrets than they name, keyed as by {@link usesOf}. */
-export function renamedUses(view: StateView, stack: string, specs: readonly ServiceSpec[]): Map<string, Use> {
-  const holders = lazy(() => holdersOf(view, stack));
-  const uses = new Map<string, Use>();
-  for (const spec of specs) {
-    const places = secretPlaces(spec);
-    const earlier = places.size === 0 ? undefined : predecessorOf(spec, holders());
-    for (const [place, { name }] of places) {
-      const before = earlier?.secrets.get(place);
-      if (earlier && before && name !== before.name && name !== splitVersion(before.name).stem)
-        uses.set(`${namespaceOf(spec)}/${name}`, { ...useOf(earlier, before), formerName: before.name });
-    }
-  }
-  return uses;
-}
-
-function changesOf(
-  view: StateView,
-  stack: string,
-  secrets: readonly FileObject[],
-  renamed: ReadonlyMap<string, Use>,
-): Change[] {
-  const uses = new Map([...renamed, ...usesOf(view, stack)]);
+function changesOf(view: StateView, stack: string, secrets: readonly FileObject[]): Change[] {
+  const uses = usesOf(view, stack);
   const others = [...new Set(uses.values().map((use) => use.stack))].filter((one) => one !== stack);
   const builders = new Map<string, StackBuilder>();
-  const keys = secrets.flatMap((secret) => {
+  return secrets.flatMap((secret) => {
     const stored = view.get('kubernetesObject', objectId(stack, secret));
     const owners = stored === undefined ? [keyOf(secret, false), keyOf(secret, true)] : [stored.key];
     const holders = [
@@ -118,24 +91,15 @@ function changesOf(
       ...others.map((other) => [other, `${stack}.${secret.name}`] as const),
     ];
     const known = new Map(stored && valuesOf({ kind: secret.kind, document: documentOf(stored) }));
-    return valuesOf(secret).map(([key, given]) => {
+    return valuesOf(secret).flatMap(([key, given]) => {
       const names = holders.map(([holder, owner]) => {
         const builder = builders.getOrInsertComputed(holder, () => new StackBuilder(holder));
         return builder.fullName(payloadKey(owner, key, builder));
       });
-      return { secret, key, given, names, value: known.get(key) };
+      const [use] = names.flatMap((name) => uses.get(`${secret.namespace}/${name}`) ?? []);
+      if (use === undefined || use.value === given) return [];
+      return { ...use, secret, key, given, isOwn: use.owner === stack || use.value === known.get(key) };
     });
-  });
-  const inFiles = new Set(keys.flatMap(({ names }) => names));
-  return keys.flatMap(({ secret, key, given, names, value }) => {
-    const [use] = names.flatMap((name) => uses.get(`${secret.namespace}/${name}`) ?? []);
-    if (use === undefined || use.value === given) return [];
-    // A workload that turns from one key to another, while both exist, has renamed nothing.
-    const { formerName } = use;
-    const isOther =
-      formerName !== undefined &&
-      (value !== undefined || inFiles.has(formerName) || inFiles.has(splitVersion(formerName).stem));
-    return isOther ? [] : { ...use, secret, key, given, isOwn: use.stack === stack || use.value === value };
   });
 }
 
@@ -150,10 +114,9 @@ export function keepSecrets(
   stack: string,
   objects: readonly FileObject[],
   changeSecrets: readonly string[],
-  renamed: ReadonlyMap<string, Use> = new Map(),
 ): { readonly objects: readonly FileObject[]; readonly warnings: readonly string[] } {
   const secrets = objects.filter(({ kind }) => kind === 'Secret');
-  const changes = secrets.length === 0 ? [] : changesOf(view, stack, secrets, renamed);
+  const changes = secrets.length === 0 ? [] : changesOf(view, stack, secrets);
   const keeps = (secret: FileObject): boolean => isRendered(secret) && !changeSecrets.includes(secret.name);
   const kept = changes.filter(
     ({ secret, given, value, isOwn }) => isOwn && keeps(secret) && isToken(given) && isToken(value),
@@ -177,9 +140,7 @@ export function keepSecrets(
     const subject = `${placeOf(secret)}: the key "${key}"`;
     if (kept.includes(change))
       return `${subject} keeps its deployed value, because ${user} may have it in its volume and Helm may have drawn the new one at random; to change it: swarmd stack deploy --change-secret ${secret.name}`;
-    // The deployment itself warns of another secret's value.
-    if (change.formerName !== undefined || (keeps(secret) && valueOf(secret, key, given) === value))
-      return [];
+    if (keeps(secret) && valueOf(secret, key, given) === value) return [];
     return `${subject} changes, but ${user} may have the old value in its volume; change it there too, or return to it: swarmd stack rollback ${stack}`;
   });
   return { objects: objects.map((one) => (one.kind === 'Secret' ? withKept(one) : one)), warnings };
