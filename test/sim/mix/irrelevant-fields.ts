@@ -14,6 +14,9 @@ export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
       deviceRequests ipc pid artifacts artifactsDirectory expandVariables`,
     ),
     ...below('container.healthCheck', 'intervalMs timeoutMs startPeriodMs startIntervalMs retries'),
+    ...['probes', 'moreProbes'].flatMap((set) =>
+      below(`container.${set}`, 'startup.stopGraceMs readiness.stopGraceMs liveness.stopGraceMs'),
+    ),
     ...below('container.mounts', 'bindPropagation bind consistency tmpfs'),
     ...below('container.mounts.volume', 'noCopy labels subpath memory uid gid mode'),
     ...['secrets', 'configs'].flatMap((list) => below(`container.${list}`, 'file.uid file.gid file.mode')),

@@ -7,6 +7,7 @@ import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { TaskView } from '../../../../src/model/status/conditions.ts';
+import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/job-status.ts';
 import { isUnpullable } from '../../world/runtime.ts';
 import { isWanted, type Ledger, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { healthViewOf } from '../../../../src/manager/calls/views/services.ts';
@@ -142,6 +143,10 @@ function explanation(
   const isGivenUp = ({ finished, spec: { restart } }: TaskView): boolean =>
     finished === true && (restart.condition !== 'any' || restart.maxAttempts > 0);
   if ([...store.tasksOfService(service.id)].some(isGivenUp)) return 'RestartPolicy';
+  const isLate = ({ finished, eviction, specVersion }: Task): boolean =>
+    finished === true && eviction === TASK_DEADLINE_ERROR && specVersion === service.specVersion;
+  if (health?.reason === 'RolledBack' && [...store.tasksOfService(service.id)].some(isLate))
+    return 'Deadline';
   // A task that waits for an object says `Unschedulable`, which lasts only as long as its service waits too.
   return wanted
     .filter(({ spec }) => spec.waitsFor === undefined || service.spec.task.waitsFor !== undefined)
