@@ -65,7 +65,7 @@ function certificateProof(socket: TLSSocket, from: string, hasOwnCa: boolean): P
       ? unauthenticated('expired', 'the client certificate has expired; ask an admin for a new one')
       : unauthenticated(
           'foreign',
-          `the client certificate is not trusted (${code}): it belongs to another cluster, or the root was rotated; create a new one with "swarmd api-cert"`,
+          `the client certificate is not trusted (${code}): it belongs to another cluster, or the root was rotated; create a new one with "swarmd api-cert", or for kubectl with "swarmd kubeconfig"`,
         );
   }
   const { CN, OU } = certificate.toLegacyObject().subject as { CN?: unknown; OU?: unknown };

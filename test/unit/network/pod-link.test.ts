@@ -27,7 +27,8 @@ function networkingOf(more: Partial<TaskSpec>, facts: Partial<AttachmentFacts>) 
   return [attachments.map(({ address }) => address), ingressLink && [ingressLink.address, ingressLink.own]];
 }
 
-const pod = { pod: { restart: 'always' } } as const;
+const container = { ...defaultTaskSpec.container, labels: { 'swarmd.namespace': 'shop' } };
+const pod = { pod: { restart: 'always' }, container } as const;
 
 test('the engine, which would answer for its host name there, does not have a pod on the ingress network', () => {
   assert.deepEqual(networkingOf(pod, { linksPods: true }), [['10.0.1.5'], ['10.0.0.5/24', '10.0.1.5']]);
@@ -37,6 +38,7 @@ test('the engine, which would answer for its host name there, does not have a po
 test('the engine links all other tasks, and pods where the node cannot', () => {
   const both = [['10.0.0.5', '10.0.1.5'], undefined];
   assert.deepEqual(networkingOf({}, { linksPods: true }), both);
+  assert.deepEqual(networkingOf({ pod: pod.pod }, { linksPods: true }), both);
   assert.deepEqual(networkingOf({ ...pod, engineRuntime: 'runsc' }, { linksPods: true }), both);
   assert.deepEqual(networkingOf(pod, {}), both);
 });
