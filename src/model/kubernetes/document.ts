@@ -67,6 +67,11 @@ export function podTemplateOf(document: KubernetesDocument): Members {
   return membersAt(job, 'spec', 'template');
 }
 
+/** The release that Helm has written it for. */
+export function helmReleaseOf(document: KubernetesDocument): unknown {
+  return valueAt(document, 'metadata', 'annotations', 'meta.helm.sh/release-name');
+}
+
 export function isDeeperThan(value: unknown, levels: number): boolean {
   if (typeof value !== 'object' || value === null) return false;
   return levels === 0 || Object.values(value).some((member) => isDeeperThan(member, levels - 1));

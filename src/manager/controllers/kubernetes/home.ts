@@ -2,7 +2,12 @@
 import { isObject } from '../../../base/is-object.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite } from '../../../model/kubernetes/api.ts';
-import { type KubernetesDocument, listAt, valueAt } from '../../../model/kubernetes/document.ts';
+import {
+  helmReleaseOf,
+  type KubernetesDocument,
+  listAt,
+  valueAt,
+} from '../../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../../model/kubernetes/objects.ts';
 import { matchesLabels, tryLabelSelector } from '../../../stacks/formats/kubernetes/label-selector.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -24,11 +29,7 @@ export function stackFor(
 ): string {
   if (namespace === '') return kind === 'Namespace' ? name : '';
   // Helm creates these objects before the workloads that they are about.
-  if (
-    document === null ||
-    valueAt(document, 'metadata', 'annotations', 'meta.helm.sh/release-name') !== undefined
-  )
-    return namespace;
+  if (document === null || helmReleaseOf(document) !== undefined) return namespace;
   const isMeant = meaningOf(view, document);
   if (isMeant === undefined) return namespace;
   const [only = namespace, other] = new Set(

@@ -164,11 +164,18 @@ function planChanges(context: StackContext, stack: string, changes: ObjectChange
     const request = { stack, definition: null, revision: null, prune: false, note, ...delegationOf(caller) };
     const deployment = prepareObjects(context, request, changes);
     const warnings = deployment.derived.warnings.filter(({ isNotApplicable }) => isNotApplicable !== true);
+    const actions = deployment.actions();
+    const endsWatch = actions.length > 0 && view.get('stack', stack)?.atomic?.state === 'watching';
     return {
-      actions: deployment.actions(),
+      actions,
       warnings: [
         ...warnings.map(({ key, message }) => `${key}: ${message}`),
         ...deployment.plan.warnings,
+        ...(endsWatch
+          ? [
+              `this ends the watch of an atomic deployment of stack ${stack}, which is then not rolled back if it fails`,
+            ]
+          : []),
       ].map(withoutPlace),
     };
   }

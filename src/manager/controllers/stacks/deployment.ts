@@ -56,7 +56,7 @@ import {
 } from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { newUid } from '../../../model/kubernetes/objects.ts';
-import { restoreObjects } from '../../records/stacks/kubernetes-objects.ts';
+import { restoreObjects, undoneWriteWarnings } from '../../records/stacks/kubernetes-objects.ts';
 import { formerKeysAfter } from '../kubernetes/drafts.ts';
 import { retriedServices } from './retries.ts';
 import { secretWarnings } from './volume-secrets.ts';
@@ -149,6 +149,8 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     request.definition === null
       ? [...written.values()].flatMap((one) => leftAnonymousWarnings(view, one))
       : [];
+  const parts =
+    request.definition === null ? objectPartsOf(view, findRevision(view, stack, request.revision)) : null;
   const described: StackChanges = {
     stack,
     revision: view.get('stack', stack)?.revision ?? 0,
@@ -162,6 +164,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...higherKeepWarnings(stated, plan.definition.services),
       ...hostnameWarnings(view, [...written.values()]),
       ...secretWarnings(view, request, [...written.values()], plan.secrets),
+      ...(parts === null ? [] : undoneWriteWarnings(view, stack, parts)),
     ],
   };
   const { failure } = request;
@@ -177,17 +180,11 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
         };
   const changes = (): Action[] => [
     ...objectActions(view, request, plan, { networks, written, pruned }),
-    ...(request.definition === null
-      ? restoreObjects(
-          view,
-          stack,
-          objectPartsOf(view, findRevision(view, stack, request.revision)),
-          written,
-          {
-            nowMs: context.nowMs(),
-            newUid: () => newUid(random),
-          },
-        )
+    ...(parts !== null
+      ? restoreObjects(view, stack, parts, written, {
+          nowMs: context.nowMs(),
+          newUid: () => newUid(random),
+        })
       : (request.with?.objectActions(written) ?? [])),
   ];
   return {

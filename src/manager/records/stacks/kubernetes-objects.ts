@@ -4,7 +4,8 @@
  */
 import { compact } from '../../../base/compact.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { valueAt } from '../../../model/kubernetes/document.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { helmReleaseOf, valueAt } from '../../../model/kubernetes/document.ts';
 import {
   documentOf,
   documentVersion,
@@ -131,6 +132,39 @@ function templatesOf(
   return [...former.filter(({ json }) => (room -= json.length) > 0).toReversed(), added];
 }
 
+/** Those that a return to the revision of these parts removes. */
+function laterObjects(view: StateView, stack: string, parts: readonly ObjectPart[]): KubernetesObject[] {
+  const ids = new Set(parts.map(({ name }) => name));
+  return view
+    .derived(kubernetesIndex)
+    .ofStack(stack)
+    .filter((one) => isDerivedFrom(one) && !ids.has(one.id) && !WITH_DATA.has(one.kind));
+}
+
+/** What a return to the revision of these parts undoes of kubectl's work. Throws for Helm's, whose record would be wrong. */
+export function undoneWriteWarnings(view: StateView, stack: string, parts: readonly ObjectPart[]): string[] {
+  const changed = parts.flatMap(({ name, object }) => {
+    const stored = view.get('kubernetesObject', name);
+    return stored === undefined || stored.json === object.json ? [] : stored;
+  });
+  const ofApi = (all: KubernetesObject[]): KubernetesObject[] =>
+    all.filter((one) => one.fromFiles === undefined);
+  const undone = { removes: ofApi(laterObjects(view, stack, parts)), reverts: ofApi(changed) };
+  for (const one of Object.values(undone).flat()) {
+    const release = helmReleaseOf(documentOf(one));
+    if (release === undefined) continue;
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `this would undo a change of ${one.kind} ${one.name}, which belongs to the Helm release ${JSON.stringify(release)}; use helm rollback, or deploy the earlier files`,
+    );
+  }
+  return Object.entries(undone).flatMap(([verb, all]) =>
+    all.length === 0
+      ? []
+      : `this ${verb} what kubectl wrote: ${all.map(({ kind, name }) => `${kind} ${name}`).join(', ')}`,
+  );
+}
+
 /** The actions that return the stack's objects to those of a revision. */
 export function restoreObjects(
   view: StateView,
@@ -139,13 +173,8 @@ export function restoreObjects(
   written: ReadonlyMap<string, Service>,
   { nowMs, newUid }: { readonly nowMs: number; newUid(): string },
 ): Action[] {
-  const ids = new Set(parts.map(({ name }) => name));
-  const later = view
-    .derived(kubernetesIndex)
-    .ofStack(stack)
-    .filter((one) => isDerivedFrom(one) && !ids.has(one.id) && !WITH_DATA.has(one.kind));
   return [
-    ...later.map(objectRemoval),
+    ...laterObjects(view, stack, parts).map(objectRemoval),
     ...parts.flatMap(({ name: id, object }) => {
       const next = { ...object, id, ...succession(view.get('kubernetesObject', id), object.json, newUid) };
       return objectWrite(view, next, written, nowMs);

@@ -203,3 +203,25 @@ test('a large ConfigMap from files can be changed through the API, and the files
   await cluster.deployFiles('shop', [large({})]);
   assert.deepEqual(Object.keys(JSON.parse(cluster.stored(large({})).json).data), ['a', 'added']);
 });
+
+test("a rollback names what it undoes of kubectl's work, and leaves Helm's alone", async () => {
+  const cluster = new KubernetesCluster();
+  await cluster.put(app('api'));
+  await cluster.deployFiles('shop', [app('web')]);
+  for (const one of [policy({ podSelector: {} }), app('api', { image: 'app:2' })]) await cluster.put(one);
+  assert.deepEqual((await cluster.rollBack(2)).warnings, [
+    'this removes what kubectl wrote: NetworkPolicy only',
+    'this reverts what kubectl wrote: Deployment api',
+  ]);
+  const annotations = { 'meta.helm.sh/release-name': 'blog' };
+  await cluster.put(workload('Deployment', 'blog', {}, podSpec(), { annotations }));
+  await assert.rejects(cluster.rollBack(2), /Helm release "blog"; use helm rollback/);
+  assert.ok(cluster.store.byName('service', 'shop_blog'));
+});
+
+test('a write says that it ends the watch of an atomic deployment', async () => {
+  const cluster = new KubernetesCluster();
+  await cluster.deployFiles('shop', [app('web')], { atomicTimeoutMs: 600_000 });
+  assert.match((await cluster.put(app('api'))).warnings.join(), /ends the watch of an atomic deployment/);
+  assert.deepEqual((await cluster.put(app('job'))).warnings, []);
+});
