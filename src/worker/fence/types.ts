@@ -20,10 +20,11 @@ export interface Watchdog {
   forget(taskId: TaskId): void;
 }
 
-/** How the processes of one container are found in /proc. Neither form can match a later user of a pid. */
-export type Target = {
-  readonly stopSignal: string;
-} /** `replaces`: the container of its previous run, which has exited. */ & (
+/**
+ * How the processes of one container are found in /proc. Neither form can match a later user of a pid.
+ * `replaces` is the container of its previous run, which has exited.
+ */
+export type Target = { readonly stopSignal: string } & (
   | { readonly kind: 'cgroup'; readonly containerId: string; readonly replaces?: string }
   | { readonly kind: 'session'; readonly pid: number; readonly startTicks: number }
 );

@@ -1,6 +1,7 @@
 /** Reads a Service as the selector of a selector service. */
 import { defaultServiceSpec, defaultTaskSpec } from '../../../../model/defaults.ts';
 import { parseIpAddress } from '../../../../model/network/ip-address.ts';
+import { serviceDomainName } from '../../../../model/network/reach.ts';
 import type { RouteConfig } from '../../../../model/routes/route.ts';
 import type { PortConfig, PortProtocol, ServiceSpec } from '../../../../model/spec.ts';
 import type { Selector, SelectorPort } from '../../../../model/network/selector.ts';
@@ -196,7 +197,7 @@ function reportTrafficSettings(spec: Field): void {
 export function selectorService(service: Service, name: string, stack: StackBuilder): ServiceSpec {
   const { manifest, selector, published, routes } = service;
   const aliases = [
-    `${manifest.name}.${manifest.namespace}.svc.cluster.local`,
+    serviceDomainName(manifest.name, manifest.namespace),
     ...(manifest.key === manifest.name ? [manifest.name] : []),
   ];
   return {

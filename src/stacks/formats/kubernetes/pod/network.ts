@@ -1,4 +1,5 @@
 /** A pod's place in the network: its ports, host name and resolver. */
+import { serviceDomainName } from '../../../../model/network/reach.ts';
 import type { NetworkId } from '../../../../model/ids.ts';
 import { canonicalHostIp } from '../../../../model/network/port-addresses.ts';
 import type {
@@ -81,7 +82,7 @@ export function readNames(pod: PodContext): Pick<ContainerSpec, 'hostname' | 'do
   return compact({
     hostname: isOnHostNetwork(spec) ? undefined : template(hostname),
     domainname:
-      isOnHostNetwork(spec) || subdomain === '' ? undefined : `${subdomain}.${namespace}.svc.cluster.local`,
+      isOnHostNetwork(spec) || subdomain === '' ? undefined : serviceDomainName(subdomain, namespace),
     hosts: hosts.length === 0 ? undefined : hosts,
     dns: readResolver(pod),
   });
