@@ -6,7 +6,7 @@ import type { Task } from '../../model/objects.ts';
 import { type MemberRun, type MemberStatus, podContainers } from '../../model/pod.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { lastExitOf } from '../../model/status/restarts.ts';
-import { exitIn, failedMemberIn, isPullError } from '../../model/status/texts.ts';
+import { EXIT_UNCONFIRMED, exitIn, failedMemberIn, isPullError } from '../../model/status/texts.ts';
 import { compareTaskStates, hasEnded, isHeldBack } from '../../model/task-state.ts';
 import { textAt } from './fields.ts';
 import type { Pod } from './pod-set.ts';
@@ -86,6 +86,8 @@ function stateOf(task: Task, { state, run }: MemberStatus, hasInit: boolean): Me
 
 export function containersOfPod({ task, template: { template }, state, isReady }: Pod): Containers {
   const inits = listAt(template, 'spec', 'initContainers');
+  // Without its engine, a node knows that a container has exited, but `members` does not say which.
+  const isCurrent = state === 'active' && task.status.error !== EXIT_UNCONFIRMED;
   const read = (container: unknown, isInit: boolean) => {
     const name = textAt(container, 'name');
     const own = memberName(task, name);
@@ -101,7 +103,7 @@ export function containersOfPod({ task, template: { template }, state, isReady }
       name,
       state: stateOf(task, member, inits.length > 0),
       lastState: last === undefined ? {} : terminated(last),
-      ready: runsToEnd ? isDone : isRunning && (isReady || (member.isReady && state === 'active')),
+      ready: runsToEnd ? isDone : isRunning && (isReady || (member.isReady && isCurrent)),
       restartCount: member.restarts,
       image: image.replace(/(?<=:[\w.-]+)@.*/, ''),
       imageID: image.includes('@') ? image : '',

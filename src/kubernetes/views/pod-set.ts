@@ -151,9 +151,13 @@ export class PodSet {
   /** Undefined for a task that is history. */
   #stateOf(task: Task, isCutOff: boolean): Pod['state'] | undefined {
     const { service, owner } = this;
-    const isLeaving = this.isOrphan || !isDesired(task) || task.removedAt !== undefined;
-    if (!isStopped(task)) return isLeaving ? (isCutOff ? undefined : 'terminating') : 'active';
-    if (this.isOrphan || task.desiredState === 'remove' || task.removedAt !== undefined) return undefined;
+    const isRemoved = this.isOrphan || task.desiredState === 'remove' || task.removedAt !== undefined;
+    // A stored Pod ends with a task that gets no successor, whatever stops it, and even if its node never reports.
+    if (owner.kind === 'Pod' && task.finished === true && !isRemoved && !this.#isDirty(task))
+      return task.status.state === 'complete' ? 'succeeded' : 'failed';
+    if (!isStopped(task))
+      return isRemoved || !isDesired(task) ? (isCutOff ? undefined : 'terminating') : 'active';
+    if (isRemoved) return undefined;
     // It has its slot until the restart delay is over, however long ago it ended.
     const { condition } = task.spec.restart;
     const isRestarted =

@@ -13,7 +13,8 @@ import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
 import { TASK_DEADLINE_ERROR } from '../../model/status/job-status.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
-import { foundNoNode, hasEnded, isHeldBack } from '../../model/task-state.ts';
+import { foundNoNode, hasEnded, hasFailed, isHeldBack } from '../../model/task-state.ts';
+import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import type { Entry } from './catalog.ts';
 import { containersOfPod, memberName } from './containers.ts';
@@ -157,6 +158,16 @@ function qosClass(spec: unknown): string {
   return isExact ? 'Guaranteed' : 'Burstable';
 }
 
+/** Why the managers have ended a pod. */
+function interruption({ task, node, state }: Pod): { reason: string; message: string } | undefined {
+  const { eviction } = task;
+  if (eviction === TASK_DEADLINE_ERROR) return { reason: 'DeadlineExceeded', message: eviction };
+  if (state !== 'failed' || hasFailed(task)) return undefined;
+  if (eviction !== undefined) return { reason: 'Evicted', message: eviction };
+  if (isLost(node)) return { reason: 'NodeLost', message: 'its node is down' };
+  return { reason: 'Terminated', message: 'it was stopped because its node was drained or down' };
+}
+
 function statusOf(pod: Pod): Members {
   const { task, node, state, isReady, owner } = pod;
   const { at, error } = task.status;
@@ -175,8 +186,8 @@ function statusOf(pod: Pod): Members {
   const phases = { succeeded: 'Succeeded', failed: 'Failed' };
   return compact({
     phase: state === 'succeeded' || state === 'failed' ? phases[state] : hasStarted ? 'Running' : 'Pending',
-    reason: task.eviction === TASK_DEADLINE_ERROR ? 'DeadlineExceeded' : undefined,
     message: hasEnded(task) ? error || undefined : undefined,
+    ...interruption(pod),
     conditions: [
       condition('Initialized', isInitialized, createdAt, isInitialized ? '' : 'ContainersNotInitialized'),
       condition('Ready', isReady, at, unready, isReady || unscheduled ? '' : error),

@@ -1,0 +1,47 @@
+/** Stored Pods that lose their node or its engine. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ClusterNode } from '../../../../src/model/objects.ts';
+import { EXIT_UNCONFIRMED } from '../../../../src/model/status/texts.ts';
+import { object, podSpec } from '../../../support/fixtures/kubernetes.ts';
+import { at, ReadCluster } from '../../../support/fixtures/kubernetes-reader.ts';
+
+const losses: Record<string, (node: ClusterNode) => ClusterNode> = {
+  Evicted: (node) => ({
+    ...node,
+    spec: { ...node.spec, taints: [{ key: 'a', value: '', effect: 'no-execute' }] },
+  }),
+  Terminated: (node) => ({ ...node, spec: { ...node.spec, availability: 'drain' } }),
+  NodeLost: (node) => ({ ...node, status: { ...node.status, state: 'down' } }),
+};
+
+for (const [reason, lose] of Object.entries(losses))
+  test(`a Pod that is never restarted has failed for good once it is ${reason}`, async () => {
+    const cluster = new ReadCluster();
+    await cluster.put(
+      object('Pod', 'one', { spec: podSpec({ image: 'app:1' }, { restartPolicy: 'Never' }) }),
+    );
+    await cluster.run(5);
+    assert.deepEqual(await cluster.rows('Pod', 'Status'), ['Running']);
+    const take = cluster.watch('Pod', cluster.store.index);
+    cluster.changeNodes(lose);
+    const pod = async () => await cluster.get('Pod', 'one');
+    await cluster.run(5);
+    assert.equal(at(await pod(), 'status.phase'), 'Failed');
+    assert.ok(at(await pod(), 'status.message'));
+    assert.equal(at(await pod(), 'status.reason'), reason);
+    const phases = (await take()).map((event) => String(at(event, 'object.status.phase')));
+    assert.match(phases.join(), /^(Running,)*(Failed,?)+$/);
+  });
+
+test('no container is ready while the engine cannot say which one has exited', async () => {
+  const cluster = new ReadCluster();
+  await cluster.put(object('Pod', 'one', { spec: podSpec({ image: 'app:1' }) }));
+  await cluster.run(5);
+  const { id, nodeId, status: last } = cluster.store.all('task')[0] ?? assert.fail();
+  assert.ok(nodeId !== '');
+  const members = [{ name: '', state: 'running', isReady: true, restarts: 0 }] as const;
+  const status = { ...last, members, healthy: false, error: EXIT_UNCONFIRMED };
+  cluster.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+  assert.deepEqual(await cluster.rows('Pod', 'Ready'), ['0/1']);
+});
