@@ -21,6 +21,8 @@ const DESCRIBE_TIMEOUT_MS = 2_000;
  * must not cost the node its tasks.
  */
 export const RUNTIME_GRACE_MS = 15_000;
+/** How long pods that outlast a restart of the engine wait for it. The engine first gives each container its grace period. */
+export const ENGINE_AWAITED_MS = 300_000;
 /** The warning for a node whose engine has stopped responding. */
 export const ENGINE_LOST =
   'its container engine has stopped responding, so containers cannot run there; restart the engine';
@@ -37,6 +39,7 @@ export function nodeDescriber(
     Runtime,
     { readonly facts: Partial<NodeDescription>; readonly failedMs: number | null }
   >();
+  const startedMs = clock.monotonicMs();
   return async () => {
     using timeout = timeLimit(clock, DESCRIBE_TIMEOUT_MS);
     await Promise.all(
@@ -59,6 +62,8 @@ export function nodeDescriber(
     );
     const awaitsEngine = hasEngine && !kinds.includes('docker') && lostEngine === undefined;
     const isEnginePending = timeout.signal.aborted && awaitsEngine;
+    const missedMs = clock.monotonicMs() - ((lostEngine && known.get(lostEngine)?.failedMs) ?? startedMs);
+    const isEngineAwaited = hasEngine && !kinds.includes('docker') && missedMs < ENGINE_AWAITED_MS;
     const base: NodeDescription = {
       hostname: hostname(),
       platform: { os: platform(), architecture: architectures[arch()] ?? arch() },
@@ -73,6 +78,7 @@ export function nodeDescriber(
       runsPods: true,
       runsEarlySidecars: true,
       ...(isEnginePending ? { isEnginePending } : {}),
+      ...(isEngineAwaited ? { isEngineAwaited } : {}),
       // The engine creates the bridges of task networks, which then work without it.
       networkRung: awaitsEngine ? 'host-ports' : capabilities.mode,
       serviceRung: serviceRung(capabilities),

@@ -176,6 +176,8 @@ export interface NodeDescription {
    * engine details.
    */
   readonly isEnginePending?: true;
+  /** Its engine is missing, but not for longer than a restart may take. */
+  readonly isEngineAwaited?: true;
   /** The IPv4 networks of the machine's own interfaces, in CIDR form. Absent before 0.3.0. */
   readonly hostNetworks?: readonly string[];
   /** Public key of the node's WireGuard, base64. Absent: it cannot encrypt. */

@@ -87,3 +87,8 @@ export interface MemberStatus {
   readonly run?: MemberRun;
   readonly previousRun?: MemberRun;
 }
+
+/** Whether a pod with this setting begins anew in place after a restart of the engine. */
+export function outlastsEngine(restart: string | undefined): boolean {
+  return restart === 'always' || restart === 'on-failure';
+}

@@ -31,7 +31,7 @@ import { KEYS_MAX } from '../../src/daemon/audit/tally.ts';
 import { REFUSALS_PER_SECOND } from '../../src/http/access/pacer.ts';
 import { AUDIT_PAGE_MAX } from '../../src/model/audit/api.ts';
 import { AUDIT_AGE_MS, AUDIT_BYTES, AUDIT_TEXT_MAX } from '../../src/model/audit/record.ts';
-import { RUNTIME_GRACE_MS } from '../../src/daemon/describe.ts';
+import { ENGINE_AWAITED_MS, RUNTIME_GRACE_MS } from '../../src/daemon/describe.ts';
 import { WAITING_CLIENTS_MAX } from '../../src/dns/forwarder.ts';
 import {
   ANONYMOUS_MS,
@@ -648,7 +648,7 @@ const blocks: readonly string[] = [
       ],
       [
         'an unreachable engine',
-        time(RUNTIME_GRACE_MS),
+        `${time(RUNTIME_GRACE_MS)}; ${time(ENGINE_AWAITED_MS)} for pods that restart in place`,
         "its node's tasks are moved, except those that serve and cannot be replaced",
       ],
       [

@@ -6,7 +6,7 @@
  * - Once a main container or sidecar has started, no init container runs again until the pause container has ended.
  * - The pause container starts first. It starts again only once all that is to run again has a new container.
  */
-import type { MemberRun, MemberStatus } from '../../model/pod.ts';
+import { type MemberRun, type MemberStatus, outlastsEngine } from '../../model/pod.ts';
 import { RESTART_NOTICE_MS } from '../../model/status/restarts.ts';
 import type { PodShape, RunHistory, RuntimeTaskState } from '../types.ts';
 import { hasSucceeded, holderOf, type MemberStates, memberTitle, PAUSE } from './pod.ts';
@@ -31,7 +31,7 @@ const titleOf = (shape: PodShape, name: string): string =>
 
 /** Whether the pod outlasts the end of its pause container, and the removal of another one. */
 export function isLasting({ hasPause, restart }: PodShape): boolean {
-  return hasPause === true && (restart === 'always' || restart === 'on-failure');
+  return hasPause === true && outlastsEngine(restart);
 }
 
 /** Whether the container has exited and is to run again. */

@@ -3,7 +3,12 @@ import { test } from 'node:test';
 import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { systemRandom } from '../../../src/base/random.ts';
-import { ENGINE_LOST, nodeDescriber, RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
+import {
+  ENGINE_AWAITED_MS,
+  ENGINE_LOST,
+  nodeDescriber,
+  RUNTIME_GRACE_MS,
+} from '../../../src/daemon/describe.ts';
 import { engineFacts } from '../../../src/worker/runtime/docker/engine.ts';
 import { ProcessRuntime } from '../../../src/worker/runtime/process/runtime.ts';
 import type { Runtime } from '../../../src/worker/types.ts';
@@ -94,4 +99,23 @@ test('an engine that is slow to give its first response is pending, and one that
   assert.equal((await first).isEnginePending, true);
   isSlow = false;
   assert.equal((await describe()).isEnginePending, undefined);
+});
+
+test('a missing engine is awaited for a limited time, from its loss or from the start of the daemon', async () => {
+  let facts: object | null = null;
+  const engine = { kind: 'docker', describe: () => Promise.resolve(facts) } as unknown as Runtime;
+  const clock = new ManualClock();
+  const describe = nodeDescriber([engine], capabilities, clock, () => []);
+  const isAwaitedAfter = async (ms: number): Promise<boolean> => {
+    clock.advance(ms);
+    return (await describe()).isEngineAwaited === true;
+  };
+  for (const isAwaitedAtOnce of [true, false]) {
+    facts = null;
+    assert.equal(await isAwaitedAfter(0), isAwaitedAtOnce);
+    assert.equal(await isAwaitedAfter(ENGINE_AWAITED_MS - 1), true);
+    assert.equal(await isAwaitedAfter(1), false);
+    facts = {};
+    assert.equal(await isAwaitedAfter(0), false);
+  }
 });

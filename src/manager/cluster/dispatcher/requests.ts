@@ -127,6 +127,7 @@ const description = openObject<NodeDescription>({
   dialsConcurrently: capability,
   servesHostDns: capability,
   isEnginePending: capability,
+  isEngineAwaited: capability,
   serviceRung: ifValid(
     z.object({
       virtualIps: z.enum(['direct', 'translated', 'none']),

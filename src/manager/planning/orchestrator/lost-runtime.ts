@@ -1,15 +1,17 @@
 /**
  * Decides which tasks stay on a node whose engine hangs or has died. Their containers may still serve, and the node
  * reports those that exit.
- * Invariant: a task that is up leaves only if another node can start its successor now. Unless it shares or is a
- * canary, that node prepares the successor first.
+ * Invariants:
+ * - A task that is up leaves only if another node can start its successor now. Unless it shares or is a canary, that
+ *   node prepares the successor first.
+ * - A pod that can begin anew in place stays, up or not, for as long as its node awaits the engine.
  */
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
-import { barePath } from '../../../model/pod.ts';
+import { barePath, outlastsEngine } from '../../../model/pod.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { isUp } from '../../../model/task-state.ts';
+import { compareTaskStates, isLive, isUp } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isExclusive } from '../replacement/claims.ts';
 import { withCompanions } from '../replacement/companions.ts';
@@ -31,20 +33,29 @@ export function servesWithoutRuntime(view: StateView, task: Task): boolean {
   return runtimes?.includes(task.spec.runtime) === false && task.desiredState === 'running' && isUp(task);
 }
 
+function awaitsEngine({ description }: ClusterNode, task: Task): boolean {
+  if (description.isEngineAwaited !== true || task.spec.runtime !== 'docker') return false;
+  const hasStarted = compareTaskStates(task.status.state, 'starting') >= 0;
+  return hasStarted && isLive(task) && outlastsEngine(task.spec.pod?.restart);
+}
+
 /** With `place-first`, the task gets a successor meanwhile. */
 type Stay = 'wait' | 'place-first';
 
-/** The node's tasks that have lost their runtime, still serve, and must not stop yet. */
+/** The node's tasks that have lost their runtime, and must not stop yet. */
 export function stayingTasks(builder: PlanBuilder, view: StateView, node: ClusterNode): Map<Task, Stay> {
   const kept = new Map<Task, Stay>();
   const undecided = new Set<Task>();
-  for (const task of view.tasksOfNode(node.id)) if (servesWithoutRuntime(view, task)) undecided.add(task);
-  if (undecided.size === 0) return kept;
+  for (const task of view.tasksOfNode(node.id)) {
+    if (awaitsEngine(node, task)) kept.set(task, 'wait');
+    else if (servesWithoutRuntime(view, task)) undecided.add(task);
+  }
+  if (undecided.size + kept.size === 0) return kept;
   const usage = view.derived(clusterUsage);
   usage.attempt(() => {
     for (const task of undecided) {
       const group = withCompanions(view, task);
-      const stay = group.some((one) => isBound(view, one))
+      const stay = group.some((one) => awaitsEngine(node, one) || isBound(view, one))
         ? 'wait'
         : nextStep(builder, view, group, slotOf(view, task));
       for (const one of group) {

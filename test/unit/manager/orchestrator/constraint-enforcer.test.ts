@@ -84,3 +84,22 @@ test('generic resources and runtimes that went away', () => {
     'assigned node no longer offers runtime docker',
   );
 });
+
+test('a started pod that outlasts a restart of the engine stays for as long as its node awaits the engine', () => {
+  const pod = (
+    id: string,
+    restart: 'always' | 'on-failure' | 'never',
+    status: Partial<Task['status']> = {},
+  ) => running(id, { spec: { ...makeTaskSpec(), pod: { restart } }, status: { healthy: false, ...status } });
+  const tasks = [
+    pod('always', 'always'),
+    pod('on-failure', 'on-failure'),
+    pod('starting', 'always', { state: 'starting' }),
+    pod('new', 'always', { state: 'preparing' }),
+    pod('never', 'never'),
+    running('plain', { status: { healthy: false } }),
+  ];
+  const description = { runtimes: [], isEngineAwaited: true } as const;
+  assert.deepEqual(evictedIn(enforce({ description }, tasks)).sort(), ['never', 'new', 'plain']);
+  assert.equal(evictedIn(enforce({ description: { runtimes: [] } }, tasks)).length, tasks.length);
+});
