@@ -6,11 +6,13 @@ import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { NodeDescription, NodeVolumes } from '../model/objects.ts';
 import { REPORTED_VOLUMES_MAX } from '../model/placement/local-volumes.ts';
+import type { Listener } from '../model/network/own-listeners.ts';
 import type { NetworkCapabilities } from '../network/capabilities.ts';
 import { redirectsDns } from '../network/task-resolvers.ts';
 import { seesProcessesOf } from '../worker/runtime/docker/liveness.ts';
 import type { Runtime } from '../worker/types.ts';
 import { version } from '../system/program.ts';
+import type { NodeOptions } from './types.ts';
 
 /** Docker's names for the architectures that Node.js names differently. */
 const architectures: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', ia32: 'i386' };
@@ -99,6 +101,16 @@ export function nodeDescriber(
       warnings: lostEngine === undefined ? warnings() : [ENGINE_LOST, ...warnings()],
     };
   };
+}
+
+/** The daemon's TCP listeners that have a fixed port. */
+export function listenersOf(
+  { api, kubeApi, dashboard, metrics }: NodeOptions,
+  cluster: Listener,
+): Listener[] {
+  return [cluster, api, kubeApi, dashboard, metrics].flatMap((one) =>
+    one === undefined || one.port === 0 ? [] : { host: one.host, port: one.port },
+  );
 }
 
 /** The daemon must be able to enter the network namespaces of containers, and to route by marks there. */

@@ -50,7 +50,7 @@ import { readBindings } from '../worker/tasks/port-faults.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
 import { askHelper } from './credential-helpers.ts';
 import { hostNetworks } from './addresses.ts';
-import { canLinkPods, nodeDescriber } from './describe.ts';
+import { canLinkPods, listenersOf, nodeDescriber } from './describe.ts';
 import { emulatedArchitectures } from './emulators.ts';
 import type { Identity } from './identity/identity.ts';
 import { Predecessors } from './recovery/predecessors.ts';
@@ -258,10 +258,11 @@ export class WorkerAssembly {
       clock,
     );
     const wakes = new WakeRequests((services) => this.#agent.wake(services), log);
+    const ownListeners = listenersOf(options, identity.listen);
     this.#dataPlane = new DataPlane(
       {
         dataDir: realpathSync(options.dataDir),
-        settings: { nodeId, overlay, dnsHost: options.dns },
+        settings: { nodeId, overlay, dnsHost: options.dns, ownListeners },
         command: planeCommand(process.env),
         build: installedBuild,
       },
@@ -331,6 +332,7 @@ export class WorkerAssembly {
               .filter((runtime) => runtime.canFence?.() !== false && watchdog.covers(runtime.kind))
               .map(({ kind }) => kind),
             hostNetworks: hostNetworks(),
+            listenerPorts: ownListeners.map(({ port }) => port),
             ...(linksPods && { linksPods }),
             ...(emulates.length === 0 ? {} : { emulates }),
             ...(options.dns === null ? {} : { servesHostDns: true }),

@@ -5,6 +5,7 @@
  * of any other version. All other messages are exchanged only at equal {@link PROTOCOL_VERSION}.
  */
 import type { DnsSettings } from '../dns/settings.ts';
+import type { Listener } from '../model/network/own-listeners.ts';
 import type { ErrorCode } from '../base/errors.ts';
 import type { LogFields, LogLevel } from '../base/log.ts';
 import type { ServiceId } from '../model/ids.ts';
@@ -20,6 +21,8 @@ export interface PlaneSettings {
   readonly overlay: boolean;
   /** Address of the DNS listener for the host's own programs; null: none. */
   readonly dnsHost: { readonly host: string; readonly port: number } | null;
+  /** The daemon's TCP listeners, whose ports are never published. */
+  readonly ownListeners?: readonly Listener[];
 }
 
 /** Opaque labels that a daemon gives to its process, and that the next daemon compares with its own. */

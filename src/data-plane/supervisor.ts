@@ -334,10 +334,10 @@ export class DataPlane {
   }
 
   #labels(): PlaneLabels {
-    const { nodeId, dnsHost, overlay } = this.#options.settings;
+    const { nodeId, dnsHost, overlay, ownListeners = [] } = this.#options.settings;
     return {
       owner: JSON.stringify([nodeId, dnsHost?.host, dnsHost?.port, networkNamespace()]),
-      build: JSON.stringify([this.#options.build(), overlay]),
+      build: JSON.stringify([this.#options.build(), overlay, ...ownListeners]),
     };
   }
 }

@@ -9,6 +9,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { invalidArgument, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { changedKeys, NO_ENTRIES } from '../base/map-changes.ts';
 import type { Logger } from '../base/log.ts';
+import { collides, type Listener } from '../model/network/own-listeners.ts';
 import { publishedPortName } from '../model/validation/names.ts';
 import type { PortProtocol } from '../model/spec.ts';
 import { loadLibc } from '../system/libc.ts';
@@ -24,6 +25,8 @@ export interface IngressOptions {
   readonly nodeId: string;
   /** Whether this node can reach task network addresses (overlay mode). */
   readonly overlay: boolean;
+  /** The daemon's. Their ports are left free also while it is down, or it could not start again. */
+  readonly ownListeners?: readonly Listener[];
   /** Concurrent TCP connections per port; further ones are reset. Default 10,000. */
   readonly connectionsMax?: number;
   /** Concurrent UDP sessions per port; the least recently used is evicted. Default 4,096. */
@@ -202,9 +205,19 @@ export class IngressProxy {
 
   #open(open: OpenPort): void {
     open.timer = null;
+    const { protocol, port, address, serviceName } = open;
+    if (protocol === 'tcp' && this.#options.ownListeners?.some((one) => collides(one, port, address))) {
+      const where = publishedPortName(protocol, port, serviceName);
+      open.error = new SwarmdError(
+        'PORT_IN_USE',
+        `${where} is in use on this node by swarmd; publish another port`,
+      );
+      this.#deps.onForeignPort?.();
+      return;
+    }
     const listener = this.#listener(open);
     if (listener === null) {
-      const where = publishedPortName(open.protocol, open.port, open.serviceName);
+      const where = publishedPortName(protocol, port, serviceName);
       open.error = invalidArgument(
         `${where} needs the kernel's rules on this node: the ingress proxy carries tcp and udp only; use host mode`,
       );

@@ -57,6 +57,8 @@ const DAYS_MAX = 40 * 366;
 /** An upper bound on a change of the UTC offset. */
 const CHANGE_MAX_MS = 3 * 60 * MINUTE_MS;
 
+export const NEVER_MATCHES = 'never matches: that day does not exist in those months';
+
 /** Parses an expression. An error names the field and its valid values. */
 export function parseCron(text: string): Result<Cron> {
   const word = text.trim();
@@ -86,9 +88,7 @@ export function parseCron(text: string): Result<Cron> {
     weekdays: new Set(weekdays.map((weekday) => weekday % 7)),
     isEitherDay: !parts[2]?.startsWith('*') && !parts[4]?.startsWith('*'),
   };
-  return firstMatch(cron, 0) === null
-    ? refuse(`"${text}" never matches: that day does not exist in those months`)
-    : ok(cron);
+  return firstMatch(cron, 0) === null ? refuse(`"${text}" ${NEVER_MATCHES}`) : ok(cron);
 }
 
 function parseField(field: Field, text: string): Result<readonly number[]> {

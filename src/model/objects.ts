@@ -163,6 +163,8 @@ export interface NodeDescription {
   readonly emulates?: readonly string[];
   /** Whether it mounts the subpaths of plain local volumes for an engine that cannot. */
   readonly mountsSubpaths?: true;
+  /** The fixed TCP ports of its daemon. Absent before 0.3.0. */
+  readonly listenerPorts?: readonly number[];
   /** Whether it links pods to the ingress network itself, also while they run. */
   readonly linksPods?: true;
   /** Which files of live directories it can change in a running container. Absent: none. */

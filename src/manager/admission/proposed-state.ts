@@ -4,6 +4,7 @@ import { matchesPattern } from '../../model/access/caller.ts';
 import { covers, type Grant, parseGrant } from '../../model/access/grant.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { CONSENSUS_PORT, WIREGUARD_PORT } from '../../model/doctor.ts';
+import { daemonPorts } from '../../model/network/own-listeners.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
@@ -95,11 +96,7 @@ export class ProposedState {
     return needs.filter(({ grant }) => !this.isGranted(stack, grant));
   }
 
-  readonly nodePorts = lazy(() => {
-    const addresses = [...this.view.all('node')].flatMap((node) => [node.rpcAddress, node.manager?.address]);
-    const used = addresses.map((address = '') => Number(/:(\d+)$/.exec(address)?.[1]));
-    return new Set([...NODE_PORTS, ...used]);
-  });
+  readonly nodePorts = lazy(() => new Set([...NODE_PORTS, ...daemonPorts(this.view.all('node'))]));
 
   /** The names of all stacks before the change, by their lower case. */
   stacks(): ReadonlyMap<string, readonly string[]> {

@@ -486,3 +486,18 @@ test('udp: sessions are bounded and end when idle', async (t) => {
   }
   await waitFor('the sessions to end', () => proxy.status()[0]?.connections === 0);
 });
+
+test("a port of the daemon stays free while it is down, and counts as another program's", async (t) => {
+  const [own, other] = [await freePort(), await freePort()];
+  const ownListeners = [{ host: '0.0.0.0', port: own }];
+  const proxy = new IngressProxy({ nodeId: 'node-a', overlay: true, ownListeners }, dependencies(t));
+  t.after(() => proxy.close());
+  const tcp = [own, other].map((port) => [port, TARGET] as const);
+  proxy.update(routing({ services: [service('web', { tcp })], endpoints: [] }));
+  await waitFor('the other port', () => proxy.status().some(({ state }) => state === 'listening'));
+  assert.match(proxy.status().find(({ port }) => port === own)?.error ?? '', /in use on this node by swarmd/);
+  assert.equal(proxy.foreignPorts().size, 1);
+  const daemon = createServer().listen({ port: own, host: '0.0.0.0' });
+  await once(daemon, 'listening');
+  daemon.close();
+});

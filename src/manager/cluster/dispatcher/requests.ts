@@ -123,6 +123,7 @@ const description = openObject<NodeDescription>({
   runsEarlySidecars: capability,
   mountsSubpaths: capability,
   linksPods: capability,
+  listenerPorts: ifValid(z.array(z.int().min(1).max(65_535)).max(ENTRIES_MAX)),
   rewritesFiles: ifValid(z.enum(['all', 'not-executable'])),
   dialsConcurrently: capability,
   servesHostDns: capability,

@@ -30,6 +30,7 @@ export function surroundingsOf(
   return {
     facts: clusterFacts(stack, {
       all: [...view.all('service')],
+      nodes: view.all('node'),
       cluster,
       configs: [...view.all('config')],
       secrets: [...view.all('secret')],

@@ -2,7 +2,7 @@
 import { hasCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite, WriteResult } from '../../../model/kubernetes/api.ts';
-import { type KubernetesDocument, valueAt } from '../../../model/kubernetes/document.ts';
+import { type KubernetesDocument, listAt, valueAt } from '../../../model/kubernetes/document.ts';
 import {
   documentOf,
   documentVersion,
@@ -108,8 +108,20 @@ function planWrite(
     id,
     before,
     actions,
-    warnings: [...(before !== undefined && isSquatter ? [notice] : []), ...warnings],
+    warnings: [
+      ...(before !== undefined && isSquatter ? [notice] : []),
+      ...finalizerWarnings(document),
+      ...warnings,
+    ],
   };
+}
+
+/** Kubernetes' own are left out, because exports have them. */
+function finalizerWarnings(document: KubernetesDocument): string[] {
+  const isAdded = (name: unknown): boolean => !String(name).startsWith('kubernetes.io/');
+  return listAt(document, 'metadata', 'finalizers').some(isAdded)
+    ? ['metadata.finalizers: ignored: swarmd deletes an object at once']
+    : [];
 }
 
 function requireReach(caller: Caller, stack: string, { kind, namespace }: ObjectWrite): void {

@@ -83,8 +83,8 @@ test('a token for a stack that reaches further comes with a warning', async () =
 test('a node joins the networks that its pods reach or are reached from, and no other', async () => {
   const cluster = new KubernetesCluster();
   for (const stack of ['a', 'b', 'c']) await cluster.put(app(stack), deployerOf(stack));
-  await cluster.deployAs(LOCAL_ADMIN, 'services: {web: {image: app}}', 'compose');
   await cluster.put(object('ConfigMap', 'beside', {}, { namespace: 'compose' }));
+  await cluster.deployAs(LOCAL_ADMIN, 'services: {web: {image: app}}', 'compose');
   await cluster.call('grant.add', { stack: 'a', allows: ['reach=b', 'reach=compose'] });
   const { store } = cluster;
   const node = aNode('n', { description: { ...aNode('n').description, networkRung: 'overlay' } });
@@ -148,7 +148,7 @@ test("a policy's peers follow the workloads and namespaces of other stacks", asy
       .spec.networkPolicy?.[direction]?.map(
         ({ peers = [], ports = [] }) => `${ports[0]?.port} ${peers.map(nameOf).join()}`,
       );
-  assert.deepEqual([rules('ingress'), rules('egress')], [['3 **'], []]);
+  assert.deepEqual([rules('ingress'), rules('egress')], [['3 *,**'], []]);
   for (const one of [app('shop'), app('shop', 'cron'), app('tools', 'backup')]) await cluster.put(one);
   await cluster.put({
     apiVersion: 'v1',
@@ -156,9 +156,9 @@ test("a policy's peers follow the workloads and namespaces of other stacks", asy
     metadata: { name: 'tools', labels: { team: 'ops' } },
   });
   await cluster.keep();
-  assert.deepEqual(rules('ingress'), ['1 shop_web', '2 tools_backup', '3 **']);
+  assert.deepEqual(rules('ingress'), ['1 shop_web', '2 tools_backup', '3 *,**']);
   assert.deepEqual(rules('egress')?.sort(), ['5432 shop_cron', '5432 shop_web']);
   await cluster.delete(app('shop'));
   await cluster.keep();
-  assert.deepEqual(rules('ingress'), ['2 tools_backup', '3 **']);
+  assert.deepEqual(rules('ingress'), ['2 tools_backup', '3 *,**']);
 });

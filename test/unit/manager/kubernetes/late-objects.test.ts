@@ -129,3 +129,13 @@ test('the name of a pod on a bridge network needs a grant, because no node links
   const file = `services: {x: {${pod}, networks: [b]}}\nnetworks: {b: {driver: bridge}}`;
   await cluster.denies(() => cluster.deployAs(deployerOf('team'), file, 'team'), /name=db/);
 });
+
+test("a load balancer does not get a port of a node's daemon, and a compose file needs a grant for it", async () => {
+  const { cluster } = await start(workload('Deployment', 'web'), { linksPods: true, listenerPorts: [6443] });
+  const spec = { type: 'LoadBalancer', selector: { app: 'web' }, ports: [{ port: 6443 }] };
+  const { warnings } = await cluster.put(object('Service', 'web', { spec }));
+  assert.match(warnings.join(), /swarmd has port 6443\/tcp/);
+  assert.equal(cluster.service('shop_web-svc').spec.endpoint.ports[0]?.publishedPort, 0);
+  const file = 'services: {x: {image: a, ports: ["6443:80"]}}';
+  await cluster.denies(() => cluster.deployAs(deployerOf('team'), file, 'team'), /port=6443/);
+});

@@ -122,3 +122,17 @@ test('revisionHistoryLimit keeps more former templates than the usual ten', asyn
   for (let version = 1; version <= 15; version++) await cluster.put(web(version));
   assert.equal(cluster.stored(web(1))?.templates?.[0]?.revision, 3);
 });
+
+test('a CronJob for February 31 never runs, and a finalizer is warned of', async () => {
+  const cluster = new KubernetesCluster();
+  const template = { spec: podSpec({}, { restartPolicy: 'Never' }) };
+  const spec = { schedule: '0 0 31 2 *', jobTemplate: { spec: { template } } };
+  const job = object(
+    'CronJob',
+    'manual',
+    { apiVersion: 'batch/v1', spec },
+    { finalizers: ['example.com/keep'] },
+  );
+  assert.match((await cluster.put(job)).warnings.join(), /finalizers: ignored/);
+  assert.equal(cluster.service('shop_manual').spec.schedule?.suspended, true);
+});

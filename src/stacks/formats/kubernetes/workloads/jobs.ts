@@ -1,5 +1,5 @@
 /** Jobs and CronJobs. */
-import { parseCron } from '../../../../model/cron.ts';
+import { NEVER_MATCHES, parseCron } from '../../../../model/cron.ts';
 import { defaultScheduleConfig } from '../../../../model/defaults.ts';
 import type { RestartPolicy, ScheduleConfig, ServiceMode } from '../../../../model/spec.ts';
 import { START_DEADLINE_MIN_MS } from '../../../../model/validation/schedule.ts';
@@ -95,13 +95,17 @@ export function readSchedule(spec: Field): ScheduleConfig {
   const field = spec.required('schedule');
   const [, zone, expression = ''] = /^(?:(?:CRON_)?TZ=(\S+)\s+)?(.*)$/s.exec(field.text().trim()) ?? [];
   const cron = plainCron(expression);
-  field.parsed(parseCron(cron));
+  const parsed = parseCron(cron);
+  // February 31 is the usual way to write a CronJob that is only run by hand.
+  const isNever = !parsed.ok && parsed.reason.endsWith(NEVER_MATCHES);
+  if (isNever) field.note('that day does not exist, so the schedule is suspended');
+  else field.parsed(parsed);
   const deadlineMs = readSeconds(spec.get('startingDeadlineSeconds'));
   return {
-    cron,
+    cron: isNever ? '@yearly' : cron,
     timeZone: spec.get('timeZone')?.text() ?? zone ?? defaultScheduleConfig.timeZone,
     whenRunning: readConcurrency(spec) === 'Replace' ? 'replace' : 'forbid',
-    suspended: spec.get('suspend')?.boolean() ?? false,
+    suspended: spec.get('suspend')?.boolean() === true || isNever,
     ...compact({
       startDeadlineMs: deadlineMs === undefined ? undefined : Math.max(deadlineMs, START_DEADLINE_MIN_MS),
     }),
