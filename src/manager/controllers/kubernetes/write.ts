@@ -1,4 +1,5 @@
 /** The method `kubernetes.write`. Its caller holds the lock on everything. */
+import { deepEqual } from '../../../base/deep-equal.ts';
 import { hasCode, invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import type { ObjectWrite, WriteResult } from '../../../model/kubernetes/api.ts';
@@ -94,6 +95,7 @@ function planWrite(
         : planDeletion(context, stack, [before as KubernetesObject]);
     return { id, before, ...planned };
   }
+  if (kind === 'Pod' && before !== undefined) requireSameLabels(before, document);
   const notice = `${kind} ${name} belongs to stack ${stack}, whose deployer has no rights in this namespace`;
   if (before !== undefined && isSquatter && (kind === 'Secret' || kind === 'ConfigMap'))
     throw new SwarmdError(
@@ -114,6 +116,16 @@ function planWrite(
       ...warnings,
     ],
   };
+}
+
+/** They are its containers', so a change would empty its volumes, and run a finished Pod again. */
+function requireSameLabels(before: KubernetesObject, { metadata }: KubernetesDocument): void {
+  if (deepEqual(documentOf(before).metadata.labels ?? {}, metadata.labels ?? {})) return;
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    'the labels of a Pod cannot change, because that would replace it; delete it and create it again',
+    { details: { field: 'metadata.labels' } },
+  );
 }
 
 /** Kubernetes' own are left out, because exports have them. */

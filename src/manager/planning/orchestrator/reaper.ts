@@ -23,6 +23,7 @@ import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext } from '../../state/planner.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
 import { isLost } from './node-fit.ts';
@@ -129,11 +130,12 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
   return leaves || !recordsOnlyRun(view, task, service);
 }
 
-/** Whether a migration, a project's one-shot or a one-off would run again without this task. */
+/** Whether a migration, a project's one-shot, a one-off or a single Pod would run again without this task. */
 function recordsOnlyRun(view: StateView, { finished, slot, status }: Task, service: Service): boolean {
   if (isOneOff(service.spec)) return true;
   if (finished !== true || isGlobal(service)) return false;
-  if (isOfProject(service.spec)) return status.state === 'complete' || status.state === 'failed';
+  const isPod = view.derived(kubernetesIndex).ownerOf(service.spec.name)?.kind === 'Pod';
+  if (isPod || isOfProject(service.spec)) return status.state === 'complete' || status.state === 'failed';
   return slot > 0 && status.state === 'complete' && runsOnce(view, service);
 }
 

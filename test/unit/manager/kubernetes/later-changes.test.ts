@@ -225,3 +225,29 @@ test('a write says that it ends the watch of an atomic deployment', async () => 
   assert.match((await cluster.put(app('api'))).warnings.join(), /ends the watch of an atomic deployment/);
   assert.deepEqual((await cluster.put(app('job'))).warnings, []);
 });
+
+test("a Pod's labels cannot change, and one that never gets the end of its input is warned of", async () => {
+  const cluster = new KubernetesCluster();
+  const pod = (metadata: object) =>
+    object('Pod', 'once', { spec: podSpec({ stdin: true, stdinOnce: true }) }, metadata);
+  assert.match((await cluster.put(pod({}))).warnings.join(), /stdinOnce: ignored: the input stays open/);
+  const { task } = cluster.service('shop_once').spec;
+  await assert.rejects(cluster.put(pod({ labels: { a: 'b' } })), { code: 'INVALID_ARGUMENT' });
+  assert.deepEqual(cluster.service('shop_once').spec.task, task);
+});
+
+test('a Pod that has finished does not run again when its node is removed', async () => {
+  const cluster = new KubernetesCluster();
+  await cluster.put(object('Pod', 'once', { spec: podSpec({}, { restartPolicy: 'Never' }) }));
+  await cluster.run(5);
+  const tasks = () => [...cluster.store.tasksOfService(cluster.service('shop_once').id)];
+  const [{ id, nodeId, status }] = tasks();
+  cluster.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'complete' } }]);
+  await cluster.run(5);
+  cluster.log.apply([{ kind: 'delete', table: 'node', id: nodeId, expect: null }]);
+  await cluster.run(60);
+  assert.deepEqual(
+    tasks().map((one) => one.id),
+    [id],
+  );
+});

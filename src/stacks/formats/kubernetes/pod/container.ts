@@ -81,6 +81,12 @@ function reportInapplicable(container: Field): void {
     if (field?.text() !== value) field?.notApplicable("a task's error and logs say why it ended");
   }
   container.get('resizePolicy')?.notApplicable('a change of resources replaces the task');
-  container.get('stdinOnce')?.notApplicable('the input stays open');
+  const once = container.get('stdinOnce');
+  // Without a terminal, as after `kubectl run -i`, the program may wait for the end of its input.
+  if (once?.boolean() === true && container.get('tty')?.boolean() !== true)
+    once.ignore(
+      'the input stays open, so a program that reads to its end never finishes; use kubectl exec -i',
+    );
+  else once?.notApplicable('the input stays open');
   container.get('restartPolicyRules')?.ignore("the pod's restart policy applies");
 }
