@@ -12,20 +12,23 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { SUPPORTED_FEATURE_LEVEL, ACCESS_LEVEL } from '../src/base/feature-level.ts';
-import { STACK_LABEL } from '../src/model/objects.ts';
 import { Engine } from '../test/e2e/lib/engine.ts';
 import { makeTestBed } from '../test/e2e/lib/hosts.ts';
-import { LocalCluster } from '../test/integration/lib/cluster.ts';
 import { commandOf, editedCopy } from '../test/support/release.ts';
-import { waitFor } from '../test/support/wait.ts';
+import { swarmdCommand } from '../test/support/swarmd-command.ts';
 import { projectRoot } from '../tools/imports/check.ts';
 import { canRunEngine } from './lib/bed.ts';
 import { print, printHeading, ratioText, spreadOf, spreadText } from './lib/results.ts';
-import { setHeartbeat, startManagersIn, startWorkers } from './lib/fleet.ts';
-import { EngineCalls, forEachAtOnce } from './lib/raw-engine.ts';
+import {
+  createServices,
+  HEARTBEAT_MS,
+  type Load,
+  type Managers,
+  STEP_MS_MAX,
+  startSwarmd,
+} from './lib/many-services.ts';
 import { initSwarm } from './lib/swarm-mode.ts';
 
 const { values } = parseArgs({
@@ -38,19 +41,11 @@ const { values } = parseArgs({
     'no-swarm-mode': { type: 'boolean', default: false },
   },
 });
-const atOnce = Number(values['at-once']);
-const replicas = Number(values.replicas);
-/** Nodes stay ready for three such periods after their workers disconnect. */
-const HEARTBEAT_MS = 60_000;
-/** Milliseconds for one step. */
-const STEP_MS_MAX = 150_000;
-
-/** Three managers with their nodes; the socket is the leader's. */
-interface Managers {
-  readonly socketPath: string;
-  readonly token?: string;
-  remove(): void;
-}
+const load: Load = {
+  services: Number(values.services),
+  replicas: Number(values.replicas),
+  atOnce: Number(values['at-once']),
+};
 
 interface Swarm {
   readonly Version: { readonly Index: number };
@@ -59,7 +54,6 @@ interface Swarm {
   readonly TLSInfo: { readonly TrustRoot: string };
 }
 
-const STACK = 'bench';
 const heldBack = editedCopy(projectRoot, mkdtempSync(join(tmpdir(), 'swarmd-bench-')), [
   [
     `SUPPORTED_FEATURE_LEVEL: number = ${SUPPORTED_FEATURE_LEVEL}`,
@@ -67,19 +61,6 @@ const heldBack = editedCopy(projectRoot, mkdtempSync(join(tmpdir(), 'swarmd-benc
   ],
 ]);
 process.on('exit', () => rmSync(heldBack, { recursive: true, force: true }));
-
-async function startSwarmd(tree: string): Promise<Managers> {
-  const cluster = new LocalCluster();
-  cluster.command = commandOf(tree);
-  const { leader } = await startManagersIn(cluster);
-  const links = await startWorkers(leader, Number(values.nodes));
-  await setHeartbeat(leader, HEARTBEAT_MS);
-  await Promise.all(links.map((link) => link.stop()));
-  const managers = { socketPath: leader.socketPath, remove: () => cluster.remove() };
-  if (tree === heldBack) return managers;
-  const { token } = await leader.call('identity.create', { name: 'ci', role: 'deployer', stacks: [STACK] });
-  return { ...managers, token };
-}
 
 async function startSwarmMode(): Promise<Managers> {
   const bed = await makeTestBed({ hosts: 3 });
@@ -103,57 +84,19 @@ async function startSwarmMode(): Promise<Managers> {
     [...workers, address, swarm.JoinTokens.Worker, values.nodes, swarm.TLSInfo.TrustRoot],
     { timeoutMs: STEP_MS_MAX },
   );
-  return { socketPath: leader.socketPath, remove: () => bed.remove() };
-}
-
-/** When each assigned task of a list was last written, wall-clock milliseconds. */
-async function assignedAt(calls: EngineCalls, filters: object): Promise<number[]> {
-  const text = await calls.call('GET', `/tasks?filters=${encodeURIComponent(JSON.stringify(filters))}`);
-  const tasks = JSON.parse(text) as { UpdatedAt: string; Status: { State: string } }[];
-  return tasks.flatMap(({ UpdatedAt, Status }) => (Status.State === 'assigned' ? Date.parse(UpdatedAt) : []));
-}
-
-/** Seconds from the first request until all tasks are assigned. `round` counts from 1 in each cluster. */
-async function create(managers: Managers, round: number): Promise<number> {
-  const calls = new EngineCalls(managers, atOnce, managers.token);
-  const names = Array.from({ length: Number(values.services) }, (_, index) => `${STACK}_r${round}-${index}`);
-  const template = { ContainerSpec: { Image: 'web:1' }, Placement: { Constraints: ['node.role==worker'] } };
-  // The leader is still closing the workers' connections, or clearing up after the list of all tasks.
-  await sleep(3_000);
-  const startedMs = Date.now();
-  await forEachAtOnce(names, atOnce, async (name) => {
-    await calls.call('POST', '/services/create', {
-      Name: name,
-      Labels: { [STACK_LABEL]: STACK },
-      TaskTemplate: template,
-      Mode: { Replicated: { Replicas: replicas } },
-    });
-  });
-  let times: number[] = [];
-  const until = (count: number, filters: object, everyMs: number): Promise<unknown> =>
-    waitFor(
-      `${count} assigned tasks`,
-      async () => (times = await assignedAt(calls, filters)).length === count,
-      {
-        timeoutMs: STEP_MS_MAX,
-        everyMs,
-      },
-    );
-  await until(replicas, { service: [names.at(-1)] }, 50);
-  const lastServiceMs = Date.now();
-  // Listing all tasks blocks a leader, so do it late: the tasks' own timestamps give the assignment times.
-  await sleep(3_000);
-  await until(round * names.length * replicas, {}, 3_000);
-  calls.close();
-  return (times.reduce((a, b) => Math.max(a, b), lastServiceMs) - startedMs) / 1_000;
+  return { socketPath: leader.socketPath, pids: [], remove: () => bed.remove() };
 }
 
 printHeading(
-  `requests: ${values.services} x ${replicas} tasks, ${atOnce} requests at once, 3 managers, ${values.nodes} nodes`,
+  `requests: ${values.services} x ${load.replicas} tasks, ${load.atOnce} requests at once, 3 managers, ${values.nodes} nodes`,
 );
+const nodes = Number(values.nodes);
 const systems = [
-  { name: 'swarmd', start: () => startSwarmd(projectRoot) },
-  { name: 'swarmd without authorization and audit', start: () => startSwarmd(heldBack) },
+  { name: 'swarmd', start: () => startSwarmd(swarmdCommand, nodes) },
+  {
+    name: 'swarmd without authorization and audit',
+    start: () => startSwarmd(commandOf(heldBack), nodes, false),
+  },
   ...(!values['no-swarm-mode'] && canRunEngine('Swarm mode is left out')
     ? [{ name: 'Swarm mode', start: startSwarmMode }]
     : []),
@@ -163,8 +106,8 @@ for (let run = 0; run < Number(values.runs); run++) {
     const startedMs = performance.now();
     const managers = await start();
     const setUp = ((performance.now() - startedMs) / 1_000).toFixed(0);
-    first.push(await create(managers, 1));
-    second.push(await create(managers, 2));
+    first.push((await createServices(managers, load, 1)).seconds);
+    second.push((await createServices(managers, load, 2)).seconds);
     managers.remove();
     print(
       `run ${run + 1}, ${name}: ${first.at(-1)} s, then ${second.at(-1)} s, after ${setUp} s of setting up`,
