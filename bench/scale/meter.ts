@@ -34,7 +34,7 @@ export interface Cost {
   readonly counts: Counts;
 }
 
-const POLL_MS = 250;
+const POLL_MS = 100;
 const QUIET_MS = 3_000;
 /** A phase is given up when it makes no progress for this long, or when its effects do not end within it. */
 const STUCK_MS = 120_000;

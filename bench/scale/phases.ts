@@ -15,6 +15,10 @@ export interface Settings {
   /** Nodes to which the services of one network are confined; 0 for the whole cluster. */
   readonly poolNodes: number;
   readonly heartbeatMs: number;
+  /** The managers' program; by default that of the tests. */
+  readonly command?: readonly string[];
+  /** Leaves out the update and the loss of nodes, and does not wait for nodes to be marked down after the failover. */
+  readonly isShort?: boolean;
 }
 
 export type PhaseName = 'join' | 'deploy' | 'update' | 'loss' | 'failover';
@@ -97,15 +101,17 @@ async function setPeriod(leader: Daemon, heartbeatMs: number): Promise<void> {
   }
 }
 
-export async function runSize({ nodes, poolNodes, heartbeatMs }: Settings): Promise<Outcome> {
+export async function runSize(settings: Settings): Promise<Outcome> {
+  const { nodes, poolNodes, heartbeatMs, command, isShort = false } = settings;
   const networks = Math.max(1, Math.round(nodes * NETWORKS_PER_NODE));
   const services = networks * SERVICES_PER_NETWORK;
   const tasks = services * REPLICAS;
   const pools = poolNodes === 0 ? 1 : Math.ceil(nodes / poolNodes);
-  const lost = Math.ceil(nodes * LOST_SHARE);
+  const lost = isShort ? 0 : Math.ceil(nodes * LOST_SHARE);
   const updated = times(Math.ceil(services / UPDATE_ONE_IN)).map((index) => `s${index * UPDATE_ONE_IN}`);
 
-  const { cluster, leader, followers } = await startManagersIn(new PatientCluster());
+  const cluster = Object.assign(new PatientCluster(), command && { command });
+  const { leader, followers } = await startManagersIn(cluster);
   await setPeriod(leader, heartbeatMs);
   const kept: Fleet = new ProcessFleet(observer, Math.max(2, Math.ceil(nodes / WORKERS_PER_PROCESS)));
   const doomed: Fleet = new ProcessFleet(observer, 1);
@@ -138,7 +144,7 @@ export async function runSize({ nodes, poolNodes, heartbeatMs }: Settings): Prom
       name: 'leader killed',
       until: ['synced', nodes - lost],
       // Long enough for a node that lost its new session to be marked down.
-      quietMs: 4 * heartbeatMs,
+      ...(!isShort && { quietMs: 4 * heartbeatMs }),
       start() {
         const old = leaderOf(bed);
         bed.managers = bed.managers.filter((one) => one !== old);
@@ -149,6 +155,7 @@ export async function runSize({ nodes, poolNodes, heartbeatMs }: Settings): Prom
   const costs: Outcome['costs'] = {};
   try {
     for (const [name, phase] of Object.entries(phases)) {
+      if (isShort && (name === 'update' || name === 'loss')) continue;
       const cost = await measure(bed, phase);
       costs[name as PhaseName] = cost;
       if (!cost.isFinished) break;
