@@ -19,6 +19,7 @@ import { connect } from '../../src/rpc/client.ts';
 import type { ClientCredentials, Queueing, RpcConnection, RpcHandlers } from '../../src/rpc/types.ts';
 import { openKeepalive } from '../../src/rpc/keepalive-connection.ts';
 import { ManagerLink } from '../../src/worker/connection/manager-link.ts';
+import { HeldItems } from './held-items.ts';
 
 /** A session message with assignments. */
 export type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
@@ -32,6 +33,8 @@ export interface WorkerOptions {
   readonly onAssignments?: (message: Assignments, nodeId: string) => void;
   /** The workers report a new task as running at once. */
   readonly pretends?: boolean;
+  /** The workers keep their assignments, so that a new leader need not send them again. */
+  readonly resumes?: boolean;
   /** Such workers wait for this before they report. */
   readonly starts?: () => Promise<void>;
   /** The tasks that such workers report as failed instead. */
@@ -87,7 +90,7 @@ async function join(open: () => Promise<RpcConnection>, request: JoinRequest): P
 /** Joins as a worker and keeps a session open. */
 export async function startWorker(
   { token, host, port }: JoinTarget,
-  { onSession, onAssignments, pretends = false, fails, starts, describe, calls = {} }: WorkerOptions,
+  { onSession, onAssignments, pretends = false, resumes, fails, starts, describe, calls = {} }: WorkerOptions,
   index = 0,
 ): Promise<ManagerLink> {
   const parsed = parseJoinToken(token);
@@ -134,6 +137,7 @@ export async function startWorker(
     ...describe?.(index),
   };
   const reports = new Map<TaskId, TaskStatus>();
+  const held = resumes === true ? new HeldItems() : null;
   return await new Promise((resolve) => {
     const link = new ManagerLink(
       {
@@ -147,13 +151,15 @@ export async function startWorker(
         nodeAddress: '127.0.0.1',
         rpcAddress: '',
         description: () => description,
-        onMessage: (message) => {
+        inventory: () => held?.inventory() ?? null,
+        onMessage: (message, claimed) => {
           if (message.kind === 'welcome') {
             resolve(link);
             onSession?.(answer.nodeId);
           }
           if ('managers' in message) link.setAddresses(message.managers.map(({ address }) => address));
           if (message.kind !== 'assignments') return Promise.resolve();
+          held?.take(message, claimed);
           for (const item of message.put) {
             if (item.kind === 'prepull') reports.set(item.id, { ...statusOf('ready'), isPrepull: true });
             if (item.kind !== 'task') continue;
@@ -180,8 +186,10 @@ export async function startWorker(
         },
         nextReport: () => [...reports].map(([taskId, status]) => ({ taskId, status })),
         onAcknowledged: (updates) => {
-          for (const { taskId, status } of updates)
+          for (const { taskId, status } of updates) {
+            held?.reported(taskId, status);
             if (reports.get(taskId) === status) reports.delete(taskId);
+          }
         },
         onPartitioned: () => {},
       },

@@ -41,6 +41,7 @@ function sample(params: unknown): NodeReport {
 
 export const observer: Observer<Question, Counts> = {
   pretends: true,
+  resumes: true,
   describe: (index) => ({ networkRung: 'overlay', engineLabels: { pool: String(index % pools) } }),
   calls: { [SAMPLE_METHOD]: (params) => Promise.resolve(sample(params)) },
   onSession: () => void sessions++,

@@ -10,6 +10,10 @@ import type { Task } from './objects.ts';
 /** The fields that all tasks of a service get from it. */
 const sharedMembers = ['spec', 'endpointSpec', 'serviceAnnotations'] as const satisfies (keyof Task)[];
 
+export function isSharedMember(name: string): boolean {
+  return (sharedMembers as readonly string[]).includes(name);
+}
+
 /** A task whose shared fields are indexes into a list of parts. */
 export type SparseTask = { readonly [K in keyof Task]: unknown };
 

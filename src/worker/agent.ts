@@ -7,30 +7,31 @@
  * - Tasks keep running while no manager is reachable and while the worker itself is down, unless they are fenced.
  * - A task is never reported as failed because its runtime is unreachable.
  */
-import { abortable, timeLimit } from '../base/abort.ts';
-import { type Clock, sleep, type Timer } from '../base/clock.ts';
+import { sleep, type Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { NodeDescription, TaskStatus } from '../model/objects.ts';
 import type { ServiceId, TaskId } from '../model/ids.ts';
+import type { Inventory } from '../model/session/inventory.ts';
 import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
 import type { AgentDependencies, AgentOptions } from './agent-options.ts';
 import {
   type Assignments,
   beginSession,
+  inventoryOf,
   needsOf,
   noAssignments,
   receive,
+  restoredAssignments,
   ROUTING_KINDS,
   routingOf,
 } from './core/assignments.ts';
-import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
-import { type StoredRouting, tablesOf } from './core/routing-journal.ts';
+import type { LocalTask, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { acknowledge, forget, isUrgent, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { forgottenTasks, initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
 import { concealedEvent, concealedHookFailure } from './core/variables/messages.ts';
 import { announcesVolumes, compareTaskStates } from '../model/task-state.ts';
-import { reattachNetworks } from './tasks/detached-networks.ts';
+import { LIST_TIMEOUT_MS, watchRuntime, withTimeout } from './runtime-watch.ts';
 import { Leaderless } from './leaderless.ts';
 import { unstartedTasks, withOwnEndpoints } from './core/resume.ts';
 import type { UnstartedTask } from '../model/api.ts';
@@ -43,7 +44,7 @@ import { PortWatcher } from './tasks/port-faults.ts';
 import { TaskProbes } from './tasks/probes.ts';
 import { NodeSampler } from './tasks/sampler.ts';
 import { taskStreamHandlers } from './tasks/streams.ts';
-import type { Needs, Runtime, RuntimeTaskState } from './types.ts';
+import type { Needs, Runtime } from './types.ts';
 import { WorkerStore } from './store.ts';
 import { TaskFence } from './fence/task-fence.ts';
 import { Prepulls } from './tasks/prepulls.ts';
@@ -51,13 +52,8 @@ import { withForgottenTasks } from '../model/workload/forgotten-tasks.ts';
 
 /** How often the node's description is checked for changes. */
 export const DESCRIBE_INTERVAL_MS = 3_000;
-/** How often each runtime's tasks are listed, in case an event was lost. */
-export const RESYNC_INTERVAL_MS = 15_000;
 /** How often garbage is collected. */
 export const GARBAGE_INTERVAL_MS = 3_600_000;
-/** How often an unreachable runtime is retried. */
-export const RUNTIME_RETRY_MS = 1_000;
-export const LIST_TIMEOUT_MS = 30_000;
 /** Maximum number of statuses in one report. */
 export const REPORT_UPDATES_MAX = 500;
 /** Minimum interval between writes of the routing state to disk. */
@@ -313,7 +309,8 @@ export class Agent {
         rpcAddress: this.#options.rpcAddress ?? '',
         nodeAddress: this.#options.nodeAddress,
         description: () => this.#description as NodeDescription,
-        onMessage: (message) => this.#receive(message),
+        inventory: () => inventoryOf(this.#assignments.tables, this.#state.tasks),
+        onMessage: (message, claimed) => this.#receive(message, claimed),
         nextReport: () =>
           this.#dependencies.outputs?.nextReport(this.#statusQueue, REPORT_UPDATES_MAX) ??
           nextReport(this.#statusQueue, REPORT_UPDATES_MAX),
@@ -331,7 +328,7 @@ export class Agent {
     );
   }
 
-  #receive(message: SessionMessage): Promise<void> {
+  #receive(message: SessionMessage, claimed: Inventory | null): Promise<void> {
     switch (message.kind) {
       case 'welcome':
         this.#leaderless.end();
@@ -350,7 +347,11 @@ export class Agent {
         this.#dependencies.onTrust?.(message.rootsPem, message.signingRootPem);
         break;
       case 'assignments': {
-        const received = receive(this.#assignments, message, this.#options.nodeId);
+        const received = receive(
+          this.#assignments,
+          claimed?.completed(message) ?? message,
+          this.#options.nodeId,
+        );
         if (!received.ok) throw new SwarmdError('CONFLICT', `assignments refused: ${received.reason}`);
         this.#assignments = received.value.assignments;
         const { change } = received.value;
@@ -472,55 +473,15 @@ export class Agent {
     this.#link?.reportSoon({ isUrgent: isUrgent(this.#state, taskId, status) });
   }
 
-  /** Lists a runtime's tasks at startup, periodically, and as soon as it recovers from an outage. */
-  async #watchRuntime(runtime: Runtime): Promise<void> {
-    const { clock, log } = this.#dependencies;
-    const { signal } = this.#abort;
-    let reachable: boolean | null = null;
-    while (!signal.aborted) {
-      const since = this.#state.sequence;
-      let wait = RESYNC_INTERVAL_MS;
-      try {
-        const seen = await withTimeout(clock, LIST_TIMEOUT_MS, signal, (inner) => runtime.list(inner));
-        // Poll less often with many tasks: listing them is most of an idle node's CPU use.
-        wait *= Math.min(4, Math.max(1, Math.ceil(seen.length / 50)));
-        const tasks: Observation[] = [];
-        for (const one of seen) {
-          const joined = await this.#reattach(runtime, one);
-          tasks.push(
-            this.#ports.apply(one.taskId, this.#probes.apply(runtime, one.taskId, joined)) ?? joined,
-          );
-        }
-        this.#dispatch({ kind: 'listed', runtime: runtime.kind, since, tasks });
-        if (reachable === false) log.info('runtime is reachable again', { runtime: runtime.kind });
-        reachable = true;
-      } catch (error) {
-        wait = RUNTIME_RETRY_MS;
-        if (!signal.aborted && reachable !== false) {
-          log.warn('runtime is unreachable; its tasks are left unchanged', {
-            runtime: runtime.kind,
-            error: errorMessage(error),
-          });
-        }
-        reachable = false;
-      }
-      await sleep(clock, wait, signal).catch(() => {});
-    }
-  }
-
-  /** Reconnects a running task to any network it has lost, and returns its state. */
-  async #reattach(runtime: Runtime, seen: RuntimeTaskState): Promise<Observation> {
-    const { task = null, assigned = false, busy = null } = this.#state.tasks.get(seen.taskId) ?? {};
-    if (task === null || !assigned || busy !== null || seen.phase !== 'running') return seen;
-    const { signal } = this.#abort;
-    return await reattachNetworks(
-      this.#dependencies,
-      runtime,
-      task,
-      seen,
-      () => this.#assignments.tables.network,
-      signal,
-    );
+  #watchRuntime(runtime: Runtime): Promise<void> {
+    return watchRuntime(runtime, {
+      dependencies: this.#dependencies,
+      signal: this.#abort.signal,
+      state: () => this.#state,
+      networks: () => this.#assignments.tables.network,
+      applyProbes: (taskId, seen) => this.#ports.apply(taskId, this.#probes.apply(runtime, taskId, seen)),
+      dispatch: (event) => this.#dispatch(event),
+    });
   }
 
   /** Null until a complete set of assignments has shown what is in use. */
@@ -572,22 +533,4 @@ export class Agent {
       log.debug('cannot determine the node description', { error: errorMessage(error) });
     }
   }
-}
-
-/** Runs `work` for at most `limitMs`, even when it ignores its signal. */
-async function withTimeout<T>(
-  clock: Clock,
-  limitMs: number,
-  signal: AbortSignal,
-  work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
-  const late = (): Error => new SwarmdError('TIMEOUT', `timed out after ${limitMs} ms`);
-  using limit = timeLimit(clock, limitMs, late, signal);
-  return await abortable(limit.signal, work);
-}
-
-function restoredAssignments(stored: StoredRouting): Assignments {
-  const { networks: network, services: service, endpoints: endpoint, members: member } = tablesOf(stored);
-  const none = noAssignments();
-  return { ...none, tables: { ...none.tables, network, service, endpoint, member } };
 }

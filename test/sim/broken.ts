@@ -3,6 +3,7 @@
  * for one run and then restored.
  */
 import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import { DispatcherCore } from '../../src/manager/cluster/dispatcher/core/sessions.ts';
 import { DispatcherServer } from '../../src/manager/cluster/dispatcher/server.ts';
 import type { Planner } from '../../src/manager/state/planner.ts';
 import type { StateView } from '../../src/manager/state/view.ts';
@@ -69,6 +70,7 @@ export const hunts = {
     },
   ),
   'forget-removal': hunt('the dispatcher forgets tasks that are to stop', ['transfer'], 40, { workers: 2 }),
+  'keep-stale': hunt('a node that resumes keeps what has changed meanwhile', crashes, 40, { workers: 2 }),
 } as const satisfies Record<string, Hunt>;
 
 /** Defects that only the mix finds, with the violation that each must cause. */
@@ -182,6 +184,12 @@ function breakCluster(broken: BrokenVariant | null): () => void {
               (after !== null && taskStateRank[after.desiredState] <= taskStateRank.running),
           );
           changed.call(this, kept);
+        };
+      });
+    case 'keep-stale':
+      return patch(DispatcherCore.prototype, 'compare', (compare) => {
+        return function (this: DispatcherCore, ...args) {
+          return { ...compare.apply(this, args), dropped: [] };
         };
       });
     case 'ignore-emptied':

@@ -16,6 +16,7 @@ import { Dice, type Draws, drawWith, mixDraws } from './draws.ts';
 import { Faults } from './faults/faults.ts';
 import { Frameworks } from './frameworks/models.ts';
 import { Mix } from './mix/mix.ts';
+import { ResumeChecks } from './resume-checks.ts';
 import type { World } from './world/manager-host.ts';
 import { Network } from './world/network.ts';
 import { RaftChecks } from './raft-checks.ts';
@@ -85,6 +86,7 @@ class Simulation {
   readonly #mix: Mix | null;
   readonly #faults: Faults;
   readonly #world: World;
+  readonly #resumeChecks = new ResumeChecks((what) => this.#fail(what));
   #trail = 0;
   #convergedMs: number | null = null;
   #unjudged = 0;
@@ -115,6 +117,7 @@ class Simulation {
         : null;
     this.#world = {
       ...this.#mix?.hooks,
+      Link: this.#resumeChecks.Link,
       time: this.time,
       network: new Network<Served>(this.time, dice.fork()),
       dice,
@@ -229,6 +232,7 @@ class Simulation {
         changesChecked: this.#clusterChecks.changesChecked,
         ...this.#workload.counts,
         ...this.#clusterChecks.seen,
+        ...this.#resumeChecks.seen,
         ...this.#releases?.seen,
         ...this.#frameworks?.seen,
         ...this.#mix?.ledger.seen,

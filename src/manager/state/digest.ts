@@ -4,6 +4,8 @@
  * Invariant: the digest is independent of the order of objects and fields, and an undefined field equals a missing one.
  */
 import { createHash, hash } from 'node:crypto';
+import { canonicalText, membersText } from '../../base/canonical-text.ts';
+import { isSharedMember } from '../../model/shared-parts.ts';
 
 /** Version prefix of a slice's digest, since another version may hash the same content differently. */
 const FORMAT = '2:';
@@ -48,28 +50,9 @@ export class ContentDigests {
 
   #textOf(object: object): string {
     return membersText(object, (name, value) =>
-      sharedMembers.has(name) && typeof value === 'object' && value !== null
+      isSharedMember(name) && typeof value === 'object' && value !== null
         ? this.#ofObject(value)
         : canonicalText(value),
     );
   }
-}
-
-/** Fields that a service's tasks share by reference, and that are therefore hashed once rather than per task. */
-const sharedMembers: ReadonlySet<string> = new Set(['spec', 'endpointSpec', 'serviceAnnotations']);
-
-/** Canonical JSON: every object's keys are sorted. */
-export function canonicalText(value: unknown): string {
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';
-  if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`;
-  return membersText(value, (_, member) => canonicalText(member));
-}
-
-function membersText(object: object, textOf: (name: string, value: unknown) => string): string {
-  const members = object as Readonly<Record<string, unknown>>;
-  let text = '{';
-  for (const name of Object.keys(members).sort()) {
-    if (members[name] !== undefined) text += `${JSON.stringify(name)}:${textOf(name, members[name])},`;
-  }
-  return `${text}}`;
 }

@@ -41,6 +41,16 @@ export interface SessionRequest {
   readonly previousSession: string;
   /** The worker supports `peer` items. Older workers get each network with its peers inline. */
   readonly takesPeers?: boolean;
+  /** The assignments that the worker has. Leaders below feature level 8 ignore it. */
+  readonly inventory?: InventoryClaim | undefined;
+}
+
+/** A summary of a node's assignments (inventory.ts). */
+export interface InventoryClaim {
+  /** One for each bucket. */
+  readonly sums: readonly number[];
+  /** All digests of the buckets that the leader has asked for. */
+  readonly digests: readonly number[];
 }
 
 export interface ManagerPeer {
@@ -234,6 +244,8 @@ export type SessionMessage =
       /** Only on the wire: the objects that the tasks in `put` refer to by index (shared-parts.ts). */
       readonly parts?: readonly object[];
       readonly remove: readonly { readonly kind: AssignmentKind; readonly id: string }[];
+      /** In the last message of a complete set: it also has the items of the request's inventory, but for these digests. */
+      readonly keepsAllBut?: readonly number[];
       /** If present, the node acknowledges it in a heartbeat as soon as its routes reflect this set. */
       readonly withdrawal?: number;
       /** This node's stopping tasks to which no node routes new connections any more. */

@@ -7,7 +7,7 @@
 import { timeLimit } from '../../base/abort.ts';
 import type { NeededNames } from '../../model/session/needs.ts';
 import { sleep, type Timer } from '../../base/clock.ts';
-import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { Liveness } from '../../model/session/liveness.ts';
@@ -15,6 +15,7 @@ import { leaseEndMs, RESTART_PERIODS_MAX } from '../../model/session/lease.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../../model/session/reconnect.ts';
+import { ALL_BUCKETS, DIGESTS_NEEDED, type Inventory } from '../../model/session/inventory.ts';
 import type { SessionMessage, SessionRequest } from '../../model/session/messages.ts';
 import type { Queueing, RpcConnection, RpcHandlers } from '../../rpc/types.ts';
 import { type Found, LeaderSearch, RECONNECT_BASE_MS, retryDelayMs } from './leader-search.ts';
@@ -35,11 +36,13 @@ export interface ManagerLinkDependencies extends SessionDependencies {
   /** host:port of the node's own RPC server. */
   readonly rpcAddress: string;
   description(): NodeDescription;
+  /** The assignments that the leader need not send again. Only `onMessage` may change them. */
+  inventory?(): Inventory | null;
   /**
    * Handles a session message; throws synchronously to end the session. Resolves once the routing changes in the
-   * message have been applied, and never rejects.
+   * message have been applied, and never rejects. `claimed` completes the session's first set.
    */
-  onMessage(message: SessionMessage): Promise<void>;
+  onMessage(message: SessionMessage, claimed: Inventory | null): Promise<void>;
   /** Called with each new end of the node's lease, on the monotonic clock. */
   onLease?(endMs: number): void;
   /** Called once per partition, `lateMs` after the lease has ended. */
@@ -67,6 +70,8 @@ export class ManagerLink {
   #session: Session | null = null;
   #search: LeaderSearch<OpenedSession> | null = null;
   #previousSession = '';
+  /** What all requests claim, from the first after a session until the next complete set. */
+  #claimed: Inventory | null = null;
   /** How long this node may have to queue at a manager, as its last leader said. */
   #backlogMs = 0;
   #reopen = false;
@@ -241,17 +246,38 @@ export class ManagerLink {
     return connection;
   }
 
-  /** Requests a session and waits for its first message. */
+  /** Requests a session. A leader with other assignments asks for some digests; if it asks again, it gets all. */
   async #open(connection: RpcConnection, relayTo: string | null, address: string): Promise<OpenedSession> {
+    for (let listed: readonly number[] = []; ; ) {
+      try {
+        return await this.#request(connection, relayTo, address, listed);
+      } catch (error) {
+        const { reason, buckets } = toSwarmdError(error).details;
+        if (reason !== DIGESTS_NEEDED || listed === ALL_BUCKETS) throw error;
+        const asked = Array.isArray(buckets) ? ALL_BUCKETS.filter((one) => buckets.includes(one)) : [];
+        listed = listed.length === 0 && asked.length > 0 ? asked : ALL_BUCKETS;
+      }
+    }
+  }
+
+  /** Sends one request, with the digests in the buckets `listed`, and waits for the first message. */
+  async #request(
+    connection: RpcConnection,
+    relayTo: string | null,
+    address: string,
+    listed: readonly number[],
+  ): Promise<OpenedSession> {
     const { nodeAddress, rpcAddress, clock, log } = this.#dependencies;
     const { signal } = this.#abort;
     const description = this.#dependencies.description();
+    this.#claimed ??= this.#dependencies.inventory?.() ?? null;
     const request: SessionRequest & RelayRequest = {
       description: { ...description, dialsConcurrently: true },
       address: nodeAddress,
       rpcAddress,
       previousSession: this.#previousSession,
       takesPeers: true,
+      ...(this.#claimed && { inventory: this.#claimed.claim(listed) }),
       ...(relayTo === null ? {} : { relayTo }),
     };
     const onLiveness = (liveness: Liveness, heartbeatMs: number): void =>
@@ -337,7 +363,8 @@ export class ManagerLink {
           // The description may have changed while the request was in flight.
           if (!deepEqual(description, this.#dependencies.description())) this.descriptionChanged();
         }
-        const applied = onMessage(message);
+        const applied = onMessage(message, this.#claimed);
+        if (message.kind === 'assignments' && !message.more) this.#claimed = null;
         if (message.kind === 'assignments' && message.withdrawal !== undefined) {
           const { withdrawal } = message;
           void applied.then(() => session.confirm(withdrawal));

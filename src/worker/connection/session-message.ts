@@ -62,6 +62,7 @@ const assignments = z.compile(
     more: z.boolean(),
     put: z.array(assignment),
     remove: z.array(z.object({ kind: z.enum(['task', 'prepull', 'peer', ...opaqueKinds]), id })),
+    keepsAllBut: z.array(z.number()).optional(),
     withdrawal: z.number().optional(),
     unrouted: z.array(z.unknown()).optional(),
   }),

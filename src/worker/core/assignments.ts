@@ -17,6 +17,7 @@ import { containersOf } from '../../model/pod.ts';
 import type {
   AssignedFile,
   AssignedNetwork,
+  AssignmentItem,
   AssignmentKind,
   EndpointRecord,
   NetworkRecord,
@@ -25,6 +26,9 @@ import type {
   AssignmentMessage,
 } from '../../model/session/messages.ts';
 import type { MemberRecord } from '../../model/network/policy-members.ts';
+import { Inventory, INVENTORY_ITEMS_MAX } from '../../model/session/inventory.ts';
+import type { LocalTask } from './local-task.ts';
+import { type StoredRouting, tablesOf } from './routing-journal.ts';
 import { splitPod } from './pod.ts';
 import type { Needs, RoutingState } from '../types.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../../model/routes/records.ts';
@@ -110,6 +114,32 @@ function emptyTables(): AssignmentTables {
     routedService: new Map(),
     certificate: new Map(),
   };
+}
+
+export function restoredAssignments(stored: StoredRouting): Assignments {
+  const { networks: network, services: service, endpoints: endpoint, members: member } = tablesOf(stored);
+  const none = noAssignments();
+  return { ...none, tables: { ...none.tables, network, service, endpoint, member } };
+}
+
+/**
+ * What this node claims to have in a session request; null for nothing. Its tasks have their statuses here, so the leader
+ * sends exactly those again of which it has missed or lost a report.
+ */
+export function inventoryOf(
+  tables: AssignmentTables,
+  local: ReadonlyMap<string, Pick<LocalTask, 'status'>>,
+): Inventory | null {
+  const items = ALL_KINDS.flatMap((kind) =>
+    Array.from(
+      tables[kind === 'network' ? 'networkRecord' : kind] as ReadonlyMap<string, object>,
+      ([id, value]) => {
+        const status = kind === 'task' ? local.get(id)?.status : undefined;
+        return { kind, id, value: status === undefined ? value : { ...value, status } } as AssignmentItem;
+      },
+    ),
+  );
+  return items.length === 0 || items.length > INVENTORY_ITEMS_MAX ? null : new Inventory(items);
 }
 
 /** Resets the sequence for a new session, and keeps the objects. */

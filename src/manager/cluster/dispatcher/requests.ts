@@ -19,6 +19,7 @@ import type {
   TaskStatus,
 } from '../../../model/objects.ts';
 import { type TaskState, taskStateOwner } from '../../../model/task-state.ts';
+import { BUCKETS, DIGEST_LIMIT, INVENTORY_ITEMS_MAX } from '../../../model/session/inventory.ts';
 import type { SessionRequest } from '../../../model/session/messages.ts';
 import { type NeededNames, NEEDS_NAMES_MAX } from '../../../model/session/needs.ts';
 import { portFaults } from '../../../model/validation/routes/traffic.ts';
@@ -144,12 +145,15 @@ const description = openObject<NodeDescription>({
   ),
 }).overwrite(compact);
 
+const digests = z.array(z.int().min(0).lt(DIGEST_LIMIT));
+
 const sessionRequest = openObject<SessionRequest>({
   description,
   address: text,
   rpcAddress: text,
   previousSession: text,
   takesPeers: z.boolean().catch(false),
+  inventory: ifValid(z.object({ sums: digests.length(BUCKETS), digests: digests.max(INVENTORY_ITEMS_MAX) })),
 });
 
 const port = z.int().min(1).max(65_535);

@@ -1,6 +1,7 @@
 /** The dispatcher's errors, and helpers for peers and node status. */
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ClusterNode, NodeStatus } from '../../../model/objects.ts';
+import { DIGESTS_NEEDED } from '../../../model/session/inventory.ts';
 import type { SessionMessage, StatusResponse } from '../../../model/session/messages.ts';
 import { announcesVolumes, isLive } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
@@ -42,6 +43,13 @@ export function statusResponse(view: StateView, reports: readonly TaskReport[]):
 export function sessionOver(): SwarmdError {
   return new SwarmdError('FAILED_PRECONDITION', 'the session is over; open a new one', {
     details: { reason: 'unknown-session' },
+  });
+}
+
+/** The node must repeat its session request with the digests in these buckets. */
+export function digestsNeeded(buckets: readonly number[]): SwarmdError {
+  return new SwarmdError('FAILED_PRECONDITION', 'the assignments have changed; send their digests', {
+    details: { reason: DIGESTS_NEEDED, buckets },
   });
 }
 

@@ -10,6 +10,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../../../base/abort.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { randomBase36, type Random } from '../../../base/random.ts';
 import { idleTimeoutMs } from '../../../model/session/liveness.ts';
@@ -25,8 +26,18 @@ import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '
 import { trustOf } from '../membership/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
 import type { Change, Proposer } from '../../state/actions.ts';
+import { reportedLevel } from '../../state/feature-levels.ts';
 import type { Store } from '../../state/store.ts';
-import { hostOf, notLeading, removed, roleOf, sessionOver, statusOf, statusResponse } from './responses.ts';
+import {
+  digestsNeeded,
+  hostOf,
+  notLeading,
+  removed,
+  roleOf,
+  sessionOver,
+  statusOf,
+  statusResponse,
+} from './responses.ts';
 import { nextHeartbeat } from './core/heartbeat-period.ts';
 import { neededAmong } from './core/needed-names.ts';
 import { DispatcherCore } from './core/sessions.ts';
@@ -88,6 +99,8 @@ export class DispatcherServer {
   #directions: Directions = { managers: [] };
   #keepaliveCount = 0;
   readonly #nodes: NodeWrites;
+  /** Null once sessions can open. */
+  #preparing: Promise<void> | null;
 
   constructor(dependencies: DispatcherDependencies) {
     this.#dependencies = dependencies;
@@ -119,12 +132,21 @@ export class DispatcherServer {
       heartbeatsPerSecond,
       ownNode,
     });
+    this.#preparing = this.#core.prepare() ? null : this.#prepare();
     const compensate = (lateMs: number): void => this.#core.compensateForPause(lateMs, clock.monotonicMs());
     this.#timer = new StallTimer(clock, () => this.#expire(), compensate);
     this.#arm();
     const { isListening } = dependencies;
     if (isListening !== undefined)
       probeManagers(store, this.#core, { clock, isListening }, this.#abort.signal);
+  }
+
+  /** A large state takes seconds, in which the leader must answer calls. */
+  async #prepare(): Promise<void> {
+    do await new Promise((resolve) => setImmediate(resolve));
+    while (!this.#abort.signal.aborted && !this.#core.prepare());
+    this.#preparing = null;
+    this.#flushSoon();
   }
 
   /** The open connection of a node, for logs and the like. */
@@ -189,7 +211,7 @@ export class DispatcherServer {
   }
 
   #flushSoon(): void {
-    if (this.#flushPlanned) return;
+    if (this.#flushPlanned || this.#preparing !== null) return;
     this.#flushPlanned = true;
     setImmediate(() => {
       this.#flushPlanned = false;
@@ -203,6 +225,7 @@ export class DispatcherServer {
     const request = parseSessionRequest(params);
     this.#core.requested(nodeId, this.#dependencies.clock.monotonicMs());
     this.#arm();
+    if (this.#preparing !== null) await this.#preparing;
     await rejectDuplicate(this, this.#dependencies.store, params, context);
     const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
     const { log } = this.#dependencies;
@@ -233,6 +256,10 @@ export class DispatcherServer {
       throw new SwarmdError('CANCELLED', 'the worker left before its session opened');
     const node = store.get('node', nodeId);
     if (node === undefined) throw removed(nodeId);
+    const claim =
+      request.takesPeers === true && reportedLevel(node) >= LEVEL_0_3 ? request.inventory : undefined;
+    const resumed = claim && this.#core.compare(store, node, claim);
+    if (resumed !== undefined && 'unlisted' in resumed) throw digestsNeeded(resumed.unlisted);
     if (this.connectionOf(nodeId) !== context.connection) this.#forgetOnClose(nodeId, context.connection);
     this.#end(nodeId, null);
     this.#connections.set(nodeId, context.connection);
@@ -259,8 +286,8 @@ export class DispatcherServer {
     this.#writer.send(session, roleOf(node));
     const [cluster] = store.all('cluster');
     if (cluster !== undefined) this.#writer.send(session, trustOf(cluster));
-    for (const message of this.#core.open(store, node, session.id, clock.monotonicMs(), request.takesPeers))
-      this.#writer.sendSet(session, message);
+    const set = this.#core.open(store, node, session.id, clock.monotonicMs(), request.takesPeers, resumed);
+    for (const message of set) this.#writer.sendSet(session, message);
     this.#flushSoon();
     this.#arm();
     log.info('session opened', { node: nodeId, hostname: node.description.hostname });

@@ -6,7 +6,7 @@ import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { type DependencyStatus, withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { taskEndpoint } from '../../../model/task-currency.ts';
 import { withRun } from '../orchestrator/schedules.ts';
-import { canonicalText } from '../../state/digest.ts';
+import { canonicalText } from '../../../base/canonical-text.ts';
 import type { StateView } from '../../state/view.ts';
 import { stableService } from '../../../model/canary/status.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';

@@ -10,7 +10,7 @@ import { mapContainers } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { canonicalText } from '../../state/digest.ts';
+import { canonicalText } from '../../../base/canonical-text.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
 
 /** A stack's rollback keeps the counter of forced restarts, and creates removed secrets and configs with new ids. */

@@ -10,6 +10,10 @@ import {
   RECONNECT_CAP_MS,
   type RelayRequest,
 } from '../../../../src/model/session/reconnect.ts';
+import { digestsNeeded } from '../../../../src/manager/cluster/dispatcher/responses.ts';
+import type { ServiceId } from '../../../../src/model/ids.ts';
+import { ALL_BUCKETS, Inventory } from '../../../../src/model/session/inventory.ts';
+import type { SessionRequest } from '../../../../src/model/session/messages.ts';
 import { ManagerLink, type ManagerLinkDependencies } from '../../../../src/worker/connection/manager-link.ts';
 import { REPORT_DELAY_MS } from '../../../../src/worker/connection/session.ts';
 import { FakeManager } from '../../../support/fakes/manager.ts';
@@ -24,6 +28,7 @@ function startLink(
   addresses: readonly string[],
   connect: ManagerLinkDependencies['connect'],
   nextReport: ManagerLinkDependencies['nextReport'] = () => [],
+  inventory: () => Inventory | null = () => null,
 ) {
   const clock = new ManualClock();
   const link = new ManagerLink(
@@ -38,6 +43,7 @@ function startLink(
       description: () => plainDescription,
       onMessage: () => Promise.resolve(),
       nextReport,
+      inventory,
       onAcknowledged: () => {},
       onPartitioned: () => {},
     },
@@ -195,4 +201,34 @@ test('an urgent report replaces the one that is scheduled', async (t) => {
   link.reportSoon({ isUrgent: true });
   assert.equal(reportsWithin(1), 1);
   assert.equal(reportsWithin(REPORT_DELAY_MS), 0);
+});
+
+test('a leader that asks for digests gets those, then all, on one connection and without a delay', async (t) => {
+  const claimed = new Inventory(
+    Array.from({ length: 200 }, (_, at) => ({
+      kind: 'credential',
+      id: `s${at}` as ServiceId,
+      value: { auths: {} },
+    })),
+  );
+  const leader = new FakeManager('m1');
+  const refused: unknown[] = [];
+  const connect: ManagerLinkDependencies['connect'] = async (_address, handlers, signal) => {
+    const connection = await leader.connect(handlers, signal);
+    return {
+      ...connection,
+      openStream(method, params, options) {
+        const stream = connection.openStream(method, params, options);
+        if (refused.length === 2) return stream;
+        const next = (): Promise<never> => Promise.reject(digestsNeeded([refused.length]));
+        refused.push((params as SessionRequest).inventory);
+        return { ...stream, [Symbol.asyncIterator]: () => ({ next }) };
+      },
+    };
+  };
+  const { link } = startLink(t, ['m1'], connect, undefined, () => claimed);
+  await settle();
+  assert.ok(link.connected, 'no time has passed');
+  assert.deepEqual(refused, [claimed.claim([]), claimed.claim([1])]);
+  assert.deepEqual(leader.requests.at(-1)?.inventory, claimed.claim(ALL_BUCKETS));
 });

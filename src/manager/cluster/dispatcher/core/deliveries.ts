@@ -6,7 +6,12 @@
  */
 import type { NodeId } from '../../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../../model/objects.ts';
-import type { AssignmentMessage } from '../../../../model/session/messages.ts';
+import { Inventory } from '../../../../model/session/inventory.ts';
+import type {
+  AssignmentItem,
+  AssignmentMessage,
+  InventoryClaim,
+} from '../../../../model/session/messages.ts';
 import type { Change } from '../../../state/actions.ts';
 import { ingressChoiceOf } from '../../../state/ingress-nodes.ts';
 import { type PodNetworks, reachIndex } from '../../../state/reach-index.ts';
@@ -15,6 +20,7 @@ import { ownSet } from './assignments.ts';
 import { type ChangeSink, isLeaving, markNetwork, reachChanged, routeChanges } from './changes.ts';
 import { messages, partsOf } from './parts.ts';
 import { changedReach } from './reach-records.ts';
+import { type Comparison, compare, type Resumption } from './resume.ts';
 import { Routers } from './routers.ts';
 import { nodeScopes, taskScopes } from './scopes.ts';
 import { convertedFor, hasOwnUpdates, type Session, takePending } from './session.ts';
@@ -28,6 +34,9 @@ export interface Delivery {
   readonly sessionId: string;
   readonly messages: AssignmentMessage[];
 }
+
+/** Objects of the state that one call of `prepare` deals with: about 20 ms of work. */
+export const PREPARED_PER_STEP = 2_000;
 
 export class Deliveries {
   readonly #sessions: ReadonlyMap<NodeId, Session>;
@@ -44,6 +53,10 @@ export class Deliveries {
   readonly #busy = new Map<NodeId, boolean>();
   /** Nodes that get their peers inside their networks. */
   readonly #withInlinePeers = new Set<NodeId>();
+  /** The nodes that may still route by what the previous leader sent them, until they are subscribers. */
+  readonly #expected: Set<NodeId>;
+  /** What is left of the first pass over the state. */
+  #preparation: Iterator<void> | null;
   #ingress: string;
   #podNetworks: PodNetworks;
 
@@ -57,7 +70,7 @@ export class Deliveries {
     this.#sessions = sessions;
     this.#ingress = ingressChoiceOf(view);
     this.#podNetworks = view.derived(reachIndex).networks;
-    this.#records = new SharedRecords(view, this.#topics, (isUrgent) => this.#fallBehind(isUrgent));
+    this.#records = new SharedRecords(this.#topics, (isUrgent) => this.#fallBehind(isUrgent));
     this.#sink = {
       mark: (nodeId, kind, id, item) => {
         sessions.get(nodeId)?.pending[kind].set(id, item);
@@ -68,25 +81,67 @@ export class Deliveries {
       withdraw: (state, task) => this.#withdraw(state, task),
     };
     this.#routers = new Routers(view, this.#sink);
-    for (const node of expected) this.#topics.expect(node.id, nodeScopes(view, node));
-    // Some nodes may have missed the previous leader's withdrawals.
-    for (const task of view.all('task')) this.#withdraw(view, task);
+    this.#expected = new Set(expected.map(({ id }) => id));
+    this.#preparation = this.#firstPass(view);
+    this.prepare();
+  }
+
+  /** Continues to publish the state that the term began with. True once that is done. Opening a session finishes it. */
+  prepare(): boolean {
+    for (let count = 0; count < PREPARED_PER_STEP && this.#preparation !== null; count++)
+      if (this.#preparation.next().done === true) this.#preparation = null;
+    return this.#preparation === null;
+  }
+
+  /** Each object is read when its turn comes, so changes may be processed in between. */
+  *#firstPass(view: StateView): Generator<void> {
+    for (const { id } of [...view.all('node')]) yield this.#records.refreshNode(view, id);
+    for (const { id } of [...view.all('service')]) yield this.#records.refreshService(view, id);
+    for (const { id } of [...view.all('task')]) {
+      this.#records.refreshTask(view, id);
+      // Some nodes may have missed the previous leader's withdrawals.
+      const task = view.get('task', id);
+      yield task && this.#withdraw(view, task);
+    }
+    for (const id of this.#expected) {
+      const node = view.get('node', id);
+      yield node && this.#topics.expect(id, nodeScopes(view, node));
+    }
+    this.#expected.clear();
     this.#seal(new Set());
   }
 
-  /** The COMPLETE set of a new session. */
-  open(view: StateView, node: ClusterNode, session: Session): AssignmentMessage[] {
+  /** Compares the node's claim with its complete set, without a change to its session. */
+  compare(view: StateView, node: ClusterNode, claim: InventoryClaim): Comparison {
+    while (!this.prepare());
+    const { parts, except } = this.#topics.setOf(nodeScopes(view, node));
+    return compare(claim, { parts: [...parts, new Inventory(this.#ownSet(view, node))], except });
+  }
+
+  /** The COMPLETE set of a new session. `resumed` is the result of a comparison in this same state. */
+  open(view: StateView, node: ClusterNode, session: Session, resumed?: Resumption): AssignmentMessage[] {
+    while (!this.prepare());
     if (session.takesPeers) this.#withInlinePeers.delete(node.id);
     else this.#withInlinePeers.add(node.id);
     this.#topics.disconnect(node.id);
-    const shared = this.#topics.take(node.id, nodeScopes(view, node, session.takesPeers));
-    const own = partsOf([...ownSet(view, node), ...this.#routers.open(node)], []);
+    const scopes = nodeScopes(view, node, session.takesPeers);
+    if (resumed !== undefined) this.#topics.resume(node.id, scopes);
+    const shared = this.#topics.take(node.id, resumed === undefined ? scopes : null);
+    const own = partsOf(resumed?.put ?? this.#ownSet(view, node), []);
     const unrouted = [...view.tasksOfNode(node.id)].flatMap((task) =>
       isLeaving(task) && !this.#withdrawals.isWaiting(task.id) ? [task.id] : [],
     );
     session.withdrawal = this.#withdrawals.owedBy(node.id);
-    const notes = { withdrawal: session.withdrawal, unrouted };
+    const notes = {
+      withdrawal: session.withdrawal,
+      unrouted,
+      ...(resumed && { keepsAllBut: resumed.dropped }),
+    };
     return convertedFor(view, session, messages('complete', 1, [...shared, ...own], notes));
+  }
+
+  #ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
+    return [...ownSet(view, node), ...this.#routers.open(node)];
   }
 
   /** The node's session has ended, but its routes stay, so withdrawals still wait for it. */
@@ -96,7 +151,7 @@ export class Deliveries {
 
   forget(nodeId: NodeId): void {
     this.#topics.remove(nodeId);
-    for (const nodes of [this.#busy, this.#late, this.#withInlinePeers]) nodes.delete(nodeId);
+    for (const nodes of [this.#busy, this.#late, this.#withInlinePeers, this.#expected]) nodes.delete(nodeId);
     this.#release(this.#withdrawals.leave(nodeId));
   }
 
@@ -131,6 +186,7 @@ export class Deliveries {
    * {@link acceptsAgain}. Without `broadcast`, only nodes with changes of their own are visited.
    */
   flush(view: StateView, accepts: (nodeId: NodeId) => boolean, broadcast: boolean): Delivery[] {
+    if (this.#preparation !== null) return [];
     const behind = new Set(broadcast ? this.#late : []);
     if (broadcast) {
       this.#topics.release(behind);

@@ -42,7 +42,7 @@ export function messages(
   type: AssignmentMessage['type'],
   sequence: number,
   parts: readonly Part[],
-  notes: Pick<AssignmentMessage, 'withdrawal' | 'unrouted'>,
+  notes: Pick<AssignmentMessage, 'withdrawal' | 'unrouted' | 'keepsAllBut'>,
 ): AssignmentMessage[] {
   const all = parts.length === 0 ? [{ put: [], remove: [] }] : parts;
   const last = all.length - 1;

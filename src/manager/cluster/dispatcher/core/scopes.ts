@@ -167,6 +167,11 @@ export function nodeScopes(view: StateView, node: ClusterNode, takesPeers = true
   return scopes.add(`node/${node.id}`);
 }
 
+/** Whether the scope has only a few records, or only those of one node. */
+export function isNarrow(scope: Scope): boolean {
+  return /^(node|service|selector|self)\//.test(scope);
+}
+
 /** Whether a node that has `scope` can have no other scope of the record. All such nodes see it alike. */
 export function isOnlyScope({ item, scopes }: Publication, scope: Scope): boolean {
   if (item.kind === 'service') return false;

@@ -2,7 +2,7 @@
  * The dispatcher's pure core: one session per connected node, its liveness, and its unsent assignment changes.
  * Invariants:
  * 1. A node has at most one session; a newer one replaces the older.
- * 2. The first message of a session is a COMPLETE set; each later one has the next sequence number.
+ * 2. The first message of a session is a COMPLETE set, less what the node has; each later one has the next sequence number.
  * 3. Applying a session's messages in order gives exactly what a new session would get in that state.
  * 4. A node that is silent for `heartbeatMs * HEARTBEATS_MISSED_MAX` expires, once, with the exceptions below.
  * 5. A stopping task is reported as unrouted to its node once no reachable node sends new connections to it.
@@ -25,7 +25,7 @@ import {
   reconnectBoundMs,
   WELCOME_TIMEOUT_MS,
 } from '../../../../model/session/reconnect.ts';
-import type { AssignmentMessage } from '../../../../model/session/messages.ts';
+import type { AssignmentMessage, InventoryClaim } from '../../../../model/session/messages.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
 import {
@@ -38,6 +38,7 @@ import {
   KeepaliveOffers,
 } from './heartbeat-period.ts';
 import { Deliveries, type Delivery } from './deliveries.ts';
+import type { Comparison, Resumption } from './resume.ts';
 import { nothingPending, type Session } from './session.ts';
 import {
   afterPause,
@@ -114,6 +115,16 @@ export class DispatcherCore {
     return this.#deliveries.isUrgent;
   }
 
+  /** @see Deliveries.prepare */
+  prepare(): boolean {
+    return this.#deliveries.prepare();
+  }
+
+  /** @see Deliveries.compare */
+  compare(view: StateView, node: ClusterNode, claim: InventoryClaim): Comparison {
+    return this.#deliveries.compare(view, node, claim);
+  }
+
   /** Opens a session, replacing any older one of the node, and returns the messages of its COMPLETE set. */
   open(
     view: StateView,
@@ -121,6 +132,7 @@ export class DispatcherCore {
     sessionId: string,
     nowMs: number,
     takesPeers = true,
+    resumed?: Resumption,
   ): AssignmentMessage[] {
     // Merely renewing a session does not extend the grace period, or one node could postpone expiry forever.
     if (this.#sessions.get(node.id)?.stalledMs !== 0) {
@@ -150,7 +162,7 @@ export class DispatcherCore {
       unrouted: [],
     };
     this.#sessions.set(node.id, session);
-    return this.#deliveries.open(view, node, session);
+    return this.#deliveries.open(view, node, session, resumed);
   }
 
   get heartbeatMs(): number {

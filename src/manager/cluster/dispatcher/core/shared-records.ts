@@ -29,12 +29,9 @@ export class SharedRecords {
   readonly #peers = new Map<NodeId, readonly string[]>();
 
   /** `onChange` is called for each change that concerns a node. Only a new service, which has no endpoint yet, is not urgent. */
-  constructor(view: StateView, topics: Topics, onChange: (isUrgent: boolean) => void) {
+  constructor(topics: Topics, onChange: (isUrgent: boolean) => void) {
     this.#topics = topics;
     this.#onChange = onChange;
-    for (const { id } of view.all('node')) this.refreshNode(view, id);
-    for (const { id } of view.all('service')) this.refreshService(view, id);
-    for (const { id } of view.all('task')) this.refreshTask(view, id);
   }
 
   refreshService(view: StateView, id: string): void {

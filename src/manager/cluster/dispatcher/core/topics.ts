@@ -4,14 +4,17 @@
  * - Applying what `take` returns gives a subscriber exactly the visible parts of the records in its scopes.
  * - No result of `take` both puts and removes a record.
  * - Publishing costs as much as the record has scopes. Only `release` visits subscribers, and only of changed topics.
+ * - `setOf` costs as much as the node's narrow scopes have records, once the wide ones have been summed.
  * - Subscribers that see a record alike get the identical item, which can be encoded once.
  */
 import { binarySearch } from '../../../../base/order.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import type { NodeId } from '../../../../model/ids.ts';
+import { digestOf, Inventory } from '../../../../model/session/inventory.ts';
 import type { AssignmentItem, AssignmentKind } from '../../../../model/session/messages.ts';
 import { type Part, partsOf } from './parts.ts';
-import { isOnlyScope, type Publication, type Scope, visiblePart } from './scopes.ts';
+import type { ComposedSet } from './resume.ts';
+import { isNarrow, isOnlyScope, type Publication, type Scope, visiblePart } from './scopes.ts';
 
 interface Entry {
   readonly name: { readonly kind: AssignmentKind; readonly id: string };
@@ -27,14 +30,25 @@ interface Entry {
 
 interface Topic {
   readonly scope: Scope;
+  readonly isNarrow: boolean;
   /** The records that all its subscribers see alike, and the others. */
   readonly uniform: Set<Entry>;
   readonly varying: Set<Entry>;
   /** The cached items of `uniform`. */
   pages: readonly Part[] | null;
+  /** All its records; null until they are needed, and after a change. */
+  groups: readonly Group[] | null;
   /** Oldest first: the changes that a connected subscriber may still lack. */
   readonly log: { readonly version: number; readonly entry: Entry }[];
   readonly subscribers: Set<Subscriber>;
+}
+
+/** Records with the same wide topics. Nodes that have the same ones of these see them alike, narrow topics aside. */
+interface Group {
+  readonly topics: readonly Topic[];
+  readonly entries: readonly Entry[];
+  /** By the scopes of the common topics. */
+  readonly inventories: Map<string, Inventory>;
 }
 
 /** A topic's changes since some version: the lists that its subscribers share, and the records that each resolves itself. */
@@ -98,6 +112,7 @@ export class Topics {
     if (this.#differences.size > 0) this.#differences.clear();
     let isAwaited = false;
     for (const topic of new Set([...left, ...topics])) {
+      topic.groups = null;
       this.#dropIfUnused(topic);
       if (topic.subscribers.size === 0 || looksAlike(before, publication, topic.scope)) continue;
       topic.log.push({ version: this.#version, entry });
@@ -114,6 +129,28 @@ export class Topics {
   /** Adds a node that has no session, but may still use the records that it got in an earlier one. */
   expect(nodeId: NodeId, scopes: ReadonlySet<Scope>): void {
     this.#subscribe(this.#subscriber(nodeId), scopes);
+  }
+
+  /** The records of a node that has `scopes`. */
+  setOf(scopes: ReadonlySet<Scope>): ComposedSet {
+    const topics = new Set([...scopes].flatMap((scope) => this.#topics.get(scope) ?? []));
+    const wide = new Set(topics.values().filter((topic) => !topic.isNarrow));
+    const parts = [...wide].flatMap((topic) => inventoriesOf(topic, wide));
+    const narrow = [...topics.difference(wide)].flatMap(({ uniform, varying }) => [...uniform, ...varying]);
+    const [own, hidden]: [AssignmentItem[], AssignmentItem[]] = [[], []];
+    for (const entry of new Set(narrow)) {
+      const [item, general] = [variantOf(entry, topics), variantOf(entry, wide)];
+      if (item === null || (general !== null && digestOf(general) === digestOf(item))) continue;
+      own.push(item);
+      if (general !== null) hidden.push(general);
+    }
+    return { parts: [...parts, new Inventory(own)], except: new Inventory(hidden) };
+  }
+
+  /** The node has all records of `scopes`, as they are now. */
+  resume(nodeId: NodeId, scopes: ReadonlySet<Scope>): void {
+    this.expect(nodeId, scopes);
+    this.#subscriber(nodeId).version = this.#version;
   }
 
   /** The node's next `take` returns all of its records. */
@@ -235,9 +272,11 @@ export class Topics {
   #topic(scope: Scope): Topic {
     return this.#topics.getOrInsertComputed(scope, () => ({
       scope,
+      isNarrow: isNarrow(scope),
       uniform: new Set(),
       varying: new Set(),
       pages: null,
+      groups: null,
       log: [],
       subscribers: new Set(),
     }));
@@ -278,6 +317,32 @@ function variantOf(entry: Entry, topics: ReadonlySet<Topic>): AssignmentItem | n
 function pagesOf(topic: Topic): readonly Part[] {
   topic.pages ??= partsOf(itemsIn(topic, [...topic.uniform]), []);
   return topic.pages;
+}
+
+/** The topic's records as a subscriber of `wide` sees them, without those that an earlier one of their topics gives it. */
+function inventoriesOf(topic: Topic, wide: ReadonlySet<Topic>): Inventory[] {
+  topic.groups ??= groupsOf(topic);
+  return topic.groups.flatMap(({ topics, entries, inventories }) => {
+    const common = topics.filter((one) => wide.has(one));
+    if (common[0] !== topic) return [];
+    return inventories.getOrInsertComputed(
+      keyOf(common),
+      () => new Inventory(entries.flatMap((entry) => variantOf(entry, wide) ?? [])),
+    );
+  });
+}
+
+function groupsOf(topic: Topic): Group[] {
+  const wideOf = (entry?: Entry): Topic[] => entry?.topics.filter((one) => !one.isNarrow) ?? [];
+  const varying = [...Map.groupBy(topic.varying, (entry) => keyOf(wideOf(entry))).values()];
+  return [
+    { topics: [topic], entries: [...topic.uniform], inventories: new Map() },
+    ...varying.map((entries) => ({ topics: wideOf(entries[0]), entries, inventories: new Map() })),
+  ];
+}
+
+function keyOf(topics: readonly Topic[]): string {
+  return topics.map(({ scope }) => scope).join();
 }
 
 function itemsIn(topic: Topic, uniform: readonly Entry[]): AssignmentItem[] {

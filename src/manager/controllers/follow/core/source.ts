@@ -11,7 +11,7 @@ import {
 import type { StackDefinition } from '../../../../model/stack/definition.ts';
 import type { StackManifests } from '../../../../model/stack/manifests.ts';
 import type { StackRevision } from '../../../../model/stack/objects.ts';
-import { canonicalText } from '../../../state/digest.ts';
+import { canonicalText } from '../../../../base/canonical-text.ts';
 
 /** `poll`: the leader's own check. `sync`: a user's, which retries a failed commit. `force`: deploys whatever is there. */
 export type SyncMode = 'poll' | 'sync' | 'force';
