@@ -26,6 +26,6 @@ export function issueApiCertificate(
 ): Promise<IssuedCertificate> {
   // A client's certificate never ends later than its admin asked.
   const steadyMs = hosts === null ? earliestMs(times) : times.steadyMs;
-  const subject = [{ CN: [name] }, { OU: [unit] }];
+  const subject = { CN: name, OU: unit };
   return issueLeafCertificate(authority, { subject, hosts, nowMs: times.nowMs, steadyMs, ttlMs });
 }

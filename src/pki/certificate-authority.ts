@@ -4,18 +4,27 @@
  * Everything is PEM text, so that it fits in the replicated state. Certificates are backdated by an hour to tolerate
  * clock skew, and are valid at both the wall clock and the steady time, so that a clock that jumped signs none that is useless.
  */
-import { createPublicKey, randomBytes, X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { earliestMs, latestMs, type Times } from '../base/steady-time.ts';
 import { assert } from '../base/assert.ts';
 import { errorMessage, invalidArgument, SwarmdError } from '../base/errors.ts';
 import { ok, type Result } from '../base/result.ts';
-import { generatePrivateKey, importKeyPair, signatureAlgorithm } from './key-pair.ts';
+import { CURVE, generatePrivateKey, readKeyPair } from './key-pair.ts';
 import { certificateNamePattern, type NodeRole, organizationalUnitOf } from './node-certificate.ts';
 import { readSigningRequest } from './signing-request.ts';
-import { loadX509, type X509 } from './x509-library.ts';
-
-type Certificate = InstanceType<X509['X509Certificate']>;
-type Extension = InstanceType<X509['Extension']>;
+import {
+  alternativeNames,
+  ANY_AUTHORITY,
+  attributeOf,
+  type Issuer,
+  leafExtensions,
+  type Name,
+  newSubject,
+  Purpose,
+  signCertificate,
+  subjectOf,
+  type Validity,
+} from './x509.ts';
 
 const dayMs = 86_400_000;
 /** Lifetime of a root certificate: 20 years. */
@@ -43,11 +52,7 @@ export interface NodeCertificateRequest extends Times {
 }
 
 /** The dates of a certificate that lasts `lifetimeMs`, and ends with its issuer at the latest. */
-export function validityOf(
-  times: Times,
-  lifetimeMs: number,
-  issuerEnd?: Date,
-): { readonly notBefore: Date; readonly notAfter: Date } {
+export function validityOf(times: Times, lifetimeMs: number, issuerEnd?: Date): Validity {
   return {
     notBefore: new Date(earliestMs(times) - backdateMs),
     notAfter: new Date(Math.min(latestMs(times) + lifetimeMs, issuerEnd?.getTime() ?? Infinity)),
@@ -59,23 +64,22 @@ export async function createCertificateAuthority(
   options: Times & { readonly clusterId: string },
 ): Promise<CertificateAuthority> {
   assertName('cluster', options.clusterId);
-  const x509 = await loadX509();
-  const privateKeyPem = await generatePrivateKey();
-  const keys = await importKeyPair(privateKeyPem);
-  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    serialNumber: createSerialNumber(),
-    name: [{ CN: ['swarm-ca'] }, { O: [options.clusterId] }],
-    ...validityOf(options, rootLifetimeMs),
-    signingAlgorithm: signatureAlgorithm,
-    keys,
-    extensions: [
-      new x509.BasicConstraintsExtension(true, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
-      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey as CryptoKey),
-    ],
-  });
-  return { certificatePem: pemOf(certificate), privateKeyPem };
+  return await createRoot({ CN: 'swarm-ca', O: options.clusterId }, options, ANY_AUTHORITY);
 }
+
+export async function createRoot(
+  name: Name,
+  times: Times,
+  extensions: readonly Buffer[],
+): Promise<CertificateAuthority> {
+  const privateKeyPem = await generatePrivateKey();
+  const { privateKey, publicKey } = readKeyPair(privateKeyPem);
+  const self = { ...newSubject(name, publicKey), privateKey };
+  const certificatePem = await signCertificate(self, self, validityOf(times, rootLifetimeMs), extensions);
+  return { certificatePem, privateKeyPem };
+}
+
+const NODE_EXTENSIONS = leafExtensions(Purpose.server, Purpose.client);
 
 /**
  * Issues a certificate (PEM) for the key in a CSR; it never outlives the root. Returns the reason if the CSR is
@@ -89,63 +93,33 @@ export async function issueNodeCertificate(
   assertName('cluster', request.clusterId);
   const publicKey = await readSigningRequest(request.csrPem);
   if (!publicKey.ok) return publicKey;
-  const x509 = await loadX509();
-  const { root, signingKey, usages, keyIdentifier } = await issuerOf(x509, authority);
+  const issuer = issuerOf(authority);
+  const name = { CN: request.nodeId, OU: organizationalUnitOf(request.role), O: request.clusterId };
   const lifetimeMs = Math.min(request.lifetimeMs ?? nodeCertificateLifetimeMs, nodeCertificateLifetimeMs);
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: createSerialNumber(),
-    subject: [
-      { CN: [request.nodeId] },
-      { OU: [organizationalUnitOf(request.role)] },
-      { O: [request.clusterId] },
-    ],
-    issuer: root.subjectName,
-    ...validityOf(request, lifetimeMs, root.notAfter),
-    signingAlgorithm: signatureAlgorithm,
-    publicKey: publicKey.value,
-    signingKey,
-    extensions: [
-      ...usages,
-      new x509.SubjectAlternativeNameExtension([{ type: 'dns', value: request.nodeId }]),
-      await x509.SubjectKeyIdentifierExtension.create(publicKey.value),
-      keyIdentifier,
-    ],
-  });
-  return ok(`${pemOf(certificate)}${authority.crossSignedPem ?? ''}`);
+  const certificatePem = await signCertificate(
+    issuer,
+    newSubject(name, publicKey.value),
+    validityOf(request, lifetimeMs, issuer.notAfter),
+    [...NODE_EXTENSIONS, alternativeNames([request.nodeId])],
+  );
+  return ok(`${certificatePem}${authority.crossSignedPem ?? ''}`);
 }
 
-/** What all node certificates of one authority have in common. */
-interface Issuer {
-  readonly authority: CertificateAuthority;
-  readonly root: Certificate;
-  readonly signingKey: CryptoKey;
-  readonly usages: readonly Extension[];
-  readonly keyIdentifier: Extension;
-}
+type RootIssuer = Issuer & { readonly authority: CertificateAuthority; readonly notAfter: Date };
 
-/** Preparing an issuer takes about as long as signing, so the last one is kept. */
-let lastIssuer: Issuer | null = null;
+/** Reading an issuer takes longer than signing, so the last one is kept. */
+let lastIssuer: RootIssuer | null = null;
 
-async function issuerOf(x509: X509, authority: CertificateAuthority): Promise<Issuer> {
+export function issuerOf(authority: CertificateAuthority): RootIssuer {
   const { certificatePem, privateKeyPem } = authority;
   if (
     lastIssuer?.authority.certificatePem === certificatePem &&
     lastIssuer.authority.privateKeyPem === privateKeyPem
   )
     return lastIssuer;
-  const root = readRoot(x509, certificatePem);
-  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
-  lastIssuer = {
-    authority,
-    root,
-    signingKey: (await importKeyPair(privateKeyPem)).privateKey as CryptoKey,
-    usages: [
-      new x509.BasicConstraintsExtension(false, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      new x509.ExtendedKeyUsageExtension([serverAuth, clientAuth]),
-    ],
-    keyIdentifier: await x509.AuthorityKeyIdentifierExtension.create(root.publicKey),
-  };
+  const root = readRoot(certificatePem);
+  const { privateKey } = readKeyPair(privateKeyPem);
+  lastIssuer = { ...subjectOf(root), privateKey, authority, notAfter: root.validToDate };
   return lastIssuer;
 }
 
@@ -160,65 +134,47 @@ export async function crossSign(
   clusterId: string,
   steadyMs = nowMs,
 ): Promise<string> {
-  const x509 = await loadX509();
-  const issuer = readRoot(x509, authority.certificatePem);
-  const root = await readNextRoot(x509, next, nowMs, clusterId);
-  const signingKeys = await importKeyPair(authority.privateKeyPem);
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: createSerialNumber(),
-    subject: root.subjectName,
-    issuer: issuer.subjectName,
+  const issuer = issuerOf(authority);
+  const root = readNextRoot(next, nowMs, clusterId);
+  const validity = {
     notBefore: new Date(earliestMs({ nowMs, steadyMs }) - backdateMs),
-    notAfter: issuer.notAfter < root.notAfter ? issuer.notAfter : root.notAfter,
-    signingAlgorithm: signatureAlgorithm,
-    publicKey: root.publicKey,
-    signingKey: signingKeys.privateKey as CryptoKey,
-    extensions: [
-      new x509.BasicConstraintsExtension(true, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
-      await x509.SubjectKeyIdentifierExtension.create(root.publicKey),
-      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
-    ],
-  });
-  return pemOf(certificate);
+    notAfter: issuer.notAfter < root.validToDate ? issuer.notAfter : root.validToDate,
+  };
+  return await signCertificate(issuer, subjectOf(root), validity, ANY_AUTHORITY);
 }
 
 /** Parses a user-supplied root, and checks that it is a CA, matches its key, names the cluster and is valid. */
-async function readNextRoot(
-  x509: X509,
-  next: CertificateAuthority,
-  nowMs: number,
-  clusterId: string,
-): Promise<Certificate> {
+function readNextRoot(next: CertificateAuthority, nowMs: number, clusterId: string): X509Certificate {
   const refuseRoot = (why: string): SwarmdError =>
     invalidArgument(`the new root certificate cannot be used: ${why}`);
-  let root: Certificate;
-  let isAuthority: boolean;
+  let root: X509Certificate;
+  let isItsKey: boolean;
   try {
-    root = new x509.X509Certificate(next.certificatePem);
-    const { ca, publicKey } = new X509Certificate(next.certificatePem);
-    isAuthority = ca;
-    const own = createPublicKey(next.privateKeyPem).export({ type: 'spki', format: 'der' });
-    if (!own.equals(publicKey.export({ type: 'spki', format: 'der' })))
-      throw refuseRoot('the private key does not match it');
+    root = new X509Certificate(next.certificatePem);
+    isItsKey = root.checkPrivateKey(createPrivateKey(next.privateKeyPem));
   } catch (error) {
-    if (error instanceof SwarmdError) throw error;
     throw refuseRoot(`it or its key cannot be read (${errorMessage(error)}); give both as PEM`);
   }
-  if (!isAuthority) throw refuseRoot('it is not a certificate authority (CA:TRUE is missing)');
+  if (!isItsKey) throw refuseRoot('the private key does not match it');
+  if (!root.ca) throw refuseRoot('it is not a certificate authority (CA:TRUE is missing)');
+  if (root.publicKey.asymmetricKeyDetails?.namedCurve !== CURVE)
+    throw refuseRoot('its key must be an ECDSA key on the curve P-256');
   // A CA shared by several clusters must not let a certificate of one into the others.
-  if (!root.subjectName.getField('O').includes(clusterId)) {
+  if (attributeOf(root, 'O') !== clusterId) {
     throw refuseRoot(`its subject must name this cluster alone: create it with O=${clusterId}`);
   }
-  if (root.notBefore.getTime() > nowMs || root.notAfter.getTime() < nowMs + nodeCertificateLifetimeMs) {
+  if (
+    root.validFromDate.getTime() > nowMs ||
+    root.validToDate.getTime() < nowMs + nodeCertificateLifetimeMs
+  ) {
     throw refuseRoot('it must be valid now and for as long as a node certificate');
   }
   return root;
 }
 
-function readRoot(x509: X509, certificatePem: string): Certificate {
+function readRoot(certificatePem: string): X509Certificate {
   try {
-    return new x509.X509Certificate(certificatePem);
+    return new X509Certificate(certificatePem);
   } catch (cause) {
     throw new SwarmdError(
       'INTERNAL',
@@ -228,17 +184,6 @@ function readRoot(x509: X509, certificatePem: string): Certificate {
       },
     );
   }
-}
-
-/** 127 random bits in hexadecimal, never zero, so that the DER integer stays positive. */
-export function createSerialNumber(): string {
-  const bytes = randomBytes(16);
-  bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;
-  return bytes.toString('hex');
-}
-
-export function pemOf(certificate: Certificate): string {
-  return `${certificate.toString('pem').trimEnd()}\n`;
 }
 
 function assertName(what: string, name: string): void {

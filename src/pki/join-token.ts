@@ -40,10 +40,16 @@ export type JoinTokenRefusal =
     }
   | { readonly kind: 'bad-character'; readonly part: 'digest' | 'secret'; readonly position: number };
 
+/** Every join is checked against the same root, so the last one is kept. */
+let lastRoot: { readonly pem: string; readonly digest: string } | null = null;
+
 /** The 50 base36 digits that identify a root certificate, given in PEM or DER. */
 export function rootDigest(root: string | Uint8Array): string {
-  const der = new X509Certificate(root).raw;
-  const value = BigInt(`0x${createHash('sha256').update(der).digest('hex')}`);
+  if (typeof root === 'string') {
+    if (lastRoot?.pem !== root) lastRoot = { pem: root, digest: rootDigest(new X509Certificate(root).raw) };
+    return lastRoot.digest;
+  }
+  const value = BigInt(`0x${createHash('sha256').update(root).digest('hex')}`);
   return value.toString(36).padStart(digestDigits, '0');
 }
 

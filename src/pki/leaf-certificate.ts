@@ -1,9 +1,8 @@
 /** Issues a certificate together with a new key, for the API and for the hosts of routes. */
-import { isIP } from 'node:net';
 import type { Times } from '../base/steady-time.ts';
-import { type CertificateAuthority, createSerialNumber, pemOf, validityOf } from './certificate-authority.ts';
-import { generatePrivateKey, importKeyPair, signatureAlgorithm } from './key-pair.ts';
-import { loadX509, type X509 } from './x509-library.ts';
+import { type CertificateAuthority, issuerOf, validityOf } from './certificate-authority.ts';
+import { generatePrivateKey, readKeyPair } from './key-pair.ts';
+import { alternativeNames, leafExtensions, type Name, newSubject, Purpose, signCertificate } from './x509.ts';
 
 /** A certificate with its private key, both PEM. The key is a secret. */
 export interface IssuedCertificate {
@@ -12,16 +11,10 @@ export interface IssuedCertificate {
 }
 
 export interface LeafRequest extends Times {
-  readonly subject: Record<string, string[]>[];
+  readonly subject: Name;
   /** Host names and addresses of the server (its SANs); null for a client certificate. */
   readonly hosts: readonly string[] | null;
   readonly ttlMs: number;
-}
-
-export function alternativeNamesOf(x509: X509, hosts: readonly string[]): InstanceType<X509['Extension']> {
-  return new x509.SubjectAlternativeNameExtension(
-    hosts.map((host) => ({ type: isIP(host) === 0 ? 'dns' : 'ip', value: host })),
-  );
 }
 
 /** The certificate expires with the root at the latest. */
@@ -29,28 +22,16 @@ export async function issueLeafCertificate(
   authority: CertificateAuthority,
   { subject, hosts, ttlMs, ...times }: LeafRequest,
 ): Promise<IssuedCertificate> {
-  const x509 = await loadX509();
-  const root = new x509.X509Certificate(authority.certificatePem);
-  const signingKeys = await importKeyPair(authority.privateKeyPem);
+  const issuer = issuerOf(authority);
   const privateKeyPem = await generatePrivateKey();
-  const { publicKey } = await importKeyPair(privateKeyPem);
-  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: createSerialNumber(),
-    subject,
-    issuer: root.subjectName,
-    ...validityOf(times, ttlMs, root.notAfter),
-    signingAlgorithm: signatureAlgorithm,
-    publicKey: publicKey as CryptoKey,
-    signingKey: signingKeys.privateKey as CryptoKey,
-    extensions: [
-      new x509.BasicConstraintsExtension(false, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      new x509.ExtendedKeyUsageExtension([hosts === null ? clientAuth : serverAuth]),
-      ...(hosts === null || hosts.length === 0 ? [] : [alternativeNamesOf(x509, hosts)]),
-      await x509.SubjectKeyIdentifierExtension.create(publicKey as CryptoKey),
-      await x509.AuthorityKeyIdentifierExtension.create(root.publicKey),
+  const certificatePem = await signCertificate(
+    issuer,
+    newSubject(subject, readKeyPair(privateKeyPem).publicKey),
+    validityOf(times, ttlMs, issuer.notAfter),
+    [
+      ...leafExtensions(hosts === null ? Purpose.client : Purpose.server),
+      ...(hosts === null || hosts.length === 0 ? [] : [alternativeNames(hosts)]),
     ],
-  });
-  return { certificatePem: pemOf(certificate), privateKeyPem };
+  );
+  return { certificatePem, privateKeyPem };
 }

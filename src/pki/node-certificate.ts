@@ -9,6 +9,7 @@ import type { Times } from '../base/steady-time.ts';
 import { assertNever } from '../base/assert.ts';
 import { type Random, randomBelow } from '../base/random.ts';
 import { ok, type Result, refuse } from '../base/result.ts';
+import { attributeOf, Purpose } from './x509.ts';
 
 /** The identity in a verified node certificate. */
 export interface PeerIdentity {
@@ -45,8 +46,6 @@ const organizationalUnits: Readonly<Record<NodeRole, string>> = {
   manager: 'swarm-manager',
   worker: 'swarm-worker',
 };
-const serverAuthentication = '1.3.6.1.5.5.7.3.1';
-const clientAuthentication = '1.3.6.1.5.5.7.3.2';
 
 /** The OU of a role's certificates. */
 export function organizationalUnitOf(role: NodeRole): string {
@@ -69,8 +68,8 @@ export function parseNodeCertificate(
  * intermediates: during a rotation the new root is cross-signed by the old one.
  */
 export function verifyNodeCertificate(
-  certificate: string | Uint8Array,
-  roots: string | Uint8Array,
+  certificate: string | X509Certificate,
+  roots: string | X509Certificate,
   time: number | Times | 'any-time',
   presented: readonly X509Certificate[] = [],
 ): Result<PeerIdentity, CertificateRefusal> {
@@ -88,7 +87,7 @@ export function verifyNodeCertificate(
   const content = readNodeCertificate(leaf);
   if (!content.ok) return content;
   const { identity } = content.value;
-  const clusterId = subjectOf(authority).O;
+  const clusterId = attributeOf(authority, 'O');
   if (identity.clusterId !== clusterId)
     return refuse({ kind: 'other-cluster', clusterId: identity.clusterId });
   return ok(identity);
@@ -120,11 +119,12 @@ const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE---
 /** Certificates read from one PEM bundle; swarmd's own chains are shorter. */
 const CERTIFICATES_MAX = 8;
 
-/** One certificate (DER) or several (PEM), at least one. */
+/** One certificate or, in PEM, several. */
 function parseCertificates(
-  text: string | Uint8Array,
+  text: string | X509Certificate,
 ): Result<[X509Certificate, ...X509Certificate[]], CertificateRefusal> {
-  const parts = typeof text === 'string' ? (text.match(PEM_CERTIFICATE) ?? [text]) : [text];
+  if (typeof text !== 'string') return ok([text]);
+  const parts = text.match(PEM_CERTIFICATE) ?? [text];
   const certificates: X509Certificate[] = [];
   for (const part of parts.slice(0, CERTIFICATES_MAX)) {
     const parsed = parseCertificate(part);
@@ -137,7 +137,7 @@ function parseCertificates(
 /** Every handshake is verified against the same roots, so the last ones are kept. */
 let lastRoots: { readonly pem: string; readonly parsed: ReturnType<typeof parseCertificates> } | null = null;
 
-function parseRoots(roots: string | Uint8Array): ReturnType<typeof parseCertificates> {
+function parseRoots(roots: string | X509Certificate): ReturnType<typeof parseCertificates> {
   if (typeof roots !== 'string') return parseCertificates(roots);
   if (lastRoots?.pem !== roots) lastRoots = { pem: roots, parsed: parseCertificates(roots) };
   return lastRoots.parsed;
@@ -181,14 +181,14 @@ function checkDates(
 function readNodeCertificate(certificate: X509Certificate): Result<NodeCertificate, CertificateRefusal> {
   const wrong = (detail: string): Result<never, CertificateRefusal> =>
     refuse({ kind: 'not-a-node-certificate', detail });
-  const { CN: nodeId, OU: unit, O: clusterId } = subjectOf(certificate);
+  const [nodeId, unit, clusterId] = (['CN', 'OU', 'O'] as const).map((key) => attributeOf(certificate, key));
   if (nodeId === undefined || !certificateNamePattern.test(nodeId)) return wrong('no node id in its CN');
   if (clusterId === undefined || !certificateNamePattern.test(clusterId))
     return wrong('no cluster id in its O');
   const role = roleOfUnit(unit);
   if (role === null) return wrong('no role in its OU');
   const usages = certificate.keyUsage ?? [];
-  if (!usages.includes(serverAuthentication) || !usages.includes(clientAuthentication)) {
+  if (!usages.includes(Purpose.server) || !usages.includes(Purpose.client)) {
     return wrong('it lacks the serverAuth or clientAuth key usage');
   }
   const notBeforeMs = certificate.validFromDate.getTime();
@@ -203,16 +203,6 @@ function readNodeCertificate(certificate: X509Certificate): Result<NodeCertifica
 function roleOfUnit(unit: string | undefined): NodeRole | null {
   if (unit === organizationalUnits.manager) return 'manager';
   return unit === organizationalUnits.worker ? 'worker' : null;
-}
-
-/** The subject's fields that occur exactly once; a repeated field counts as absent. */
-function subjectOf(certificate: X509Certificate): { CN?: string; OU?: string; O?: string } {
-  const subject = certificate.toLegacyObject().subject as Readonly<Record<string, unknown>> | undefined;
-  const once = (key: 'CN' | 'OU' | 'O'): Record<string, string> => {
-    const value = subject?.[key];
-    return typeof value === 'string' ? { [key]: value } : {};
-  };
-  return { ...once('CN'), ...once('OU'), ...once('O') };
 }
 
 /** An error message fragment: why the certificate was rejected, and what to do. */

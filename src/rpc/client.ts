@@ -82,9 +82,9 @@ const contexts = new WeakMap<ClientCredentials, SecureContext>();
 function contextOf(credentials: ClientCredentials): SecureContext {
   return createSecureContext({
     minVersion: 'TLSv1.3',
-    ...(credentials.kind === 'node'
-      ? { ca: credentials.rootPem, cert: credentials.certificatePem, key: credentials.keyPem }
-      : {}),
+    // verifyServer checks the chain. With a root, OpenSSL would do so too, and send the root to the server.
+    ca: [],
+    ...(credentials.kind === 'node' ? { cert: credentials.certificatePem, key: credentials.keyPem } : {}),
   });
 }
 

@@ -33,7 +33,7 @@ function verifyMember(
   times: Times,
 ): Result<PeerIdentity> {
   const verified = verifyNodeCertificate(
-    certificate.raw,
+    certificate,
     credentials.rootPem,
     credentials.acceptsExpired === true ? 'any-time' : times,
     presentedChain(certificate),
@@ -59,7 +59,7 @@ function verifyPinned(certificate: X509Certificate, digest: string, times: Times
       "its root certificate does not have the digest in the join token; the token or the address is of another cluster, or the cluster's root was rotated since: print the token again",
     );
   }
-  const verified = verifyNodeCertificate(certificate.raw, root.raw, times, presented);
+  const verified = verifyNodeCertificate(certificate, root, times, presented);
   if (!verified.ok) return refuse(describeCertificateRefusal(verified.reason));
   if (verified.value.role !== 'manager') return refuse('it is a worker; join at the address of a manager');
   return verified;
@@ -80,6 +80,6 @@ function presentedChain(certificate: X509Certificate): X509Certificate[] {
 export function verifyClient(socket: TLSSocket, rootPem: string, times: Times): Result<PeerIdentity | null> {
   const certificate = socket.getPeerX509Certificate();
   if (certificate === undefined) return ok(null);
-  const verified = verifyNodeCertificate(certificate.raw, rootPem, times, presentedChain(certificate));
+  const verified = verifyNodeCertificate(certificate, rootPem, times, presentedChain(certificate));
   return verified.ok ? verified : refuse(describeCertificateRefusal(verified.reason));
 }

@@ -14,7 +14,7 @@ import {
   type Server as NetServer,
   type Socket,
 } from 'node:net';
-import { TLSSocket } from 'node:tls';
+import { type TlsOptions, TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { timesOf } from '../base/steady-time.ts';
 import type { Clock, Timer } from '../base/clock.ts';
@@ -343,7 +343,7 @@ function socketServer(messageBytesMax: number): WebSocketServer {
 }
 
 /** The server's TLS settings. The chain includes the root, because joining nodes know only its digest. */
-function tlsOptions(credentials: ServerCredentials) {
+function tlsOptions(credentials: ServerCredentials): TlsOptions {
   const { rootPem, certificatePem, keyPem } = credentials;
   // Peers judge the dates. A node whose certificate has expired must run to get another.
   const own = verifyNodeCertificate(certificatePem, rootPem, 'any-time');
@@ -354,14 +354,15 @@ function tlsOptions(credentials: ServerCredentials) {
   return {
     cert: `${certificatePem.trimEnd()}\n${rootPem}`,
     key: keyPem,
-    ca: rootPem,
+    // verifyClient checks the chain. With a root, OpenSSL would do so too.
+    ca: [],
     minVersion: 'TLSv1.3',
     requestCert: true,
     // Clients are verified at the upgrade, where the response can say why they are rejected.
     rejectUnauthorized: false,
     // A resumed session would reuse a verification made under older credentials.
     secureOptions: constants.SSL_OP_NO_TICKET,
-  } as const;
+  };
 }
 
 function keyOf(socket: Socket): string {

@@ -11,7 +11,7 @@ import {
   issueNodeCertificate,
   nodeCertificateLifetimeMs,
 } from '../../../src/pki/certificate-authority.ts';
-import { generatePrivateKey, importKeyPair } from '../../../src/pki/key-pair.ts';
+import { generatePrivateKey, readKeyPair } from '../../../src/pki/key-pair.ts';
 import {
   describeCertificateRefusal,
   parseNodeCertificate,
@@ -179,8 +179,8 @@ describe('certificates', () => {
     await assert.rejects(createCertificateAuthority({ clusterId: '', nowMs }), /cluster id in a certificate/);
   });
 
-  it('refuses an invalid private key', async () => {
-    await assert.rejects(importKeyPair('nonsense'), { code: 'INVALID_ARGUMENT' });
+  it('refuses an invalid private key', () => {
+    assert.throws(() => readKeyPair('nonsense'), { code: 'INVALID_ARGUMENT' });
   });
 
   it('renews between 50 and 80 % of the lifetime', () => {

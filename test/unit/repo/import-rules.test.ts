@@ -129,7 +129,7 @@ const refused: Readonly<Record<string, readonly (readonly [path: string, source:
     ['src/worker/agent.ts', "import Docker from 'dockerode';"],
     ['src/dns/zone.ts', "import dns from 'dns2';"],
     ['src/http/server.ts', "import { WebSocket } from 'ws';"],
-    ['src/rpc/tls.ts', "import * as x509 from '@peculiar/x509';"],
+    ['src/rpc/tls.ts', "import acme from 'acme-client';"],
     ['src/rpc/tls.ts', "import fastify from 'fastify';"],
     ['src/stacks/compose/parse.ts', "import { Command } from 'commander';"],
     ['src/cli/main.ts', "import * as yaml from 'js-yaml';"],

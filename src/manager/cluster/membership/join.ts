@@ -6,7 +6,7 @@ import { BASE_FEATURE_LEVEL, LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { clusterCaller } from '../../../model/access/caller.ts';
 import { newId, type NodeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
-import { familyOf, namesByFamily } from '../../../model/network/node-families.ts';
+import { familyOf } from '../../../model/network/node-families.ts';
 import type { ClusterNode, NodeDescription } from '../../../model/objects.ts';
 import type { JoinResponse, JoinRequest } from '../../../model/session/messages.ts';
 import { joinRequestSchema } from '../../../model/validation/rpc-schema.ts';
@@ -143,13 +143,18 @@ export async function admitNode(
 /** `address`, or an offered one of the cluster's family. Throws FAILED_PRECONDITION if the node has none. */
 function dataPathOf(view: StateView, address: string, { offeredAddresses, hostname }: JoinRequest): string {
   const family = familyOf(address);
-  const names = namesByFamily(view.all('node'));
-  if (offeredAddresses === undefined || family === null || names.size === 0 || names.has(family))
-    return address;
+  if (offeredAddresses === undefined || family === null) return address;
+  const names: string[] = [];
+  for (const { status, description } of view.all('node')) {
+    const theirs = familyOf(status.address);
+    if (theirs === family) return address;
+    if (theirs !== null) names.push(description.hostname);
+  }
+  const [first, ...rest] = names;
+  if (first === undefined) return address;
   const other = family === 4 ? 6 : 4;
   const offered = offeredAddresses.find((one) => familyOf(one) === other);
   if (offered !== undefined) return offered;
-  const [first, ...rest] = names.get(other) ?? [];
   const nodes = rest.length === 0 ? `node ${first} uses` : `${first} and the other nodes use`;
   throw failedPrecondition(
     `${nodes} IPv${other} for traffic between tasks, and ${hostname} has the IPv${family} address ${address}: overlay networks would not reach it. Join with an IPv${other} address as --data-path-addr, or first restart each node with an IPv${family} address as --advertise-addr`,

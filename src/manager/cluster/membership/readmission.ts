@@ -77,7 +77,7 @@ async function provenNode(
   const key = await readSigningRequest(csrPem);
   if (!key.ok) throw new SwarmdError('UNAUTHENTICATED', key.reason);
   const { publicKey, validToDate } = new X509Certificate(certificatePem);
-  if (!publicKey.export({ type: 'spki', format: 'der' }).equals(new Uint8Array(key.value.rawData)))
+  if (!publicKey.export({ type: 'spki', format: 'der' }).equals(key.value))
     throw new SwarmdError('UNAUTHENTICATED', 'the certificate request is not for the key of the certificate');
   return { nodeId: identity.value.nodeId, expiresAtMs: validToDate.getTime() };
 }

@@ -5,7 +5,7 @@
  * The library's own retries and polling cannot be aborted, so they are not used. Its requests go through our client,
  * with the signal and the roots of the order on whose behalf they run.
  */
-import '../../../pki/reflect-metadata.ts';
+import './reflect-metadata.ts';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import library, { type Authorization, type Client, type Order } from 'acme-client';
 import { type Clock, sleep, type Timer } from '../../../base/clock.ts';
@@ -337,7 +337,7 @@ export class AcmeOrders {
     }
     const { renewalInfo } = directory;
     if (typeof renewalInfo !== 'string') return null;
-    const id = await renewalIdOf(chainPem);
+    const id = renewalIdOf(chainPem);
     return id === null ? null : { id, url: `${renewalInfo.replace(/\/$/, '')}/${id}` };
   }
 

@@ -13,7 +13,7 @@ import {
   type OrderRequest,
 } from '../../../../src/manager/controllers/certificates/acme.ts';
 import { generatePrivateKey } from '../../../../src/pki/key-pair.ts';
-import { loadX509 } from '../../../../src/pki/x509-library.ts';
+import { newKeys, P256, x509 } from '../../../support/other-x509.ts';
 import { aChain } from './chains.ts';
 
 const tls = await aChain(['127.0.0.1']);
@@ -163,13 +163,11 @@ describe('an account binding', () => {
 describe('renewal information', async () => {
   // The values of RFC 9773, section 4.1. The serial number has its first bit set.
   const ID = 'aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE';
-  const x509 = await loadX509();
-  const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: '0087654321',
     name: 'CN=example.com',
-    signingAlgorithm: algorithm,
-    keys: await crypto.subtle.generateKey(algorithm, false, ['sign', 'verify']),
+    signingAlgorithm: P256,
+    keys: await newKeys(),
     extensions: [new x509.AuthorityKeyIdentifierExtension('69885b6b87464041e1b37b847ba0ae2cde01c8d4')],
   });
   const pem = certificate.toString('pem');

@@ -1,9 +1,7 @@
 /** Certificates as other CAs issue them: with an intermediate, any kind of key and any period of validity. */
 import { createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { isIP } from 'node:net';
-import { pemOf } from '../../../../src/pki/certificate-authority.ts';
-import { generatePrivateKey, importKeyPair, signatureAlgorithm } from '../../../../src/pki/key-pair.ts';
-import { loadX509 } from '../../../../src/pki/x509-library.ts';
+import { newKeys, P256, pemOf, x509 } from '../../../support/other-x509.ts';
 
 export interface ChainOptions {
   readonly key?: KeyObject;
@@ -22,13 +20,11 @@ export interface TestChain {
 export async function aChain(names: readonly string[], options: ChainOptions = {}): Promise<TestChain> {
   const { notBefore = 0, notAfter = Date.UTC(2049, 0), usage = 'serverAuth' } = options;
   const key = options.key ?? generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
-  const x509 = await loadX509();
-  const root = await importKeyPair(await generatePrivateKey());
-  const intermediate = await importKeyPair(await generatePrivateKey());
+  const [root, intermediate] = [await newKeys(), await newKeys()];
   const common = {
     notBefore: new Date(notBefore),
     notAfter: new Date(notAfter),
-    signingAlgorithm: signatureAlgorithm,
+    signingAlgorithm: P256,
   };
   const authority = async (subject: string, { publicKey }: typeof root): Promise<string> =>
     pemOf(
@@ -36,8 +32,8 @@ export async function aChain(names: readonly string[], options: ChainOptions = {
         ...common,
         subject,
         issuer: 'CN=root',
-        publicKey: publicKey as CryptoKey,
-        signingKey: root.privateKey as CryptoKey,
+        publicKey,
+        signingKey: root.privateKey,
         extensions: [new x509.BasicConstraintsExtension(true, undefined, true)],
       }),
     );
@@ -47,7 +43,7 @@ export async function aChain(names: readonly string[], options: ChainOptions = {
     subject: 'CN=shop.example.com',
     issuer: 'CN=intermediate',
     publicKey: new x509.PublicKey(createPublicKey(key).export({ type: 'spki', format: 'der' })),
-    signingKey: intermediate.privateKey as CryptoKey,
+    signingKey: intermediate.privateKey,
     extensions: [
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage[usage]]),
       ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(alternatives)]),

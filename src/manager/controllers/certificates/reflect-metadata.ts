@@ -1,6 +1,6 @@
 /**
  * A minimal polyfill of the `Reflect` metadata functions that the dependency injection container of
- * `@peculiar/x509` requires. Import it before that package.
+ * `@peculiar/x509` requires. Import it before `acme-client`, which loads that package.
  *
  * The container only queries constructor parameters of classes that have none, so a map per target is enough. A full
  * polyfill that is already loaded is kept.
