@@ -27,6 +27,7 @@ const benchmarks: readonly string[] = [
   'endpoints/node',
   'offers',
   'scale/run',
+  'first-answer',
   'history/run',
   'dashboard/run',
   'dashboard/samples',
