@@ -134,15 +134,30 @@ function holdsSame(before: Task | null, after: Task | null): boolean {
 /** The leases of all networks. Obtain with `view.derived(leasesOf)`. */
 export class Leases implements Follower {
   readonly #networks = new Map<string, NetworkLeases>();
+  /** By network, the tasks that were on it when this index was built. They are counted before its first use or change. */
+  readonly #uncounted = new Map<string, Task[]>();
 
   constructor(view: StateView) {
     for (const node of view.all('node')) this.#countNode(node, 1);
-    for (const task of view.all('task')) this.#countTask(task, 1);
     for (const service of view.all('service')) this.#countService(service, 1);
+    for (const task of view.all('task')) {
+      for (const { networkId } of task.networks) {
+        const tasks = this.#uncounted.getOrInsertComputed(networkId, () => []);
+        if (tasks.at(-1) !== task) tasks.push(task);
+      }
+    }
   }
 
   /** The result is valid until the view changes. */
   on(networkId: string): NetworkLeases {
+    const tasks = this.#uncounted.get(networkId);
+    if (tasks !== undefined) {
+      this.#uncounted.delete(networkId);
+      for (const task of tasks) {
+        const attachments = task.networks.filter((one) => one.networkId === networkId);
+        this.#each(attachments, (leases, address) => leases.countTask(task, address, 1));
+      }
+    }
     return this.#networks.get(networkId) ?? new NetworkLeases();
   }
 

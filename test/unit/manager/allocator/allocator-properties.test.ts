@@ -8,6 +8,7 @@ import {
   parseAttachmentAddress,
   parseBlock,
 } from '../../../../src/manager/planning/allocator/ipv4.ts';
+import { Leases, leasesOf } from '../../../../src/manager/planning/allocator/leases.ts';
 import { portsAgree } from '../../../../src/manager/planning/allocator/port-allocation.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
@@ -325,6 +326,56 @@ test('a leader that followed every change plans as a new one does, whatever beca
     }),
     { numRuns: 100 },
   );
+});
+
+function leasesIn(store: Store, index: Leases): unknown[] {
+  return store.all('network').map(({ id, subnet }) => {
+    const block = parseBlock(subnet);
+    if (!block.ok) return null;
+    const [leases, range] = [index.on(id), { first: block.value.first, last: lastAddress(block.value) }];
+    const held = Array.from({ length: range.last - range.first }, (_, at) => leases.isHeld(range.first + at));
+    const { unplaced, gateways, nodesNeedingGateway } = leases;
+    const order = [leases.freedIn(range), leases.lastAllocatedIn(range)];
+    return { held, unplaced, gateways, nodesNeedingGateway, order };
+  });
+}
+
+test('leases that are first read long after their index was built equal those that followed every change', () => {
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
+      const store = makeStore({
+        nodes: ['n0', 'n1', 'n2'].map((id) => makeNode(id)),
+        networks: [makeNetwork('tiny', { subnet: '10.8.0.0/29' }), makeNetwork('app'), makeNetwork('db')],
+      });
+      const followed = store.derived(leasesOf);
+      const later: Leases[] = [];
+      for (const [serial, item] of steps.entries()) {
+        if (serial % 8 === 7) later.push(store.derived((view) => new Leases(view)));
+        const actions = actionsOf(store, item, serial);
+        store.tentatively(serial, (apply) => void apply(actions));
+        applyAll(store, actions, serial >> 2);
+        applyAll(store, planAllocation(store, planContext()).actions);
+      }
+      for (const index of later) assert.deepEqual(leasesIn(store, index), leasesIn(store, followed));
+    }),
+    { numRuns: 100 },
+  );
+});
+
+test('the first allocation reads no address of the tasks on other networks', () => {
+  let reads = 0;
+  const attachment = {
+    networkId: 'db' as NetworkId,
+    aliases: [],
+    get address(): string {
+      reads++;
+      return '10.9.0.2/24';
+    },
+  };
+  const store = makeStore({ tasks: [makeTask('t', { networks: [attachment] })] });
+  store.derived(leasesOf).on('app');
+  assert.equal(reads, 0);
+  assert.equal(store.derived(leasesOf).on('db').unplaced, 1);
 });
 
 test('allocating for one more task does not scan other nodes, tasks and services', (context) => {
