@@ -65,6 +65,8 @@ export interface LeadershipDependencies extends Omit<DispatcherDependencies, 'st
   isLeaving(raftId: number): boolean;
   /** @see ControlLoopDependencies */
   readonly lastClockOffsetMs: number | null;
+  /** @see ControlLoopDependencies */
+  readonly tasksPerIteration?: number | undefined;
   readonly repositories?: Repositories;
   readonly archive?: ClusterArchive;
 }

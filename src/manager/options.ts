@@ -42,6 +42,8 @@ export interface ManagerDependencies extends Pick<SamplesAssembly, 'historyCiphe
   readonly onBlocked?: (nodeIds: readonly string[]) => void;
   /** Overrides the leader's default heartbeat budget. */
   readonly heartbeatsPerSecond?: number;
+  /** Overrides how many tasks an iteration of the control loop examines. */
+  readonly tasksPerIteration?: number | undefined;
   /** Default: a TCP probe. The simulator supplies its own. */
   readonly isListening?: ListenProbe;
   /** Whether this machine has just lost the address at which nodes reach it. As the leader, it then marks none down. */

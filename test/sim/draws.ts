@@ -97,6 +97,8 @@ export interface Draws {
   readonly heartbeatMs: number;
   /** The leader's heartbeat budget. A low one spaces heartbeats as in a cluster of a thousand nodes. */
   readonly heartbeatsPerSecond: number;
+  /** A low value makes the leader plan in turns, as in a large cluster. */
+  readonly tasksPerIteration?: number;
   readonly network: NetworkFaults;
   readonly diskDelayMaxMs: number;
   readonly runtimeDelayMaxMs: number;
@@ -243,6 +245,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     hasControllers: [13, 19].includes(seed % 23),
     hasObjects: seed % 21 === 19,
     losesOverlay: seed % 16 === 12,
+    ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
     ...(dice.chance(120) && {

@@ -26,8 +26,10 @@ export interface ControlLoopDependencies {
   readonly log: Logger;
   /** The previous leader's wall clock minus the local monotonic clock; null if unknown. */
   readonly lastClockOffsetMs: number | null;
-  /** Called once the whole plan for the state at `index` has been applied. */
+  /** Called once the whole plan for the state at `index` has been applied, but not during a sweep. */
   readonly onPlanned?: (index: number) => void;
+  /** Overrides how many tasks an iteration examines. */
+  readonly tasksPerIteration?: number | undefined;
 }
 
 /** Delay before planning again after a proposal failed. */
@@ -154,7 +156,7 @@ export class ControlLoop {
     if (wakeAt !== null) this.#wakeAt(wakeAt);
     if (actions.length === 0) {
       this.#dirty ||= dirtySet.hasBacklog;
-      this.#dependencies.onPlanned?.(index);
+      if (!dirtySet.isSweeping) this.#dependencies.onPlanned?.(index);
       return;
     }
     const { ordered, joined } = gangsLast(store, byNode(actions));
@@ -167,7 +169,7 @@ export class ControlLoop {
       const times = { planningMs: plannedMs - nowMs, applyingMs: clock.nowMs() - plannedMs };
       log.debug('plan applied', { actions: actions.length, ...times });
       this.#rejections = 0;
-      this.#dependencies.onPlanned?.(index);
+      if (!dirtySet.isSweeping) this.#dependencies.onPlanned?.(index);
       return;
     }
     // A rejection means that the state changed, so plan again at once. Other failures mean that the log is unavailable.
@@ -209,8 +211,8 @@ export class ControlLoop {
 
   /** Runs the planners in order, each on the tentative result of those before it. */
   #plan(nowMs: number, dirtySet: DirtySet, apply: Step, conclude: Step): void {
-    const { store, planners, random, log } = this.#dependencies;
-    const scope = dirtySet.begin(nowMs);
+    const { store, planners, random, log, tasksPerIteration } = this.#dependencies;
+    const scope = dirtySet.begin(nowMs, tasksPerIteration);
     const clock = { nowMs, steadySinceMs: this.#steadySinceMs };
     const context = {
       ...clock,

@@ -2,6 +2,9 @@
  * The leader's dirty set: the services and nodes that changed since the last iteration, or whose deadline has come.
  * Invariants: any change that may give a planner work marks its service or node; rolling back a tentative change marks
  * nothing; initially everything is dirty.
+ *
+ * If everything is too much for one iteration, a *sweep* takes it in turns: first the services, then the nodes. Services
+ * that change meanwhile queue behind it, so none is planned before what an earlier leader left unplanned.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
@@ -10,9 +13,10 @@ import { isGlobal } from '../../model/workload/service-mode.ts';
 import { hasEnded, isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
-import type { Plan, Scope } from './planner.ts';
+import { type Plan, type Scope, serviceIds } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
 import { type BudgetGroups, budgetGroups } from './budget-groups.ts';
+import { waitingTasks } from './waiting-tasks.ts';
 
 /** Whether a task change may give a planner work. Most intermediate states before RUNNING do not. */
 function isRelevant(before: Task, after: Task): boolean {
@@ -52,14 +56,28 @@ function changesOnlyAttachments(before: ClusterNode | null, after: ClusterNode |
   return deepEqual({ ...before, meta: after.meta, attachments: after.attachments }, after);
 }
 
-/** Services planned per iteration, so that the leader can serve requests in between. */
-const SERVICES_PER_ITERATION_MAX = 2_000;
-/** Planners read all tasks of a service, so an iteration takes no further service once it has this many. */
+/** Services, or nodes of a sweep, planned per iteration, so that the leader can serve requests in between. */
+const SUBJECTS_PER_ITERATION_MAX = 2_000;
+/** Planners read all tasks of a subject, so an iteration takes no further one once it has this many. */
 const TASKS_PER_ITERATION = 20_000;
+
+/** The first of `ids`, as many as one iteration takes. */
+function firstTurn<T>(ids: Iterable<T>, tasksOf: (id: T) => Iterable<Task>, tasksMax: number): T[] {
+  const turn: T[] = [];
+  let tasks = 0;
+  for (const id of ids) {
+    if (tasks >= tasksMax || turn.length === SUBJECTS_PER_ITERATION_MAX) break;
+    tasks += [...tasksOf(id)].length;
+    turn.push(id);
+  }
+  return turn;
+}
 
 /** Obtain with `view.derived(dirtySetOf)`. */
 export class DirtySet implements Follower, Scope {
   readonly services = new Set<ServiceId>();
+  /** Dirty services that go first in the next iteration. Those that they affect are marked already. */
+  readonly deferred = new Set<ServiceId>();
   readonly nodes = new Set<NodeId>();
   allocation = true;
   attachments = true;
@@ -70,8 +88,10 @@ export class DirtySet implements Follower, Scope {
   readonly #global = new Set<ServiceId>();
   /** Services whose tasks may move to wherever there is room. */
   readonly #rebalanced = new Set<ServiceId>();
-  /** Dirty services that go first in the next iteration. Those that they affect are marked already. */
-  #deferred: ServiceId[] = [];
+  /** The nodes that the sweep has yet to reach. */
+  readonly #unswept = new Set<NodeId>();
+  /** How many of the deferred services go before those nodes. */
+  #aheadOfNodes = 0;
   /** Deadlines by service or node id; '' is for deadlines without a subject. */
   readonly #wakes = new Map<string, number>();
   /** @see Plan.blocked */
@@ -85,7 +105,7 @@ export class DirtySet implements Follower, Scope {
   }
 
   /** Begins an iteration. Returns its scope (undefined: everything), in which later planners see new marks. */
-  begin(nowMs: number): Scope | undefined {
+  begin(nowMs: number, tasksMax = TASKS_PER_ITERATION): Scope | undefined {
     for (const [subject, at] of this.#wakes) {
       if (at > nowMs) continue;
       this.services.add(subject as ServiceId);
@@ -97,27 +117,47 @@ export class DirtySet implements Follower, Scope {
     }
     if (this.#everything) {
       this.#wakes.clear();
-      this.#deferred = [];
-      return undefined;
+      if (this.#view.count('task') <= tasksMax && this.#view.count('service') <= SUBJECTS_PER_ITERATION_MAX) {
+        this.deferred.clear();
+        this.#unswept.clear();
+        return undefined;
+      }
+      this.#beginSweep();
     }
     for (const id of Array.from(this.services)) this.#markAffected(this.#view.get('service', id));
-    this.#deferSurplus();
+    if (this.#aheadOfNodes <= 0) this.#sweepNodes(tasksMax);
+    this.#deferSurplus(tasksMax);
+    this.#aheadOfNodes -= this.services.size;
     this.#wakes.delete('');
     for (const subjects of [this.services, this.nodes]) for (const id of subjects) this.#wakes.delete(id);
     return this;
   }
 
-  #deferSurplus(): void {
-    if (this.services.size <= 1 && this.#deferred.length === 0) return;
-    const ids = [...new Set([...this.#deferred, ...this.services])];
+  /** What an unfinished sweep has not reached keeps its place. */
+  #beginSweep(): void {
+    // The scheduler takes every waiting task, whatever the scope, so the other planners must see their services first.
+    const { new: unallocated, pending } = this.#view.derived(waitingTasks);
+    const waiting = [...unallocated.values(), ...pending.values()].map(({ serviceId }) => serviceId);
+    for (const id of [...waiting, ...this.services, ...serviceIds(this.#view)]) this.deferred.add(id);
+    if (!this.isSweeping) this.#aheadOfNodes = this.deferred.size;
+    for (const { id } of this.#view.all('node')) this.#unswept.add(id);
+  }
+
+  #sweepNodes(tasksMax: number): void {
+    for (const id of firstTurn(this.#unswept, (one) => this.#view.tasksOfNode(one), tasksMax)) {
+      this.#unswept.delete(id);
+      this.nodes.add(id);
+    }
+  }
+
+  #deferSurplus(tasksMax: number): void {
+    if (this.services.size <= 1 && this.deferred.size === 0) return;
+    for (const id of this.services) this.deferred.add(id);
     this.services.clear();
-    let tasks = 0;
-    for (const id of ids.slice(0, SERVICES_PER_ITERATION_MAX)) {
-      if (tasks >= TASKS_PER_ITERATION) break;
-      tasks += [...this.#view.tasksOfService(id)].length;
+    for (const id of firstTurn(this.deferred, (one) => this.#view.tasksOfService(one), tasksMax)) {
+      this.deferred.delete(id);
       this.services.add(id);
     }
-    this.#deferred = ids.slice(this.services.size);
   }
 
   /** Records when and why a planner wants to run again. */
@@ -139,9 +179,14 @@ export class DirtySet implements Follower, Scope {
     return next === Infinity ? null : next;
   }
 
-  /** Whether dirty services remain for another iteration. */
+  /** Whether a sweep has subjects left. */
+  get isSweeping(): boolean {
+    return this.#unswept.size > 0;
+  }
+
+  /** Whether dirty subjects remain for another iteration. After {@link markAll}, the caller chooses when to begin again. */
   get hasBacklog(): boolean {
-    return this.services.size + this.#deferred.length > 0;
+    return !this.#everything && this.services.size + this.deferred.size + this.#unswept.size > 0;
   }
 
   /** Ends the iteration, clearing the marks in its scope. */
@@ -188,7 +233,7 @@ export class DirtySet implements Follower, Scope {
 
   changed(change: Change, isUndone: boolean): void {
     if (change.table === 'service') this.#track(change.id as ServiceId, change.after);
-    if (isUndone || this.#everything) return;
+    if (isUndone) return;
     switch (change.table) {
       case 'service':
         this.services.add(change.id as ServiceId);

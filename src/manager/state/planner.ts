@@ -24,12 +24,22 @@ export type PlanTime = Pick<PlanContext, 'nowMs' | 'steadySinceMs'>;
 export interface Scope {
   /** Service ids, including those of deleted services that still have tasks. */
   readonly services: ReadonlySet<ServiceId>;
+  /** Services that have changed too, and wait for a later iteration. */
+  readonly deferred: ReadonlySet<ServiceId>;
   /** Ids of nodes whose own record changed. */
   readonly nodes: ReadonlySet<NodeId>;
   /** Whether something that networks, ports and addresses depend on changed. */
   readonly allocation: boolean;
   /** Whether nodes may have to join or leave networks. */
   readonly attachments: boolean;
+}
+
+/** The ids of all services, including deleted ones that still have tasks. */
+export function serviceIds(view: StateView): ReadonlySet<ServiceId> {
+  const ids = new Set<ServiceId>();
+  for (const service of view.all('service')) ids.add(service.id);
+  for (const task of view.all('task')) ids.add(task.serviceId);
+  return ids;
 }
 
 /** The services to plan. */

@@ -106,10 +106,15 @@ export function volumeIndex(view: StateView): VolumeIndex {
   return new VolumeIndex(view);
 }
 
-/** A record whose task has not started yet is its own group, because its meaning depends on that task. */
-function groupOf({ id, nodeId, user, unused, displaced, required, abandoned }: VolumeLocation): string {
-  const isSettled = unused !== true && (displaced?.nodeId ?? nodeId) === nodeId;
-  return isSettled ? `${nodeId} ${user?.service} ${required} ${abandoned}` : id;
+/** False while the record waits for the start of a task. */
+export function isSettled({ nodeId, unused, displaced }: VolumeLocation): boolean {
+  return unused !== true && (displaced?.nodeId ?? nodeId) === nodeId;
+}
+
+/** A record that is not settled is its own group, because its meaning depends on its task. */
+function groupOf(record: VolumeLocation): string {
+  const { id, nodeId, user, required, abandoned } = record;
+  return isSettled(record) ? `${nodeId} ${user?.service} ${required} ${abandoned}` : id;
 }
 
 function localNames(node: ClusterNode): readonly string[] {

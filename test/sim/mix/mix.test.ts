@@ -16,6 +16,8 @@ const SEEDS = [
 const DATA_SEEDS = [
   22, 62, 142, 270, 454, 14, 94, 154, 162, 210, 246, 390, 494, 506, 526, 570, 578, 886, 934, 1658, 2298, 2926,
 ];
+/** Their leaders plan in turns. */
+const SWEEP_SEEDS = [6, 33, 60, 87];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',
@@ -84,7 +86,7 @@ const options = { mix: true, events: MIX_EVENTS };
 
 test('the promises hold in mixes of settings, actions and faults', async (t) => {
   const counts = new Map(OCCASIONS.map((name) => [name, 0]));
-  for (const seed of [...SEEDS, ...DATA_SEEDS]) {
+  for (const seed of [...SEEDS, ...DATA_SEEDS, ...SWEEP_SEEDS]) {
     const result = await simulate({ seed, ...options });
     assert.deepEqual(result.problems, [], describeFailure(result, options));
     for (const [name, count] of counts) counts.set(name, count + Number(result.facts[`check.${name}`] ?? 0));

@@ -180,6 +180,7 @@ export class ManagerHost {
         log: world.logger(this.name),
         openRaft: this.#openRaft(process),
         heartbeatsPerSecond: world.draws.heartbeatsPerSecond,
+        tasksPerIteration: world.draws.tasksPerIteration,
         isListening: (address) =>
           world.skipsProbes === true
             ? Promise.resolve(false)

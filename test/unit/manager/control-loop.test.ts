@@ -10,6 +10,7 @@ import { type Action, BATCH_ACTIONS_MAX } from '../../../src/manager/state/actio
 import { emptyPlan, type Plan, type Planner } from '../../../src/manager/state/planner.ts';
 import { aNode, aTask } from '../../support/fixtures/builders.ts';
 import { type LogLine, MemoryLog, recordingLogger } from '../../support/fixtures/manager.ts';
+import { applyAll } from '../../support/fixtures/planner.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const DAY_MS = 86_400_000;
@@ -97,6 +98,53 @@ describe('control loop', () => {
     loop.wake();
     await settle();
     assert.equal(iterations, 2);
+    await loop.stop();
+  });
+
+  /** A loop that takes one task an iteration, over three services and a node. */
+  function setUpSweep(plan: Planner) {
+    const [log, clock, events] = [new MemoryLog(), new ManualClock(), [] as string[]];
+    const tasks = ['a', 'b', 'c'].map(
+      (id): Action => ({ kind: 'create', table: 'task', object: aTask(id, id, 'running') }),
+    );
+    applyAll(log.store, [createNode('n1'), ...tasks]);
+    const noting: Planner = (view, context) => {
+      events.push([...(context.scope?.services ?? []), ...(context.scope?.nodes ?? [])].join(' ').trim());
+      return plan(view, context);
+    };
+    const loop = new ControlLoop({
+      store: log.store,
+      proposer: log,
+      planners: [{ name: 'noting', plan: noting }],
+      clock,
+      random: seededRandom(1),
+      log: recordingLogger([]),
+      lastClockOffsetMs: null,
+      tasksPerIteration: 1,
+      onPlanned: () => events.push('planned'),
+    });
+    loop.start();
+    return { loop, clock, events };
+  }
+
+  it('lets other work run between the turns of a sweep, and reports the state as planned only at its end', async () => {
+    const { loop, events } = setUpSweep(() => {
+      setImmediate(() => events.push('other'));
+      return emptyPlan;
+    });
+    await settle();
+    await settle();
+    assert.deepEqual(events, ['a', 'other', 'b', 'other', 'c', 'other', 'n1', 'planned', 'other']);
+    await loop.stop();
+  });
+
+  it('goes on with a sweep only after a delay while a planner fails', async () => {
+    const { loop, clock, events } = setUpSweep(() => assert.fail('a defect'));
+    await settle();
+    assert.deepEqual(events, ['a']);
+    clock.advance(1_000);
+    await settle();
+    assert.deepEqual(events, ['a', 'b']);
     await loop.stop();
   });
 

@@ -22,7 +22,7 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
-import { nodesOf, type Plan, type PlanContext } from '../../state/planner.ts';
+import { nodesOf, type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
@@ -46,14 +46,6 @@ export function planReaping(view: StateView, context: PlanContext): Plan {
     reapService(builder, view, id, taskHistoryLimit);
   }
   return finishPlan(builder);
-}
-
-/** The ids of all services, including deleted ones that still have tasks. */
-function serviceIds(view: StateView): ReadonlySet<ServiceId> {
-  const ids = new Set<ServiceId>();
-  for (const service of view.all('service')) ids.add(service.id);
-  for (const task of view.all('task')) ids.add(task.serviceId);
-  return ids;
 }
 
 function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, historyLimit: number): void {

@@ -6,7 +6,7 @@
  * - A task that is placed away from its data is recorded together with that placement.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import type { NodeId } from '../../../model/ids.ts';
+import type { NodeId, ServiceId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import {
   isPerNodeRecord,
@@ -43,6 +43,7 @@ import {
 import {
   currentHolder,
   existingVolumes,
+  isSettled,
   leftAt,
   reportsVolume,
   volumeIndex,
@@ -174,7 +175,7 @@ export function volumeWarnings(view: StateView, task: Task): string[] {
 /** Records which data is required, and the volumes of tasks that have started, also if an older manager placed them. */
 export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
   const actions = new Map<string, Action>();
-  for (const service of servicesOf(view, context)) {
+  for (const service of new Set([...servicesOf(view, context), ...awaitedServices(view, context)])) {
     for (const record of mountedRecords(view, service)) {
       const required = isRequiredBy(view, service, record);
       const isKept = required && service.spec.task.placement.volumeAffinity === 'preferred';
@@ -201,6 +202,23 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
     }
   }
   return { actions: [...actions.values()], wakeAt: null, notes: [] };
+}
+
+/** The deferred services whose tasks may have created data that a pending task mounts. The scheduler does not wait for their turn. */
+function awaitedServices(view: StateView, { scope }: PlanContext): Service[] {
+  if (scope === undefined || scope.deferred.size === 0) return [];
+  const [ids, names] = [new Set<ServiceId | undefined>(), new Set<string>()];
+  for (const task of view.derived(waitingTasks).pending.values()) {
+    for (const { id, name } of localVolumes(task)) {
+      names.add(name);
+      if (view.get('volume', id) === undefined) ids.add(task.serviceId);
+    }
+  }
+  for (const record of [...names].flatMap((name) => view.derived(volumeIndex).records(name))) {
+    if (isSettled(record)) continue;
+    ids.add(view.get('task', record.user?.taskId ?? '')?.serviceId).add(record.displaced?.serviceId);
+  }
+  return [...scope.deferred.intersection(ids)].flatMap((id) => view.get('service', id) ?? []);
 }
 
 /** A record for required data that is older than its service, while the first task waits for the one node that has it. */

@@ -6,7 +6,11 @@ import { planAbandonment } from '../../../../src/manager/planning/scheduler/volu
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { existingVolumes, nodesOfMachine } from '../../../../src/manager/state/volume-index.ts';
 import { specWarnings } from '../../../../src/model/workload/warnings.ts';
-import { makeService } from '../../../support/fixtures/planner.ts';
+import { planScheduling } from '../../../../src/manager/planning/scheduler/scheduler.ts';
+import { planVolumeRecords } from '../../../../src/manager/planning/scheduler/volume-records.ts';
+import type { Scope } from '../../../../src/manager/state/planner.ts';
+import type { NodeId } from '../../../../src/model/ids.ts';
+import { makeService, makeTask, planContext } from '../../../support/fixtures/planner.ts';
 import { aLaunch, bedOf } from '../../../support/frameworks.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import {
@@ -360,4 +364,30 @@ it("a framework's task is launched away from its required data only once that is
   assert.match(JSON.stringify(framework.take()), /refused.*swarmd volume abandon data/);
   await bed.call('volume.abandon', { name: 'data', node: null });
   assert.deepEqual([await runOn('n2'), await runOn('n2')], [[], ['data']]);
+});
+
+it('keeps a successor from another node while the service whose task just wrote the volume waits for its turn', () => {
+  const cluster = new FakeCluster();
+  cluster.create(specWith(required));
+  cluster.turn();
+  const [first, { store }] = [current(cluster), cluster];
+  const nodeId = first.nodeId as NodeId;
+  cluster.setNode(nodeId, 'ready', 'drain');
+  const status = { ...first.status, state: 'complete' } as const;
+  const successor = makeTask('successor', { spec: first.spec, serviceAnnotations: first.serviceAnnotations });
+  cluster.apply([
+    { kind: 'report-task', id: first.id, nodeId, status },
+    { kind: 'create', table: 'task', object: successor },
+  ]);
+  const scope: Scope = {
+    services: new Set(),
+    deferred: new Set([first.serviceId]),
+    nodes: new Set(),
+    allocation: false,
+    attachments: false,
+  };
+  for (const planner of [planVolumeRecords, planScheduling])
+    cluster.apply(planner(store, { ...planContext(cluster.nowMs), scope }).actions);
+  assert.equal(store.get('task', successor.id)?.nodeId, '');
+  assert.match(store.get('task', successor.id)?.status.error ?? '', /swarmd volume abandon data/);
 });

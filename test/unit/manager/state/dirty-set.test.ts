@@ -28,10 +28,10 @@ import {
 
 const random = seededRandom(7);
 
-function turn(store: Store, nowMs: number, isWhole: boolean): Action[] {
+function turn(store: Store, nowMs: number, isWhole: boolean, tasksMax?: number): Action[] {
   const attention = store.derived(dirtySetOf);
   return store.tentatively(nowMs, (apply, conclude) => {
-    const scope = isWhole ? undefined : attention.begin(nowMs);
+    const scope = isWhole ? undefined : attention.begin(nowMs, tasksMax);
     const context: PlanContext = scope === undefined ? { nowMs, random } : { nowMs, random, scope };
     for (const planner of planners) {
       const plan = planner.plan(store, context);
@@ -44,10 +44,10 @@ function turn(store: Store, nowMs: number, isWhole: boolean): Action[] {
 }
 
 /** Iterates like the control loop, until nothing is left to do now. */
-function settle(store: Store, nowMs: number): void {
+function settle(store: Store, nowMs: number, tasksMax?: number): void {
   for (let turns = 0; turns < 60; turns++) {
-    const actions = turn(store, nowMs, false);
-    if (actions.length === 0) return;
+    const actions = turn(store, nowMs, false, tasksMax);
+    if (actions.length === 0 && !store.derived(dirtySetOf).hasBacklog) return;
     applyAll(store, actions, nowMs);
   }
   assert.fail('the planners did not come to rest');
@@ -190,6 +190,78 @@ test('planning only the dirty set misses no work', () => {
     }),
     { numRuns: 300 },
   );
+});
+
+test('a sweep finds what an earlier leader left unplanned, and the changes and deadlines during it', () => {
+  const then = fc.constantFrom('rest', 'rest', 'one turn', 'failover', 'mark all');
+  let sweeps = 0;
+  fc.assert(
+    fc.property(fc.array(fc.tuple(step, then), { maxLength: 40, size: 'max' }), (steps) => {
+      const store = makeStore({
+        nodes: [makeNode('n0'), makeNode('n1')],
+        networks: [makeNetwork('app', { subnet: '10.64.0.0/24' })],
+      });
+      let nowMs = NOW_MS;
+      for (const [one, next] of steps) {
+        if (one.kind === 'wait') nowMs += one.amount * 15_000;
+        applyAll(store, actionsOf(store, one, nowMs), nowMs);
+        if (next === 'failover') store.forgetDerived();
+        if (next === 'mark all') store.derived(dirtySetOf).markAll();
+        applyAll(store, turn(store, nowMs, false, 1), nowMs);
+        sweeps += Number(store.derived(dirtySetOf).isSweeping);
+        if (next !== 'rest') continue;
+        settle(store, nowMs, 1);
+        assert.deepEqual(turn(store, nowMs, true), [], `after ${JSON.stringify(one)}`);
+      }
+    }),
+    { numRuns: 200 },
+  );
+  assert.ok(sweeps > 0);
+});
+
+/** Services a and b, a deleted one and one with a pending task, on two nodes. Each has one task. */
+function storeToSweep(): Store {
+  const status = { state: 'running' } as const;
+  return makeStore({
+    nodes: [makeNode('n1'), makeNode('n2')],
+    services: ['a', 'b', 'waits'].map((name) => makeService(name)),
+    tasks: [
+      makeTask('t1', { service: 'a', node: 'n1', status }),
+      makeTask('t2', { service: 'b', node: 'n2', status }),
+      makeTask('t3', { service: 'deleted', node: 'n2', status }),
+      makeTask('t4', { service: 'waits' }),
+    ],
+  });
+}
+
+/** The subjects of the next iteration, if it takes one task. */
+function nextSubjects(store: Store): string {
+  const dirty = store.derived(dirtySetOf);
+  const scope = dirty.begin(NOW_MS, 1);
+  const subjects = [...(scope?.services ?? ['everything']), ...(scope?.nodes ?? [])];
+  dirty.end();
+  return subjects.join(' ');
+}
+
+test('a sweep takes the services with waiting tasks, the other services, and then new ones and the nodes', () => {
+  const store = storeToSweep();
+  const turns = [nextSubjects(store)];
+  applyAll(store, [{ kind: 'create', table: 'service', object: makeService('new') }]);
+  while (store.derived(dirtySetOf).hasBacklog && turns.length < 10) turns.push(nextSubjects(store));
+  assert.deepEqual(turns, ['waits', 'a', 'b', 'deleted', 'new n1', 'n2']);
+});
+
+test('a sweep that begins again in every iteration still reaches every service and node', () => {
+  const store = storeToSweep();
+  const turns = Array.from({ length: 6 }, () => {
+    store.derived(dirtySetOf).markAll();
+    return nextSubjects(store);
+  });
+  assert.deepEqual(turns, ['waits', 'a', 'b', 'deleted', 'waits n1', 'a n2']);
+});
+
+test('a state that fits into one iteration is planned whole', () => {
+  assert.equal(storeToSweep().derived(dirtySetOf).begin(NOW_MS, 4), undefined);
 });
 
 test('a service with rebalancing is marked when another frees resources', () => {
