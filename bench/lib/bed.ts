@@ -140,7 +140,7 @@ export function enginePid(engine: Engine, which: 'dockerd' | 'containerd'): numb
 }
 
 /** Builds the executable in a directory, and returns its path. */
-export async function buildExecutable(directory: string): Promise<string> {
-  const build = [join(projectRoot, 'tools/dist/main.ts'), '--arch', process.arch, '--only', 'binary'];
+export async function buildExecutable(directory: string, tree = projectRoot): Promise<string> {
+  const build = [join(tree, 'tools/dist/main.ts'), '--arch', process.arch, '--only', 'binary'];
   return (await execChecked([process.execPath, ...build, '--out', directory], { timeoutMs: 300_000 })).trim();
 }

@@ -22,6 +22,11 @@ export function spreadOf(samples: readonly number[]): Spread {
 
 const DIGITS = (value: number): number => (Math.abs(value) >= 100 ? 0 : Math.abs(value) >= 10 ? 1 : 2);
 
+/** A number with about three digits. */
+export function numberText(value: number): string {
+  return value.toFixed(Number.isInteger(value) ? 0 : DIGITS(value));
+}
+
 /** `123 ms (110..140, 3 runs)`, or the value alone for one run. `scale` divides before printing. */
 export function spreadText(spread: Spread, unit: string, scale = 1): string {
   const [median, min, max] = [spread.median, spread.min, spread.max].map((value) => value / scale);

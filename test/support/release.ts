@@ -26,12 +26,12 @@ interface Lockfile {
   readonly packages: Readonly<Record<string, { version?: string; dev?: boolean; optional?: boolean }>>;
 }
 
-/** The release's source tree with its dependencies, unpacked once and shared by all test files. */
-export function releaseTree(release: Release): string {
+/** The release's source tree with its dependencies, unpacked once and shared by all test files. `withTools` adds those that build it. */
+export function releaseTree(release: Release, { withTools = false } = {}): string {
   const commit = RELEASE_COMMITS[release];
   const key = hash(
     'sha256',
-    `${projectRoot} ${readFileSync(join(projectRoot, 'package-lock.json'), 'utf8')}`,
+    `${projectRoot} ${withTools} ${readFileSync(join(projectRoot, 'package-lock.json'), 'utf8')}`,
   );
   const tree = join(tmpdir(), `swarmd-release-${process.getuid?.()}-${commit}-${key.slice(0, 12)}`);
   if (existsSync(tree)) return tree;
@@ -42,7 +42,8 @@ export function releaseTree(release: Release): string {
       maxBuffer: 2 ** 28,
     });
     execFileSync('tar', ['-x'], { cwd: partial, input });
-    if (hasSameDependencies(partial))
+    if (withTools) execFileSync('npm', ['ci'], { cwd: partial });
+    else if (hasSameDependencies(partial))
       symlinkSync(join(projectRoot, 'node_modules'), join(partial, 'node_modules'));
     else execFileSync('npm', ['ci', '--omit=dev'], { cwd: partial });
     renameSync(partial, tree);
