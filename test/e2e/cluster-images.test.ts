@@ -7,6 +7,11 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { busyboxEntries, importImage, rootEntries } from '../../examples/voting/lib/node-image.ts';
+import { systemClock } from '../../src/base/clock.ts';
+import { silentLogger } from '../../src/base/log.ts';
+import { imageEngine } from '../../src/worker/images/engine.ts';
+import { EngineCopier } from '../../src/worker/images/engine-copier.ts';
+import { ImageStore } from '../../src/worker/images/store.ts';
 import { waitFor } from '../support/wait.ts';
 import { type EngineNode, startEngineCluster } from './lib/engine-cluster.ts';
 import { makeTestBed } from './lib/hosts.ts';
@@ -38,6 +43,16 @@ const waitForOutput = (node: EngineNode, service: string, line: string, count: n
     return logs.split('\n').filter((one) => one === line).length >= count;
   });
 const stored = ({ daemon }: EngineNode): string[] => readdirSync(join(daemon.dataDir, 'images/configs'));
+const temporaryNames = async ({ docker }: EngineNode): Promise<string[]> =>
+  (await docker('images', '--digests')).split('\n').filter((line) => line.startsWith('127.0.0.1:'));
+/** The ways in which images have entered or left an engine since a time. */
+const transfers = async ({ docker }: EngineNode, sinceMs: number): Promise<string[]> => {
+  const period = [`--since=${sinceMs / 1_000}`, `--until=${Date.now() / 1_000}`];
+  const actions = (await docker('events', ...period, '--filter=type=image', '--format={{.Action}}')).split(
+    '\n',
+  );
+  return ['save', 'push', 'load', 'pull'].filter((action) => actions.includes(action));
+};
 
 await makeBase(builder, 'base');
 mkdirSync(project);
@@ -85,8 +100,16 @@ test('an unchanged build, no build and a failing build change nothing', async ()
 test('a changed build updates the service, and the first image is kept for a rollback', async () => {
   write('Dockerfile', 'FROM base\nARG WORD\nENV WORD=$WORD\nCOPY version* private* /app/\n');
   write('version', 'two');
+  const startMs = Date.now();
   assert.equal((await deploy('--build')).code, 0);
   await waitForOutput(builder, 'shop_web', 'hello two version', 3);
+  const usesContainerd = (await second.docker('info', '-f', '{{.DriverStatus}}')).includes('snapshotter');
+  assert.deepEqual(await Promise.all(nodes.map((node) => transfers(node, startMs))), [
+    ['push'],
+    [usesContainerd ? 'pull' : 'load'],
+    ['load'],
+  ]);
+  assert.deepEqual(await Promise.all(nodes.map(temporaryNames)), [[], [], []]);
   const images = await builder.daemon.call('image.list', {});
   assert.deepEqual(
     images.map(({ names, usedBy }) => [names, usedBy]),
@@ -113,7 +136,9 @@ test('a pushed image starts on a node that never had it after its source is lost
 
 test("a removed image leaves every node, and the user's own tag stays", async () => {
   await makeBase(second, 'spare:1');
+  const startMs = Date.now();
   await second.daemon.run('image', 'push', 'spare:1');
+  assert.deepEqual(await transfers(second, startMs), ['push']);
   const hex = (await second.daemon.call('image.inspect', { ref: 'spare:1' })).id.slice('sha256:'.length);
   assert.ok(stored(third).includes(hex));
   await second.daemon.run('image', 'rm', 'spare:1');
@@ -123,4 +148,28 @@ test("a removed image leaves every node, and the user's own tag stays", async ()
     tags.filter((tag) => tag.includes('spare')),
     ['spare'],
   );
+});
+
+test('a node removes the temporary name that a crash left in its engine', async () => {
+  await builder.docker('tag', 'base', `127.0.0.1:40000/swarmd-${builder.id}:transfer`);
+  await builder.daemon.start('daemon');
+  await waitFor('the name to go', async () => (await temporaryNames(builder)).length === 0);
+  await builder.docker('image', 'inspect', 'base');
+});
+
+test('an engine in another network namespace exports an archive', async () => {
+  const engine = imageEngine(`unix://${third.engine.socketPath}`);
+  const store = new ImageStore(join(bed.directory, 'outside'));
+  const copier = new EngineCopier(engine, {
+    nodeId: 'outside',
+    store,
+    clock: systemClock(),
+    log: silentLogger,
+  });
+  const signal = AbortSignal.timeout(60_000);
+  await makeBase(third, 'far:1');
+  const startMs = Date.now();
+  const image = (await engine.inspect('far:1', signal)) ?? assert.fail();
+  assert.ok(store.isWhole(await copier.copyIn(image, () => 'far:2', signal)));
+  assert.deepEqual([await transfers(third, startMs), await temporaryNames(third)], [['save'], []]);
 });

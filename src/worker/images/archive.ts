@@ -5,10 +5,10 @@ import { pipeline } from 'node:stream/promises';
 import { SwarmdError } from '../../base/errors.ts';
 import { hexOf } from '../../model/images/reference.ts';
 import type { Incoming } from '../verified-files.ts';
-import { CONFIG_BYTES_MAX, type ImageStore, parseConfig } from './store.ts';
+import type { ImageStore } from './store.ts';
 
 /** The bytes of a file, decompressed if they are gzip or zstd: the containerd store exports layers as it got them. */
-async function* uncompressed(file: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+export async function* uncompressed(file: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const chunks = file[Symbol.asyncIterator]();
   let head: Buffer = Buffer.alloc(0);
   while (head.length < 4) {
@@ -52,31 +52,24 @@ export async function importArchive(
   try {
     const [unpacked, read] = await Promise.allSettled([unpack(), pipeline(archive, entries)]);
     for (const result of [unpacked, read]) if (result.status === 'rejected') throw result.reason;
-    const config = await findConfig(files, layers);
-    await store.addConfig(config);
-    for (const file of files.values())
-      if (layers.includes(file.digest) && !store.hasLayer(file.digest)) await store.addLayer(file);
-    if (!store.isWhole(config.digest))
+    const digest = await store.addConfigOf(layers, await configsOf(files));
+    if (digest === null) throw new SwarmdError('RUNTIME', 'the engine exported the image without its config');
+    await store.addLayersOf(digest, files.values());
+    if (!store.isWhole(digest))
       throw new SwarmdError('RUNTIME', 'the engine exported the image without some of its layers');
-    return config.digest;
+    return digest;
   } finally {
     for (const { path } of files.values()) await rm(path, { force: true });
   }
 }
 
 /** An archive of the containerd store may list several platforms, and attestations. */
-async function findConfig(
-  files: ReadonlyMap<string, Incoming>,
-  layers: readonly string[],
-): Promise<Incoming> {
+async function configsOf(files: ReadonlyMap<string, Incoming>): Promise<Incoming[]> {
   const manifest = files.get('manifest.json');
   const listed: unknown = manifest === undefined ? [] : JSON.parse(await readFile(manifest.path, 'utf8'));
-  for (const { Config: name } of (listed ?? []) as readonly { readonly Config: string }[]) {
-    const file = files.get(name);
-    if (file === undefined || file.bytes > CONFIG_BYTES_MAX) continue;
-    if (parseConfig(await readFile(file.path))?.layers.join() === layers.join()) return file;
-  }
-  throw new SwarmdError('RUNTIME', 'the engine exported the image without its config');
+  return ((listed ?? []) as readonly { readonly Config: string }[]).flatMap(
+    ({ Config }) => files.get(Config) ?? [],
+  );
 }
 
 /**

@@ -1,13 +1,13 @@
 /** The engine's part in cluster images. Archives are streamed in both directions, so this speaks HTTP itself. */
-import { type IncomingMessage, request } from 'node:http';
+import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
-import { CLUSTER_IMAGE_PREFIX } from '../../model/images/reference.ts';
 import { tarEntries } from '../runtime/artifacts/entries.ts';
 import { ENGINE_SLOW_CALL_MS, engineAddress } from '../runtime/docker/engine.ts';
 import { engineOutage } from '../runtime/docker/errors.ts';
+import { type HeldImage, referencesOf } from '../runtime/docker/held-images.ts';
 import { pullFailure, withTag } from '../runtime/docker/image.ts';
 
 /** An engine says nothing while it prepares an export or unpacks layers. */
@@ -18,18 +18,44 @@ export interface EngineImage {
   readonly id: string;
   readonly layers: readonly string[];
   readonly sizeBytes: number;
+  readonly hasTag: boolean;
+}
+
+/** Credentials, in the engine's spelling. */
+export interface RegistryLogin {
+  readonly username: string;
+  readonly password: string;
+  readonly serveraddress: string;
 }
 
 export interface ImageEngine {
+  /** Whether it has a Unix socket. Even then it may run in a virtual machine, or in another network namespace. */
+  readonly isLocal: boolean;
   /** Null if the engine has no such image. */
   inspect(image: string, signal: AbortSignal): Promise<EngineImage | null>;
   save(id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
-  tag(id: string, tag: string, signal: AbortSignal): Promise<void>;
-  /** The tags of cluster images. */
-  tags(signal: AbortSignal): Promise<string[]>;
-  /** Removes a tag, and the image if it has no other. Fails while a container uses it. */
+  /** Has the engine try the credentials at their registry. It does not keep them. */
+  login(login: RegistryLogin, signal: AbortSignal): Promise<void>;
+  push(tag: string, login: RegistryLogin, signal: AbortSignal): Promise<void>;
+  pull(reference: string, login: RegistryLogin, signal: AbortSignal): Promise<void>;
+  tag(image: string, tag: string, signal: AbortSignal): Promise<void>;
+  /** The tags and the digest references of all images. */
+  names(signal: AbortSignal): Promise<string[]>;
+  /** Removes a name, and the image if it has no other. Fails while a container uses it. */
   untag(tag: string, signal: AbortSignal): Promise<void>;
+}
+
+const JSON_BODY = { 'content-type': 'application/json' };
+
+/** The engine needs the padding, which Node's base64url leaves out. */
+function loginHeader(login: RegistryLogin): OutgoingHttpHeaders {
+  return { 'x-registry-auth': btoa(JSON.stringify(login)).replaceAll('+', '-').replaceAll('/', '_') };
+}
+
+function splitTag(name: string): { readonly repo: string; readonly tag: string } {
+  const colon = name.lastIndexOf(':');
+  return { repo: name.slice(0, colon), tag: name.slice(colon + 1) };
 }
 
 async function sendTo(
@@ -37,12 +63,12 @@ async function sendTo(
   method: string,
   path: string,
   signal: AbortSignal,
+  moreHeaders: OutgoingHttpHeaders = {},
   body?: AsyncIterable<Uint8Array>,
-  bodyType = 'application/x-tar',
 ): Promise<IncomingMessage> {
   const { socketPath, host: hostname, port } = engineAddress(host);
   const timeout = /^\/images\/(get|load)\?/.test(path) ? ARCHIVE_SILENCE_MS : ENGINE_SLOW_CALL_MS;
-  const headers = { connection: 'keep-alive', ...(body && { 'content-type': bodyType }) };
+  const headers = { connection: 'keep-alive', ...moreHeaders };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const options = { socketPath, hostname, port, method, path, headers, signal, timeout, agent: false };
     const call = request(options, resolve);
@@ -96,7 +122,7 @@ export async function* readImageFile(
   const options = Readable.from([
     JSON.stringify({ Image: image, Entrypoint: [path], NetworkDisabled: true }),
   ]);
-  const created = await text(await send('POST', '/containers/create', signal, options, 'application/json'));
+  const created = await text(await send('POST', '/containers/create', signal, JSON_BODY, options));
   const container = `/containers/${(JSON.parse(created) as { Id: string }).Id}`;
   try {
     const archive = await send('GET', `${container}/archive?path=${encodeURIComponent(path)}`, signal);
@@ -110,14 +136,17 @@ export function imageEngine(host: string): ImageEngine {
   const send = sendTo.bind(null, host);
   const ask = requestText.bind(null, host);
   return {
+    isLocal: engineAddress(host).socketPath !== undefined,
     async inspect(image, signal) {
       try {
         const info = JSON.parse(await ask('GET', `/images/${image}/json`, signal)) as {
           Id: string;
           Size?: number;
+          RepoTags?: string[] | null;
           RootFS?: { Layers?: string[] };
         };
-        return { id: info.Id, layers: info.RootFS?.Layers ?? [], sizeBytes: info.Size ?? 0 };
+        const hasTag = (info.RepoTags ?? []).length > 0;
+        return { id: info.Id, layers: info.RootFS?.Layers ?? [], sizeBytes: info.Size ?? 0, hasTag };
       } catch (error) {
         if (hasCode(error, 'NOT_FOUND')) return null;
         throw error;
@@ -125,17 +154,25 @@ export function imageEngine(host: string): ImageEngine {
     },
     save: (id, signal) => send('GET', `/images/get?names=${id}`, signal),
     async load(archive, signal) {
-      await followProgress(await send('POST', '/images/load?quiet=1', signal, archive));
+      const headers = { 'content-type': 'application/x-tar' };
+      await followProgress(await send('POST', '/images/load?quiet=1', signal, headers, archive));
     },
-    async tag(id, name, signal) {
-      const [repo = '', tag = ''] = name.split(':');
-      await ask('POST', `/images/${id}/tag?${new URLSearchParams({ repo, tag }).toString()}`, signal);
+    async login(login, signal) {
+      await text(await send('POST', '/auth', signal, JSON_BODY, Readable.from([JSON.stringify(login)])));
     },
-    async tags(signal) {
-      const images = JSON.parse(await ask('GET', '/images/json', signal)) as { RepoTags?: string[] | null }[];
-      return images
-        .flatMap((one) => one.RepoTags ?? [])
-        .filter((tag) => tag.startsWith(CLUSTER_IMAGE_PREFIX));
+    async push(name, login, signal) {
+      const { repo, tag } = splitTag(name);
+      await followProgress(await send('POST', `/images/${repo}/push?tag=${tag}`, signal, loginHeader(login)));
+    },
+    async pull(reference, login, signal) {
+      const path = `/images/create?fromImage=${encodeURIComponent(reference)}`;
+      await followProgress(await send('POST', path, signal, loginHeader(login)));
+    },
+    async tag(image, name, signal) {
+      await ask('POST', `/images/${image}/tag?${new URLSearchParams(splitTag(name)).toString()}`, signal);
+    },
+    async names(signal) {
+      return (JSON.parse(await ask('GET', '/images/json', signal)) as HeldImage[]).flatMap(referencesOf);
     },
     async untag(tag, signal) {
       await ask('DELETE', `/images/${tag}`, signal);

@@ -2,9 +2,9 @@
  * A node's part in cluster images: it pushes them from its engine, fetches and serves copies, loads them into the
  * engine, reports what it has, and removes what the cluster has released.
  * Invariants:
- * - A node that has no image makes no request and has no timer.
+ * - A node that has no image has no timer, and one that never had any makes no request.
  * - Nothing is removed during a push, whose image the managers do not know yet.
- * - Only tags under `swarmd.internal/` are removed from the engine.
+ * - Only tags under `swarmd.internal/`, and the node's own temporary names, are removed from the engine.
  */
 import { timeLimit } from '../../base/abort.ts';
 import { sleep, type Timer } from '../../base/clock.ts';
@@ -38,8 +38,8 @@ import {
 import type { RpcConnection, RpcContext, RpcStream } from '../../rpc/types.ts';
 import { downloadText, throttleProgress } from '../runtime/pull-progress.ts';
 import { type OnProgress, SingleFlight } from '../runtime/single-flight.ts';
-import { exportArchive, importArchive } from './archive.ts';
-import type { EngineImage, ImageEngine } from './engine.ts';
+import type { ImageEngine } from './engine.ts';
+import { EngineCopier } from './engine-copier.ts';
 import type { ImageStore } from './store.ts';
 import { type FetcherDependencies, ImageFetcher, sendBlob } from './transfer.ts';
 
@@ -60,13 +60,12 @@ export class NodeImages {
   readonly #dependencies: NodeImagesDependencies;
   readonly #store: ImageStore;
   readonly #fetcher: ImageFetcher;
+  readonly #copier: EngineCopier | null;
   readonly #fetches = new SingleFlight<void>();
   readonly #loads = new SingleFlight<void>();
   readonly #abort = new AbortController();
   /** The managers' consent to each reader. */
   readonly #admitted = new WeakMap<RpcConnection, Promise<unknown>>();
-  /** The digests of pushed images by their id in the engine, which saves exporting them again. */
-  readonly #pushed = new Map<string, string>();
   /** Pushes that have begun, and those that have ended. */
   readonly #pushes = { begun: 0, ended: 0 };
   #reporting: Promise<void> = Promise.resolve();
@@ -76,14 +75,14 @@ export class NodeImages {
     this.#dependencies = dependencies;
     this.#store = dependencies.store;
     this.#fetcher = new ImageFetcher(dependencies.store, dependencies);
+    this.#copier = dependencies.engine && new EngineCopier(dependencies.engine, dependencies);
   }
 
   async start(): Promise<void> {
     await this.#store.tidy().catch((error: unknown) => {
       this.#dependencies.log.warn('the stored images cannot be read', { error: errorMessage(error) });
     });
-    const { whole, partial } = this.#store.report;
-    if (whole.length + partial.length > 0) this.#reportSoon();
+    if (this.#store.wasUsed) this.#reportSoon();
   }
 
   async stop(): Promise<void> {
@@ -96,6 +95,7 @@ export class NodeImages {
   async removeAll(): Promise<void> {
     const { whole, partial } = this.#store.report;
     const digests = [...whole, ...partial];
+    await this.#copier?.sweep(this.#abort.signal);
     await this.#remove(digests, () => true).catch(() => {});
     for (const digest of digests) await this.#store.remove(digest);
     await this.#store.tidy();
@@ -132,29 +132,17 @@ export class NodeImages {
       imageReferenceProblem(image) ??
       (image.includes('@') || image.startsWith(CLUSTER_IMAGE_PREFIX) ? 'name it by a tag of your own' : null);
     if (problem !== null) throw invalidArgument(`cannot push ${image}: ${problem}`);
-    const engine = this.#requireEngine();
+    const { engine, copier } = this.#requireEngine();
     const found = await engine.inspect(image, signal);
     if (found === null)
       throw new SwarmdError(
         'NOT_FOUND',
         `the engine of this node has no image ${image}; build or load it first`,
       );
-    const digest = await this.#store.write(() => this.#import(found, signal));
+    const digest = await copier.copyIn(found, (one) => engineImage(clusterReference(image, one)), signal);
     const platform = this.#store.config(digest)?.platform ?? { os: '', architecture: '' };
     const sizeBytes = await this.#store.storedBytes(digest);
-    await engine.tag(found.id, engineImage(clusterReference(image, digest)), signal);
     return { digest, name: imageName(image), platform, sizeBytes };
-  }
-
-  async #import({ id, layers, sizeBytes }: EngineImage, signal: AbortSignal): Promise<string> {
-    const known = this.#pushed.get(id) ?? id;
-    // Reading the sizes notices files that were deleted, which a push is meant to repair.
-    if (this.#store.isWhole(known)) await this.#store.storedBytes(known).catch(() => {});
-    if (this.#store.isWhole(known)) return known;
-    await this.#store.requireRoom(sizeBytes);
-    const digest = await importArchive(this.#store, await this.#requireEngine().save(id, signal), layers);
-    this.#pushed.set(id, digest);
-    return digest;
   }
 
   /** Makes the engine have the image of a cluster reference, under the name that `engineImage` gives. */
@@ -167,7 +155,8 @@ export class NodeImages {
     const tag = engineImage(reference);
     const name = shownName(reference);
     const work = async ({ signal: shared }: AbortController, report: OnProgress): Promise<void> => {
-      if ((await this.#requireEngine().inspect(tag, shared)) !== null) return;
+      const { engine, copier } = this.#requireEngine();
+      if ((await engine.inspect(tag, shared)) !== null) return;
       let text = '';
       const { clock } = this.#dependencies;
       const progress = throttleProgress(clock.setTimer.bind(clock), () => text, report);
@@ -178,7 +167,7 @@ export class NodeImages {
       try {
         await this.#fetch(digest, shared, (from) => show(from.replace('fetching', `fetching ${name}`)));
         show(`loading ${name} into the engine`);
-        await this.#load(digest, tag, shared);
+        await copier.copyOut(digest, tag, shared);
       } finally {
         progress.stop();
       }
@@ -193,29 +182,6 @@ export class NodeImages {
       const options = { details, cause: error };
       throw new SwarmdError(code === 'CORRUPT' ? 'UNAVAILABLE' : code, `image ${name}: ${message}`, options);
     }
-  }
-
-  async #load(digest: string, tag: string, signal: AbortSignal): Promise<void> {
-    const engine = this.#requireEngine();
-    const layers = this.#store.config(digest)?.layers ?? [];
-    const omitted = this.#sharedLayers(digest, layers);
-    const load = (count: number): Promise<void> =>
-      engine.load(exportArchive(this.#store, digest, tag, count), signal);
-    // An engine that lacks the omitted layers, or has the containerd store, rejects the short archive.
-    await (omitted === 0 ? load(0) : load(omitted).catch(() => load(0)));
-    if ((await engine.inspect(tag, signal))?.layers.join() !== layers.join())
-      throw new SwarmdError('RUNTIME', 'the engine did not load it');
-  }
-
-  /** How many of the lowest layers another stored image has too, so that the engine probably has them. */
-  #sharedLayers(digest: string, layers: readonly string[]): number {
-    let most = 0;
-    for (const other of this.#store.report.whole) {
-      const others = other === digest ? [] : (this.#store.config(other)?.layers ?? []);
-      const first = layers.findIndex((layer, at) => layer !== others[at]);
-      most = Math.max(most, first < 0 ? layers.length : first);
-    }
-    return most;
   }
 
   async #fetch(digest: string, signal: AbortSignal, onProgress?: OnProgress): Promise<void> {
@@ -288,12 +254,14 @@ export class NodeImages {
     signal.throwIfAborted();
     this.#timer?.cancel();
     this.#timer = this.#dependencies.clock.setTimer(REPORT_INTERVAL_MS, () => this.#reportSoon());
+    await this.#copier?.sweep(signal);
     const { ended } = this.#pushes;
     await this.#store.tidy();
     const { report } = this.#store;
     const released = (await this.#call(REPORT_METHOD, report, signal)) as unknown[];
     await this.#remove(released.filter(isDigest), () => this.#pushes.begun === ended);
-    if (report.whole.length + report.partial.length === 0) this.#timer.cancel();
+    if (report.whole.length + report.partial.length === 0 && this.#copier?.needsSweep !== true)
+      this.#timer.cancel();
   }
 
   /** An image whose tag a container still uses stays in the store, so that the next report tries again. */
@@ -301,7 +269,9 @@ export class NodeImages {
     if (digests.length === 0) return;
     const { engine, log } = this.#dependencies;
     const { signal } = this.#abort;
-    const tags = (await engine?.tags(signal)) ?? [];
+    const tags = ((await engine?.names(signal)) ?? []).filter((name) =>
+      name.startsWith(CLUSTER_IMAGE_PREFIX),
+    );
     for (const digest of digests) {
       try {
         for (const tag of tags)
@@ -326,9 +296,9 @@ export class NodeImages {
     }
   }
 
-  #requireEngine(): ImageEngine {
+  #requireEngine(): { readonly engine: ImageEngine; readonly copier: EngineCopier } {
     const { engine } = this.#dependencies;
-    if (engine !== null) return engine;
+    if (engine !== null && this.#copier !== null) return { engine, copier: this.#copier };
     throw failedPrecondition('this node has no container engine; use a manager that has one');
   }
 }

@@ -7,6 +7,7 @@
  * - No layer is deleted while an image is being written.
  */
 import { hash } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { copyFile, link, mkdir, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasCode, ignoreMissing, SwarmdError, systemErrorCode } from '../../base/errors.ts';
@@ -24,7 +25,7 @@ export interface ImageConfig {
 }
 
 /** Null if the bytes are not an image's config. */
-export function parseConfig(bytes: Buffer): ImageConfig | null {
+function parseConfig(bytes: Buffer): ImageConfig | null {
   try {
     const { os, architecture, rootfs } = JSON.parse(bytes.toString()) as Record<string, unknown>;
     const layers: unknown = (rootfs as { diff_ids?: unknown }).diff_ids ?? [];
@@ -68,6 +69,11 @@ export class ImageStore {
     this.#layers = present.intersection(needed);
     for (const layer of present.difference(needed)) await rm(this.#path('layers', layer), { force: true });
     await rm(this.incoming, { recursive: true, force: true });
+  }
+
+  /** Whether an image was ever written, or begun. */
+  get wasUsed(): boolean {
+    return existsSync(this.#directory);
   }
 
   /** The directory of temporary files. */
@@ -157,6 +163,24 @@ export class ImageStore {
   async addLayer({ path, digest }: Incoming): Promise<void> {
     await rename(path, this.#path('layers', digest));
     this.#layers.add(digest);
+  }
+
+  /** Adds the first of the files that is a config with these layers, and returns its digest. */
+  async addConfigOf(layers: readonly string[], files: readonly Incoming[]): Promise<string | null> {
+    for (const file of files) {
+      if (file.bytes > CONFIG_BYTES_MAX) continue;
+      if (parseConfig(await readFile(file.path))?.layers.join() !== layers.join()) continue;
+      await this.addConfig(file);
+      return file.digest;
+    }
+    return null;
+  }
+
+  /** Adds those of the files that are missing layers of an image. */
+  async addLayersOf(image: string, files: Iterable<Incoming>): Promise<void> {
+    const layers = this.config(image)?.layers ?? [];
+    for (const file of files)
+      if (layers.includes(file.digest) && !this.hasLayer(file.digest)) await this.addLayer(file);
   }
 
   /** Adds the files of an image to another store's directory, as hard links if it is on the same file system. */

@@ -1,13 +1,10 @@
 /** Nodes with real stores and real TLS on loopback, a leader in memory, and engines that keep archives. */
 import assert from 'node:assert/strict';
-import { hash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buffer } from 'node:stream/consumers';
 import { it, type TestContext } from 'node:test';
-import { gzipSync, zstdCompressSync } from 'node:zlib';
-import { pack } from 'tar-stream';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { nodeCalls } from '../../../src/manager/controllers/images/calls.ts';
@@ -15,57 +12,15 @@ import type { NodeId } from '../../../src/model/ids.ts';
 import { type BlobRequest, READ_METHOD } from '../../../src/model/images/messages.ts';
 import { engineImage, hexOf } from '../../../src/model/images/reference.ts';
 import type { RpcStreamHandler } from '../../../src/rpc/types.ts';
-import type { EngineImage, ImageEngine } from '../../../src/worker/images/engine.ts';
 import { NodeImages } from '../../../src/worker/images/node-images.ts';
 import { ImageStore } from '../../../src/worker/images/store.ts';
+import { digestOf, FakeImageEngine } from '../../support/fakes/image-engine.ts';
 import { apiContext, MemoryLog } from '../../support/fixtures/manager.ts';
 import { makeCluster, makeNode } from '../../support/fixtures/planner.ts';
 import { asNode, createCluster, noHandlers, soon, TestNet } from '../rpc/cluster.ts';
 
-const digestOf = (bytes: Buffer): string => `sha256:${hash('sha256', bytes)}`;
 const BASE = randomBytes(700_000);
 const authority = await createCluster('cluster');
-
-class FakeEngine implements ImageEngine {
-  readonly images = new Map<string, EngineImage>();
-  readonly loads: Buffer[] = [];
-  readonly #archives = new Map<string, Record<string, Buffer>>();
-
-  /** Adds an image that is exported as the containerd store does it: compressed, and under another id. */
-  add(name: string, layers: readonly Buffer[]): void {
-    const rootfs = { diff_ids: layers.map(digestOf) };
-    const config = Buffer.from(JSON.stringify({ os: 'linux', architecture: 'arm64', rootfs }));
-    const packed = layers.map((layer, index) => [
-      `l${index}`,
-      (index === 0 ? gzipSync : zstdCompressSync)(layer),
-    ]);
-    const manifest = Buffer.from('[{"Config":"config"}]');
-    const id = digestOf(randomBytes(8));
-    this.#archives.set(id, { ...Object.fromEntries(packed), config, 'manifest.json': manifest });
-    this.images.set(name, { id, layers: rootfs.diff_ids, sizeBytes: 0 });
-  }
-
-  inspect = async (image: string) => this.images.get(image) ?? null;
-  tags = async () => [...this.images.keys()].filter((tag) => tag.startsWith('swarmd.internal/'));
-  untag = async (tag: string) => void this.images.delete(tag);
-  tag = async (id: string, tag: string) =>
-    void this.images.set(tag, [...this.images.values()].find((one) => one.id === id) ?? assert.fail());
-
-  async save(id: string): Promise<AsyncIterable<Uint8Array>> {
-    const archive = pack();
-    for (const [name, bytes] of Object.entries(this.#archives.get(id) ?? {})) archive.entry({ name }, bytes);
-    archive.finalize();
-    return archive as AsyncIterable<Uint8Array>;
-  }
-
-  async load(archive: AsyncIterable<Uint8Array>): Promise<void> {
-    const bytes = await buffer(archive);
-    this.loads.push(bytes);
-    const [manifest] = JSON.parse(/\[\{"Config".*?\}\]/.exec(bytes.toString('latin1'))?.[0] ?? '');
-    const layers = manifest.Layers.map((hex: string) => `sha256:${hex}`);
-    this.images.set(manifest.RepoTags[0], { id: manifest.Config, layers, sizeBytes: 0 });
-  }
-}
 
 async function startNodes(t: TestContext) {
   const log = new MemoryLog();
@@ -85,7 +40,7 @@ async function startNodes(t: TestContext) {
     const credentials = await authority.issue(id.padEnd(25, '0'), 'manager');
     const nodeId = id.padEnd(25, '0') as NodeId;
     const directory = join(root, id);
-    const engine = new FakeEngine();
+    const engine = new FakeImageEngine();
     const store = new ImageStore(directory);
     const images = new NodeImages({
       nodeId,
