@@ -120,8 +120,11 @@ export function shrinkHeap(): void {
   newCollector()({ type: 'major', flavor: 'last-resort' });
 }
 
-/** Bytes of a transfer between two collections of the young generation. With fewer, buffers in use get promoted. */
-const TRANSFER_BYTES = 4 * 1024 * 1024;
+/**
+ * Bytes of a transfer between two collections of the young generation. With fewer, buffers in use get promoted. With
+ * more, their copies exceed a small heap's headroom, and V8 marks all of it again and again.
+ */
+const TRANSFER_BYTES = 2 * 1024 * 1024;
 let transferredBytes = 0;
 let transferCollector: Collector | undefined;
 

@@ -26,6 +26,12 @@ export interface Incoming {
   readonly bytes: number;
 }
 
+/** Small, so that it is used up before the young generation is collected twice. */
+function newBuffer(): Buffer {
+  countTransferred(MESSAGE_BYTES);
+  return Buffer.allocUnsafe(MESSAGE_BYTES);
+}
+
 /**
  * Yields a file. If it is damaged, CORRUPT is thrown in place of its last chunk.
  * @param buffer gives the memory for each chunk. A reader that is done with a chunk when it asks for the next may
@@ -34,7 +40,7 @@ export interface Incoming {
 export async function* readVerified(
   path: string,
   digest: string,
-  buffer = (): Buffer => Buffer.allocUnsafe(IO_BYTES),
+  buffer = newBuffer,
 ): AsyncGenerator<Buffer> {
   const sum = createHash('sha256');
   await using file = await open(path);

@@ -167,9 +167,9 @@ test('an engine in another network namespace exports an archive', async () => {
     log: silentLogger,
   });
   const signal = AbortSignal.timeout(60_000);
-  await makeBase(third, 'far:1');
   const startMs = Date.now();
-  const image = (await engine.inspect('far:1', signal)) ?? assert.fail();
-  assert.ok(store.isWhole(await copier.copyIn(image, () => 'far:2', signal)));
+  const tag = (await engine.names(signal)).find((name) => name.includes('shop-web')) ?? assert.fail();
+  const image = (await engine.inspect(tag, signal)) ?? assert.fail();
+  assert.ok(store.isWhole(await copier.copyIn(image, () => 'far:1', signal)));
   assert.deepEqual([await transfers(third, startMs), await temporaryNames(third)], [['save'], []]);
 });

@@ -70,6 +70,9 @@ export class EngineCopier {
   /** Null if an archive is the better way to the layers that are missing. */
   async #push(image: EngineImage, names: AsyncDisposableStack, parent: AbortSignal): Promise<string | null> {
     const store = this.#store;
+    // A push pays off later, when the engine skips what it has compressed once. But the next build replaces a top layer.
+    const hasRest = image.layers.slice(0, -1).every((layer) => store.hasLayer(layer));
+    if (hasRest && (await this.#lacksMuch(image))) return null;
     await using receiver = new PushReceiver(store, image);
     await using endpoint = await this.#open(receiver.handle, parent);
     const signal = AbortSignal.any([parent, endpoint.failed]);
@@ -81,13 +84,15 @@ export class EngineCopier {
     };
     let digest = await push();
     // Only the classic store sends the config at once. The containerd store has no need to compress.
-    if (digest !== null && !store.isWhole(digest)) {
-      const missingBytes = image.sizeBytes - (await store.storedBytes(digest));
-      if (missingBytes * EXPORT_SPEEDUP > image.sizeBytes) return null;
-    }
+    if (digest !== null && !store.isWhole(digest) && (await this.#lacksMuch(image))) return null;
     if (digest === null || !store.isWhole(digest)) digest = await push();
     if (digest !== null && store.isWhole(digest)) return digest;
     throw new SwarmdError('RUNTIME', 'the engine pushed only a part of the image');
+  }
+
+  /** Whether compressing the missing layers would take longer than exporting all. */
+  async #lacksMuch({ layers, sizeBytes }: EngineImage): Promise<boolean> {
+    return (sizeBytes - (await this.#store.layerBytes(layers))) * EXPORT_SPEEDUP > sizeBytes;
   }
 
   /** Makes the engine have a stored image as `tag`. */

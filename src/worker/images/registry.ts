@@ -3,6 +3,7 @@ import { hash, randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { SwarmdError } from '../../base/errors.ts';
 import { readBounded } from '../../base/read-bounded.ts';
+import { countTransferred } from '../../system/trim-memory.ts';
 import type { Incoming } from '../verified-files.ts';
 import { uncompressed } from './archive.ts';
 import type { RegistryHandler, RegistryReply, RegistryRequest } from './endpoint.ts';
@@ -100,6 +101,7 @@ export class PushReceiver implements AsyncDisposable {
     async function* counted(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
       for await (const chunk of chunks) {
         bytes += chunk.length;
+        countTransferred(chunk.length);
         yield chunk;
       }
     }

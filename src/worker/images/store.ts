@@ -112,8 +112,13 @@ export class ImageStore {
 
   /** The size of what the store has of an image. */
   async storedBytes(digest: string): Promise<number> {
-    const layers = new Set(this.config(digest)?.layers).intersection(this.#layers);
-    const sizes = await Promise.all([digest, ...layers].map((blob) => this.sizeOf(blob)));
+    return (await this.sizeOf(digest)) + (await this.layerBytes(this.config(digest)?.layers ?? []));
+  }
+
+  /** The size of those of the layers that the store has. */
+  async layerBytes(layers: readonly string[]): Promise<number> {
+    const stored = new Set(layers).intersection(this.#layers);
+    const sizes = await Promise.all(Array.from(stored, (layer) => this.sizeOf(layer)));
     return sizes.reduce((sum, size) => sum + size, 0);
   }
 

@@ -67,6 +67,14 @@ it('layers that the classic store got from a registry are pushed if small, and e
   assert.deepEqual((await copyIn('app:2', [BASE, ONE, TWO])).moved, [digestOf(TWO)]);
 });
 
+it('a new top layer that is much of the image is exported, which spares compressing it', async (t) => {
+  const { copyIn } = setUp(t, 'classic');
+  await copyIn('app:1', [BASE, ONE]);
+  const [small, large] = [randomBytes(90_000), randomBytes(110_000)];
+  assert.deepEqual((await copyIn('app:2', [BASE, small])).moved, [digestOf(small)]);
+  assert.deepEqual((await copyIn('app:3', [BASE, large])).moved, ['save']);
+});
+
 const obstacles: Record<string, (engine: FakeImageEngine) => unknown> = {
   'is on another machine': (engine) => (engine.isLocal = false),
   'cannot connect': (engine) => (engine.kind = 'remote'),
@@ -77,13 +85,13 @@ for (const [name, arrange] of Object.entries(obstacles)) {
   it(`an engine that ${name} is not told to push`, async (t) => {
     const { engine, copyIn } = setUp(t, 'classic');
     arrange(engine);
-    assert.deepEqual((await copyIn('app:1', [BASE])).moved, ['save']);
+    assert.deepEqual((await copyIn('app:1', [BASE, ONE])).moved, ['save']);
   });
 }
 
 it('an image without a tag gets no temporary one, whose removal would delete it', async (t) => {
   const { engine, copier } = setUp(t, 'classic');
-  await copier.copyIn({ ...engine.add('id', [BASE]), hasTag: false }, () => 'kept', soon());
+  await copier.copyIn({ ...engine.add('id', [BASE, ONE]), hasTag: false }, () => 'kept', soon());
   assert.deepEqual(engine.moved, ['save']);
 });
 
@@ -93,7 +101,7 @@ it('an upload that cannot be stored ends the push without waiting for the engine
   engine.compress = (layer) => gzipSync(layer).subarray(0, 1_000);
   let wasAborted = false;
   engine.push = (tag, login, signal) => push(tag, login, signal).finally(() => (wasAborted = signal.aborted));
-  assert.deepEqual([(await copyIn('app:1', [BASE])).moved, wasAborted], [['save'], true]);
+  assert.deepEqual([(await copyIn('app:1', [BASE, ONE])).moved, wasAborted], [['save'], true]);
 });
 
 it('an endpoint needs its own password, serves one image, and ends with the transfer', async (t) => {
@@ -148,7 +156,7 @@ it('a cancelled push leaves no temporary name, and exports nothing', async (t) =
     return layer;
   };
   await assert.rejects(
-    copier.copyIn(engine.add('app:1', [BASE]), () => 'kept', abort.signal),
+    copier.copyIn(engine.add('app:1', [BASE, ONE]), () => 'kept', abort.signal),
     /interrupted/,
   );
   assert.deepEqual([[...engine.images.keys()], engine.moved], [['app:1'], []]);
@@ -157,7 +165,7 @@ it('a cancelled push leaves no temporary name, and exports nothing', async (t) =
 it("a sweep removes the node's temporary names that no transfer uses, until it succeeds", async (t) => {
   const { engine, copier, copierOf, copyIn } = setUp(t, 'classic');
   assert.equal(copier.needsSweep, false);
-  await copyIn('app:1', [BASE]);
+  await copyIn('app:1', [BASE, ONE]);
   const foreign = ['127.0.0.1:5000/app:1', '127.0.0.1:5000/swarmd-other:transfer'];
   for (const name of [...foreign, '127.0.0.1:1/swarmd-me:transfer', `127.0.0.1:2/swarmd-me@${digestOf(ONE)}`])
     await engine.tag('app:1', name);
