@@ -1,9 +1,11 @@
 /**
- * Times an image from one node's engine until a container of it runs on two others. Every way ends at the start that the
- * engines record, so no polling is counted. Every image has new content, of which half compresses well.
+ * Times an image from one node's engine until a container of it runs on two others. Every way ends at the engines' own
+ * events, so nothing is polled. Every image has new content, of which half compresses well.
  */
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { busyboxEntries, importImage, rootEntries } from '../../examples/voting/lib/node-image.ts';
 import { type EngineNode, startEngineCluster } from '../../test/e2e/lib/engine-cluster.ts';
@@ -33,11 +35,10 @@ async function build(node: EngineNode, from: string, image: string, sizes: reado
 
 type Way = (source: EngineNode, targets: readonly EngineNode[], image: string) => Promise<void>;
 
-const runAsService: Way = async ({ daemon, id }, targets, image) => {
+const runAsService: Way = async ({ daemon, id }, _targets, image) => {
   const name = image.replace(/.*\//, '').replace(':', '-');
   const flags = ['--mode=global', '--network=none', '--stop-signal=KILL', `--constraint=node.id!=${id}`];
   await daemon.run('service', 'create', '-d', '--name', name, ...flags, image, ...COMMAND);
-  await daemon.waitForRunning(name, targets.length, 300_000);
 };
 
 const WAYS = {
@@ -60,11 +61,15 @@ const WAYS = {
 
 export type WayName = keyof typeof WAYS;
 
-async function lastStartMs({ engine }: EngineNode): Promise<number> {
-  const [last] = await engine.callJson<{ Id: string }[]>({ method: 'GET', path: '/containers/json?limit=1' });
-  const path = `/containers/${last?.Id}/json`;
-  const { State } = await engine.callJson<{ State: { StartedAt: string } }>({ method: 'GET', path });
-  return Date.parse(State.StartedAt);
+/** When the first container after `sinceMs` starts. */
+async function nextStartMs({ engine }: EngineNode, sinceMs: number): Promise<number> {
+  const filters = JSON.stringify({ type: ['container'], event: ['start'] });
+  const path = `/events?${new URLSearchParams({ since: String(sinceMs / 1_000), filters }).toString()}`;
+  const call = get({ socketPath: engine.socketPath, path, signal: AbortSignal.timeout(300_000) });
+  const [response] = (await once(call, 'response')) as [IncomingMessage];
+  for await (const event of response)
+    return (JSON.parse(String(event)) as { timeNano: number }).timeNano / 1e6;
+  throw new Error('the engine ended its events');
 }
 
 async function startRegistry({ host }: EngineNode, address: string): Promise<void> {
@@ -119,7 +124,7 @@ export async function timeSpread(options: SpreadOptions): Promise<SpreadSample[]
           await build(source, from, image, sizes);
           const startMs = Date.now();
           await WAYS[way](source, targets, image);
-          const endMs = Math.max(...(await Promise.all(targets.map(lastStartMs))));
+          const endMs = Math.max(...(await Promise.all(targets.map((node) => nextStartMs(node, startMs)))));
           samples.push({ way, isEdit: version > 0, ms: endMs - startMs });
           from = image;
         }

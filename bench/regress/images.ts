@@ -4,7 +4,7 @@ import { timeSpread, timesOf } from '../lib/image-spread.ts';
 import { spreadOf } from '../lib/results.ts';
 import type { Suite } from './suite.ts';
 
-const MEGABYTES = 100;
+const MEGABYTES = 60;
 
 export const suite: Suite = {
   missing: () => missingFor('images', thisMachine),
