@@ -96,3 +96,28 @@ test('a one-off is a member under the name of its origin, if that is of its stac
     ['app_web', false],
   );
 });
+
+test('a new policy concerns the running task of a peer that is being removed', () => {
+  const store = makeStore({
+    services: [makeService('web-id', { pendingDelete: true, spec: { name: 'web' } })],
+    tasks: [
+      makeTask('t', {
+        service: 'web-id',
+        node: 'n',
+        status: { state: 'running' },
+        serviceAnnotations: { name: 'web', labels: {} },
+      }),
+    ],
+  });
+  const object = makeService('db', {
+    spec: { networkPolicy: { ingress: [{ peers: [{ service: 'web' }] }] } },
+  });
+  const { changes } = store.apply(store.index + 1, {
+    at: 1,
+    actions: [{ kind: 'create', table: 'service', object }],
+  });
+  assert.deepEqual(
+    changedMembers(store, changes).map((task) => memberOf(store, task)?.id),
+    ['t'],
+  );
+});

@@ -16,10 +16,10 @@ import { originOf } from '../../../../model/stack/one-off.ts';
 /** By the name or id of a service, the services whose policies concern it. */
 const policyIndex = reverseIndex('service', concernedBy, ['spec']);
 
-/** By the name of a service, the tasks of its one-offs. */
-const oneOffIndex = reverseIndex(
+/** By the name of a service, the tasks that bear it and those of its one-offs. They outlast a removed service's name. */
+const nameIndex = reverseIndex(
   'task',
-  ({ serviceAnnotations }) => [originOf(serviceAnnotations) ?? []].flat(),
+  ({ serviceAnnotations }) => [originOf(serviceAnnotations) ?? [], serviceAnnotations.name].flat(),
   ['serviceAnnotations'],
 );
 
@@ -52,7 +52,8 @@ export function changedMembers(view: StateView, changes: readonly Change[]): Tas
   }
   return [...names].flatMap((name) => {
     const service = view.byName('service', name) ?? view.get('service', name);
-    const oneOffs = [...view.derived(oneOffIndex).ids.get(name)].flatMap((id) => view.get('task', id) ?? []);
-    return [...(service === undefined ? [] : view.tasksOfService(service.id)), ...oneOffs].filter(holdsPlace);
+    const named = [...view.derived(nameIndex).ids.get(name)].flatMap((id) => view.get('task', id) ?? []);
+    const own = service === undefined ? [] : view.tasksOfService(service.id);
+    return [...new Set([...own, ...named])].filter(holdsPlace);
   });
 }
