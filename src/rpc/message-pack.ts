@@ -5,9 +5,10 @@
  * input, that nesting is limited and that the only extensions are `undefined` and timestamps, so that a small message
  * cannot cause a large allocation.
  */
+import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { Packr } from 'msgpackr';
 import { ok, type Result, refuse } from '../base/result.ts';
-import { messageDepthMax } from './limits.ts';
+import { defaultLimits, messageDepthMax } from './limits.ts';
 
 const packr = new Packr({ useRecords: false, variableMapSize: true });
 
@@ -39,21 +40,45 @@ export function encodeMessage(value: unknown): Uint8Array[] {
   return [packr.pack(value)];
 }
 
-function isShared(value: unknown): value is object {
+function isShared(value: unknown): value is readonly object[] {
   return typeof value === 'object' && value !== null && shared.has(value);
 }
 
 /** Encodes a fixmap (fewer than 16 entries), reusing cached encodings of its values. */
 function encodeMembers(members: readonly (readonly [string, unknown])[]): Uint8Array[] {
-  const parts: Uint8Array[] = [Uint8Array.of(0x80 | members.length)];
+  const plain: Record<string, unknown> = {};
+  const cached: Uint8Array[] = [];
   for (const [key, member] of members) {
-    parts.push(packr.pack(key));
-    const known = isShared(member) ? shared.get(member) : undefined;
-    const bytes = known ?? (known === null ? encodeItems(member as readonly object[]) : packr.pack(member));
-    if (known === null) shared.set(member as object, bytes);
-    parts.push(bytes);
+    if (isShared(member)) cached.push(packr.pack(key), encodingOf(member));
+    else plain[key] = member;
   }
-  return parts;
+  // The first byte is the size of the map.
+  return [packr.pack(plain).fill(0x80 | members.length, 0, 1), ...cached];
+}
+
+function encodingOf(list: readonly object[]): Uint8Array {
+  const bytes = shared.get(list) ?? encodeItems(list);
+  shared.set(list, bytes);
+  return bytes;
+}
+
+/** The encoding of a list, compressed. It uses the cached encodings of its items. */
+export function compressList(list: readonly object[]): Uint8Array {
+  const compressed = zstdCompressSync(encodingOf(list), {
+    params: { [constants.ZSTD_c_compressionLevel]: 1 },
+  });
+  shared.set(list, null);
+  // The result is a view of a larger buffer.
+  return new Uint8Array(compressed);
+}
+
+/** Decodes what a peer has made with {@link compressList}, if that is no larger than a message may be. */
+export function decompressValue(bytes: Uint8Array): Result<unknown> {
+  try {
+    return decodeValue(zstdDecompressSync(bytes, { maxOutputLength: defaultLimits.messageBytesMax }));
+  } catch {
+    return refuse('a value that cannot be decompressed');
+  }
 }
 
 /** Encodes an array 32 from the cached encodings of its items. */

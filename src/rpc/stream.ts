@@ -91,17 +91,22 @@ export class PeerStream implements RpcStream {
         write.done(cancelled(signal as AbortSignal, `a write to ${name}`));
         this.pump();
       };
+      let isWatched = false;
       const write: WaitingWrite = {
-        ...encoded.value,
+        record: encoded.value.record,
+        cost: encoded.value.cost,
         done: (error) => {
-          signal?.removeEventListener('abort', onAbort);
+          if (isWatched) signal?.removeEventListener('abort', onAbort);
           if (error === null) resolve();
           else reject(error);
         },
       };
-      signal?.addEventListener('abort', onAbort, { once: true });
       this.#writes.push(write);
       this.pump();
+      // Most writes are done by now, and a listener would cost more than they did.
+      isWatched = this.#writes.at(-1) === write;
+      if (isWatched && signal?.aborted === true) onAbort();
+      else if (isWatched) signal?.addEventListener('abort', onAbort, { once: true });
     });
   }
 

@@ -41,6 +41,8 @@ export interface SessionRequest {
   readonly previousSession: string;
   /** The worker supports `peer` items. Older workers get each network with its peers inline. */
   readonly takesPeers?: boolean;
+  /** The worker supports `compressed` lists. Leaders below feature level 8 ignore it. */
+  readonly takesCompressed?: boolean | undefined;
   /** The assignments that the worker has. Leaders below feature level 8 ignore it. */
   readonly inventory?: InventoryClaim | undefined;
 }
@@ -243,6 +245,8 @@ export type SessionMessage =
       readonly put: readonly AssignmentItem[];
       /** Only on the wire: the objects that the tasks in `put` refer to by index (shared-parts.ts). */
       readonly parts?: readonly object[];
+      /** Only on the wire: the items, in place of `put`, as MessagePack compressed with Zstandard. */
+      readonly compressed?: Uint8Array;
       readonly remove: readonly { readonly kind: AssignmentKind; readonly id: string }[];
       /** In the last message of a complete set: it also has the items of the request's inventory, but for these digests. */
       readonly keepsAllBut?: readonly number[];

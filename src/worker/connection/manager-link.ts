@@ -277,6 +277,7 @@ export class ManagerLink {
       rpcAddress,
       previousSession: this.#previousSession,
       takesPeers: true,
+      takesCompressed: true,
       ...(this.#claimed && { inventory: this.#claimed.claim(listed) }),
       ...(relayTo === null ? {} : { relayTo }),
     };

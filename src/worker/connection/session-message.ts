@@ -6,6 +6,7 @@ import { readTask, type SparseTask } from '../../model/shared-parts.ts';
 import type { ManagerPeer, SessionMessage } from '../../model/session/messages.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { parse } from '../../model/validation/schema.ts';
+import { decompressValue } from '../../rpc/message-pack.ts';
 
 const managers: z.ZodType<ManagerPeer[]> = z.array(
   z.looseObject({ nodeId: z.string() as z.ZodType<string> as z.ZodType<NodeId>, address: z.string() }),
@@ -84,7 +85,12 @@ export function parseSessionMessage(value: unknown): Result<SessionMessage> {
     const control = parse(controlMessage, value);
     return control.ok ? control : refuse(`invalid session message: ${control.reason}`);
   }
-  const { parts, ...rest } = value;
+  const { parts, compressed, ...rest } = value;
+  if (compressed instanceof Uint8Array) {
+    const put = decompressValue(compressed);
+    if (!put.ok) return refuse(`a set of assignments has ${put.reason}`);
+    rest['put'] = put.value;
+  }
   const message = Array.isArray(parts) ? { ...rest, put: withParts(rest['put'], parts) } : rest;
   return z.validate(assignments, message)
     ? ok(message as unknown as SessionMessage)

@@ -153,6 +153,7 @@ const sessionRequest = openObject<SessionRequest>({
   rpcAddress: text,
   previousSession: text,
   takesPeers: z.boolean().catch(false),
+  takesCompressed: capability,
   inventory: ifValid(z.object({ sums: digests.length(BUCKETS), digests: digests.max(INVENTORY_ITEMS_MAX) })),
 });
 

@@ -8,7 +8,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../../../base/abort.ts';
-import type { Clock, Timer } from '../../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -45,7 +45,7 @@ import { StallTimer } from './stall-timer.ts';
 import { type Directions, directionsOf, hasRoomForKeepalive, scanIntervalMs } from './core/cluster-size.ts';
 import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
-import { BroadcastPace } from './core/pace.ts';
+import { Flusher } from './flusher.ts';
 import { cleanStatus } from '../../access/hidden-values.ts';
 import { StatusBatcher } from './status-batcher.ts';
 import { KeptOutputs } from './kept-outputs.ts';
@@ -88,19 +88,14 @@ export class DispatcherServer {
   readonly #connections = new Map<NodeId, RpcConnection>();
   readonly #abort = new AbortController();
   readonly #timer: StallTimer;
-  #flushPlanned = false;
-  readonly #pace = new BroadcastPace();
+  readonly #flusher: Flusher;
   readonly #writer: SessionWriter;
   readonly #keepalives: KeepaliveResponder;
-  /** Set while a broadcast is being delayed. */
-  #broadcastTimer: Timer | null = null;
   readonly #reports: StatusBatcher;
   readonly #outputs: KeptOutputs;
   #directions: Directions = { managers: [] };
   #keepaliveCount = 0;
   readonly #nodes: NodeWrites;
-  /** Null once sessions can open. */
-  #preparing: Promise<void> | null;
 
   constructor(dependencies: DispatcherDependencies) {
     this.#dependencies = dependencies;
@@ -115,7 +110,7 @@ export class DispatcherServer {
       log: dependencies.log,
       onDrained: ({ nodeId }) => {
         // Send the changes that accumulated while the worker was busy.
-        if (this.#core.acceptsAgain(nodeId)) this.#flushSoon();
+        if (this.#core.acceptsAgain(nodeId)) this.#flusher.soon();
       },
       onSlow: (session) => {
         if (this.#sessions.get(session.nodeId) !== session) return;
@@ -132,21 +127,20 @@ export class DispatcherServer {
       heartbeatsPerSecond,
       ownNode,
     });
-    this.#preparing = this.#core.prepare() ? null : this.#prepare();
+    this.#flusher = new Flusher({
+      view: store,
+      clock,
+      core: this.#core,
+      writer: this.#writer,
+      sessions: this.#sessions,
+      signal: this.#abort.signal,
+    });
     const compensate = (lateMs: number): void => this.#core.compensateForPause(lateMs, clock.monotonicMs());
     this.#timer = new StallTimer(clock, () => this.#expire(), compensate);
     this.#arm();
     const { isListening } = dependencies;
     if (isListening !== undefined)
       probeManagers(store, this.#core, { clock, isListening }, this.#abort.signal);
-  }
-
-  /** A large state takes seconds, in which the leader must answer calls. */
-  async #prepare(): Promise<void> {
-    do await new Promise((resolve) => setImmediate(resolve));
-    while (!this.#abort.signal.aborted && !this.#core.prepare());
-    this.#preparing = null;
-    this.#flushSoon();
   }
 
   /** The open connection of a node, for logs and the like. */
@@ -182,7 +176,7 @@ export class DispatcherServer {
     if (changes.some((change) => change.table === 'node')) this.#sendPeers();
     for (const change of changes)
       if (change.table === 'cluster') this.#sendTrust(change.before, change.after);
-    this.#flushSoon();
+    this.#flusher.soon();
   }
 
   #sendRole(before: ClusterNode | null, after: ClusterNode): void {
@@ -210,22 +204,13 @@ export class DispatcherServer {
     connection.allowSilence(Math.max(silenceMs, unpingedMs(this.#core.heartbeatMs, backlogMs)));
   }
 
-  #flushSoon(): void {
-    if (this.#flushPlanned || this.#preparing !== null) return;
-    this.#flushPlanned = true;
-    setImmediate(() => {
-      this.#flushPlanned = false;
-      if (!this.#abort.signal.aborted) this.#flush();
-    });
-  }
-
   /** Serves one session until the worker, a newer session or this leader ends it. */
   async session(params: unknown, stream: RpcStream, context: RpcContext): Promise<void> {
     const nodeId = requirePeer(context);
     const request = parseSessionRequest(params);
     this.#core.requested(nodeId, this.#dependencies.clock.monotonicMs());
     this.#arm();
-    if (this.#preparing !== null) await this.#preparing;
+    if (this.#flusher.preparing !== null) await this.#flusher.preparing;
     await rejectDuplicate(this, this.#dependencies.store, params, context);
     const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
     const { log } = this.#dependencies;
@@ -267,6 +252,7 @@ export class DispatcherServer {
       id: randomBase36(random, 25),
       nodeId,
       connection: context.connection,
+      takesCompressed: request.takesCompressed === true,
       queue: [],
       over: new AbortController(),
       wake: null,
@@ -288,7 +274,7 @@ export class DispatcherServer {
     if (cluster !== undefined) this.#writer.send(session, trustOf(cluster));
     const set = this.#core.open(store, node, session.id, clock.monotonicMs(), request.takesPeers, resumed);
     for (const message of set) this.#writer.sendSet(session, message);
-    this.#flushSoon();
+    this.#flusher.soon();
     this.#arm();
     log.info('session opened', { node: nodeId, hostname: node.description.hostname });
     return session;
@@ -299,7 +285,7 @@ export class DispatcherServer {
     const { clock, random } = this.#dependencies;
     const next = this.#core.heartbeat(nodeId, sessionIdOf(params), clock.monotonicMs());
     if (next === null) throw sessionOver();
-    if (this.#core.confirm(nodeId, withdrawalOf(params))) this.#flushSoon();
+    if (this.#core.confirm(nodeId, withdrawalOf(params))) this.#flusher.soon();
     const { heartbeatMs } = this.#core;
     const { nextMs, extraSilenceMs, offersKeepalive, allowsKeepaliveBytes } = next;
     const session = this.#sessions.get(nodeId);
@@ -409,7 +395,7 @@ export class DispatcherServer {
       // If this write fails, the session expires as usual.
       await this.#setState(nodeId, 'down', 'it left the cluster', { reason: 'Left' });
       this.#core.forget(nodeId);
-      this.#flushSoon();
+      this.#flusher.soon();
       this.#dependencies.log.info('node left the cluster', { node: nodeId });
     });
     return null;
@@ -419,7 +405,6 @@ export class DispatcherServer {
   async stop(): Promise<void> {
     this.#abort.abort(notLeading());
     this.#timer.cancel();
-    this.#broadcastTimer?.cancel();
     this.#keepalives.clear();
     for (const nodeId of [...this.#sessions.keys()]) this.#end(nodeId, null);
     this.#connections.clear();
@@ -459,26 +444,6 @@ export class DispatcherServer {
     return this.#nodes.update(nodeId, change, this.#abort.signal);
   }
 
-  #flush(): void {
-    // Backpressure: a worker with queued messages gets its changes later, coalesced into one set.
-    const accepts = (nodeId: NodeId): boolean => this.#sessions.get(nodeId)?.queue.length === 0;
-    const { store, clock } = this.#dependencies;
-    const nowMs = clock.monotonicMs();
-    const { isUrgent } = this.#core;
-    const broadcast = nowMs >= this.#pace.nextMs(isUrgent);
-    const sets = this.#core.flush(store, accepts, broadcast);
-    for (const { nodeId, sessionId, messages } of sets) {
-      const session = this.#sessions.get(nodeId);
-      if (session === undefined || session.id !== sessionId) continue;
-      for (const message of messages) this.#writer.sendSet(session, message);
-    }
-    if (broadcast) this.#pace.recordBroadcast(nowMs, sets.length, isUrgent);
-    this.#broadcastTimer?.cancel();
-    this.#broadcastTimer = this.#core.isBehind
-      ? clock.setTimer(this.#pace.nextMs(this.#core.isUrgent) - nowMs, () => this.#flushSoon())
-      : null;
-  }
-
   #end(nodeId: NodeId | undefined, reason: SwarmdError | null): void {
     if (nodeId === undefined) return;
     this.#connections.delete(nodeId);
@@ -511,7 +476,7 @@ export class DispatcherServer {
       const silentMs = this.#core.silenceMs(nodeId, nowMs);
       this.#end(nodeId, null);
       void this.#nodes.serially(nodeId, () => this.#markDown(nodeId, silentMs));
-      this.#flushSoon();
+      this.#flusher.soon();
     }
     this.#armExactly();
   }

@@ -5,7 +5,7 @@ import type { Logger } from '../../../base/log.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { SessionMessage, AssignmentMessage } from '../../../model/session/messages.ts';
-import { encodeOnce } from '../../../rpc/message-pack.ts';
+import { compressList, encodeOnce } from '../../../rpc/message-pack.ts';
 import type { RpcConnection, RpcStream, KeepaliveConnection } from '../../../rpc/types.ts';
 import { sharingParts } from './core/assignments.ts';
 import { Throttle } from './throttle.ts';
@@ -14,6 +14,8 @@ export interface OpenSession {
   readonly id: string;
   readonly nodeId: NodeId;
   readonly connection: RpcConnection;
+  /** @see SessionRequest.takesCompressed */
+  readonly takesCompressed: boolean;
   readonly queue: SessionMessage[];
   /** Aborts when the session ends. If the reason is a SwarmdError, it is sent to the worker. */
   readonly over: AbortController;
@@ -33,12 +35,16 @@ const LARGE_MESSAGES_PER_ITERATION = 64;
 /** Complete sets of several messages that are written at a time. It bounds the data in flight after a failover. */
 export const COMPLETE_SETS_MAX = 128;
 
+/** A shorter list gains too little from compression. */
+export const COMPRESSED_ITEMS_MIN = 16;
+
 function continuesCompleteSet(message: SessionMessage): boolean {
   return message.kind === 'assignments' && message.type === 'complete' && message.more;
 }
 
 function isLarge(message: SessionMessage): boolean {
-  return message.kind === 'assignments' && message.put.length + message.remove.length > 32;
+  if (message.kind !== 'assignments') return false;
+  return message.compressed !== undefined || message.put.length + message.remove.length > 32;
 }
 
 export interface SessionWriterDependencies {
@@ -54,6 +60,8 @@ export class SessionWriter {
   readonly #dependencies: SessionWriterDependencies;
   readonly #largeMessages = new Throttle(LARGE_MESSAGES_PER_ITERATION);
   readonly #completeSets = new Semaphore(COMPLETE_SETS_MAX);
+  /** Null for a list that was sent once. */
+  readonly #compressed = new WeakMap<object, Uint8Array | null>();
 
   constructor(dependencies: SessionWriterDependencies) {
     this.#dependencies = dependencies;
@@ -96,11 +104,21 @@ export class SessionWriter {
 
   /** Items shared between nodes are encoded once, and so are parts shared between tasks. */
   sendSet(session: OpenSession, message: AssignmentMessage): void {
-    const sent = sharingParts(message);
+    const compressed = session.takesCompressed ? this.#compressedOf(message.put) : null;
+    const sent = compressed === null ? sharingParts(message) : { ...message, put: [], compressed };
     if (sent === message && message.put.length > 0) encodeOnce(message.put);
     if (sent.parts !== undefined) encodeOnce(sent.parts);
     if (message.remove.length > 0) encodeOnce(message.remove);
     this.send(session, sent);
+  }
+
+  /** Only a list that goes to a second node is worth compressing. No such list has a task or a secret. */
+  #compressedOf(put: AssignmentMessage['put']): Uint8Array | null {
+    if (put.length < COMPRESSED_ITEMS_MIN) return null;
+    const known = this.#compressed.get(put);
+    const bytes = known === undefined ? null : (known ?? compressList(put));
+    if (bytes !== known) this.#compressed.set(put, bytes);
+    return bytes;
   }
 
   send(session: OpenSession, message: SessionMessage): void {

@@ -61,8 +61,11 @@ import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 export function isDispatchable(view: StateView, task: Task): boolean {
   if (task.nodeId === '' || compareTaskStates(task.status.state, 'assigned') < 0) return false;
   if (task.status.state === 'orphaned') return false;
-  const node = view.get('node', task.nodeId);
-  if (node === undefined) return false;
+  return isAttachedFor(view.get('node', task.nodeId) ?? null, task);
+}
+
+export function isAttachedFor(node: ClusterNode | null, task: Task): boolean {
+  if (node === null) return false;
   return task.networks.every((network) =>
     node.attachments.some((own) => own.networkId === network.networkId),
   );

@@ -8,7 +8,14 @@ import type { Change } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
 import { attachedNodes } from './attached-nodes.ts';
 import type { OwnKind } from './session.ts';
-import { assignedNetworkOf, isDispatchable, peerOf, sameAssignment, assignedTask } from './assignments.ts';
+import {
+  assignedNetworkOf,
+  isAttachedFor,
+  isDispatchable,
+  peerOf,
+  sameAssignment,
+  assignedTask,
+} from './assignments.ts';
 import { frontScopes } from './scopes.ts';
 import type { SharedRecords } from './shared-records.ts';
 import { changedMembers } from './members.ts';
@@ -206,8 +213,13 @@ function nodeChanged(
   sink.records.refreshNode(view, id);
   const attachmentsChanged = !deepEqual(before?.attachments, after?.attachments);
   const own = [...(before?.attachments ?? []), ...(after?.attachments ?? [])];
-  if (attachmentsChanged || !deepEqual(before?.containers, after?.containers))
-    for (const { networkId } of own) markNetwork(sink, view, id, networkId);
+  const hasNewContainers = !deepEqual(before?.containers, after?.containers);
+  for (const { networkId } of attachmentsChanged || hasNewContainers ? own : []) {
+    const [was, is] = [before, after].map((node) =>
+      node?.attachments.find((one) => one.networkId === networkId),
+    );
+    if (hasNewContainers || !deepEqual(was, is)) markNetwork(sink, view, id, networkId);
+  }
   if (!deepEqual(peerOf(before), peerOf(after))) for (const { networkId } of own) networks.add(networkId);
   const endpointsChanged =
     before?.status.address !== after?.status.address ||
@@ -217,7 +229,7 @@ function nodeChanged(
   for (const task of view.tasksOfNode(id)) {
     if (endpointsChanged) sink.records.refreshTask(view, task.id);
     // A task is held back until its node is attached to its networks, which may be the case now.
-    if (attachmentsChanged && isDispatchable(view, task)) {
+    if (attachmentsChanged && !isAttachedFor(before, task) && isDispatchable(view, task)) {
       sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
     }
   }
