@@ -86,12 +86,9 @@ export function parseSessionMessage(value: unknown): Result<SessionMessage> {
     return control.ok ? control : refuse(`invalid session message: ${control.reason}`);
   }
   const { parts, compressed, ...rest } = value;
-  if (compressed instanceof Uint8Array) {
-    const put = decompressValue(compressed);
-    if (!put.ok) return refuse(`a set of assignments has ${put.reason}`);
-    rest['put'] = put.value;
-  }
-  const message = Array.isArray(parts) ? { ...rest, put: withParts(rest['put'], parts) } : rest;
+  const put = compressed instanceof Uint8Array ? decompressValue(compressed) : ok(rest['put']);
+  if (!put.ok) return refuse(`a set of assignments has ${put.reason}`);
+  const message = { ...rest, put: Array.isArray(parts) ? withParts(put.value, parts) : put.value };
   return z.validate(assignments, message)
     ? ok(message as unknown as SessionMessage)
     : refuse('a set of assignments is malformed');

@@ -4,7 +4,7 @@ import { describe, it, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { zstdCompressSync } from 'node:zlib';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { HOLD_MAX_MS } from '../../../../src/manager/cluster/dispatcher/core/pace.ts';
+import { BroadcastPace, HOLD_MAX_MS } from '../../../../src/manager/cluster/dispatcher/core/pace.ts';
 import { DispatcherServer } from '../../../../src/manager/cluster/dispatcher/server.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { AssignmentMessage, SessionMessage } from '../../../../src/model/session/messages.ts';
@@ -54,6 +54,16 @@ async function leaderOf(t: TestContext, count: number) {
 }
 
 describe('tasks for many nodes at once', () => {
+  it('hold back the next sets for a limited time, but a steady trickle does not', () => {
+    const pace = new BroadcastPace();
+    for (let nowMs = 0; nowMs < 1_000; nowMs += 30) {
+      pace.recordTasks(nowMs, 10, 1_000);
+      assert.ok(pace.heldUntilMs <= nowMs);
+    }
+    pace.recordTasks(1_000, 1_000, 1_000);
+    assert.equal(pace.heldUntilMs, 1_000 + HOLD_MAX_MS);
+  });
+
   for (const [count, expected] of [
     [50, [['a0'], ['b0'], ['c0']]],
     [51, [['a0'], ['b0', 'c0']]],

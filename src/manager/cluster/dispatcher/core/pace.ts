@@ -6,8 +6,10 @@ const UNDELAYED_NODES_MAX = 50;
 const DELAY_PER_NODE_MS = 0.5;
 /** Minimum delay for non-urgent changes (new services, which have no endpoints yet). They wait four times as long. */
 const NON_URGENT_DELAY_MIN_MS = 100;
-/** Pause after tasks went to more than that many nodes at once: per node, and at most. */
-const HOLD_PER_NODE_MS = 3;
+/** In a cluster above that size, so many sets with tasks go out at once, and further ones at this interval on average. */
+const TASK_SET_INTERVAL_MS = 3;
+const BURST_MS = UNDELAYED_NODES_MAX * TASK_SET_INTERVAL_MS;
+/** The longest that a set waits for that. */
 export const HOLD_MAX_MS = 250;
 
 /**
@@ -18,13 +20,19 @@ export const HOLD_MAX_MS = 250;
 export class BroadcastPace {
   #urgentAtMs = 0;
   #nonUrgentAtMs = NON_URGENT_DELAY_MIN_MS;
-  /** Until then nothing is sent. */
-  heldUntilMs = 0;
+  /** When the sets with tasks so far would have gone out at their interval. */
+  #tasksUntilMs = 0;
 
-  /** Records that `nodes` were sent tasks. A large deployment then costs each node one message for many tasks. */
-  recordTasks(nowMs: number, nodes: number): void {
-    if (nodes > UNDELAYED_NODES_MAX)
-      this.heldUntilMs = nowMs + Math.min(HOLD_MAX_MS, nodes * HOLD_PER_NODE_MS);
+  /** Until then nothing is sent, so that a large deployment costs each node one message for many tasks. */
+  get heldUntilMs(): number {
+    return this.#tasksUntilMs - BURST_MS;
+  }
+
+  /** Records that `nodes` of `connected` nodes were sent tasks. */
+  recordTasks(nowMs: number, nodes: number, connected: number): void {
+    if (connected <= UNDELAYED_NODES_MAX) return;
+    const untilMs = Math.max(this.#tasksUntilMs, nowMs) + nodes * TASK_SET_INTERVAL_MS;
+    this.#tasksUntilMs = Math.min(untilMs, nowMs + BURST_MS + HOLD_MAX_MS);
   }
 
   /** Records a broadcast to `nodes` recipients. A non-urgent broadcast does not delay urgent ones. */
