@@ -52,7 +52,8 @@ interface ServicePlan {
 export function planAllocation(view: StateView, context: PlanContext): Plan {
   const networks = planNetworks(view);
   const connected = view.derived(connectedServices);
-  if (networks.actions.length > 0) connected.markAllDirty();
+  for (const action of networks.actions)
+    if (action.kind === 'update' && action.table === 'network') connected.markUsersOf(action.object);
   const ports = planPorts(view);
   const waiting: WaitingTask[] = [];
   for (const task of view.derived(waitingTasks).new.values()) {

@@ -3,7 +3,8 @@
  * others, of which there may be thousands.
  * Invariant: a service that is not in `dirty` has exactly the ports and VIPs that it needs.
  */
-import type { Service } from '../../../model/objects.ts';
+import { SetMap } from '../../../base/set-map.ts';
+import type { Network, Service } from '../../../model/objects.ts';
 import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Follower, StateView } from '../../state/view.ts';
@@ -43,6 +44,8 @@ export class ConnectedServices implements Follower {
   readonly dirty = new Map<string, Service>();
   readonly #services = new Map<string, Service>();
   readonly #onIngress = new Set<string>();
+  /** The services that ask for a network, or have a VIP on it. */
+  readonly #byNetwork = new SetMap<Service>();
 
   constructor(view: StateView) {
     for (const service of view.all('service')) this.#put(service);
@@ -53,24 +56,34 @@ export class ConnectedServices implements Follower {
     return this.#onIngress.size > 0;
   }
 
-  /** Marks every service dirty, after a network has changed. */
-  markAllDirty(): void {
-    if (this.dirty.size === this.#services.size) return;
-    for (const [id, service] of this.#services) this.dirty.set(id, service);
+  /** Marks the services that a change of the network may affect. No service names the ingress network. */
+  markUsersOf({ id, spec }: Network): void {
+    for (const service of spec.ingress ? this.#services.values() : this.#byNetwork.get(id))
+      this.dirty.set(service.id, service);
   }
 
-  changed({ table, id, after }: Change): void {
-    if (table === 'network') this.markAllDirty();
+  changed({ table, id, before, after }: Change): void {
+    if (table === 'network') for (const one of [before, after]) if (one !== null) this.markUsersOf(one);
     if (table !== 'service') return;
-    if (this.#services.delete(id))
-      for (const some of [this.withPorts, this.dirty, this.#onIngress]) some.delete(id);
+    const known = this.#services.get(id);
+    if (known !== undefined) {
+      for (const some of [this.#services, this.withPorts, this.dirty, this.#onIngress]) some.delete(id);
+      this.#index(known, false);
+    }
     if (after !== null) this.#put(after);
+  }
+
+  #index(service: Service, isMember: boolean): void {
+    for (const { target } of service.spec.task.networks) this.#byNetwork.set(target, service, isMember);
+    for (const { networkId } of service.endpoint.virtualIps)
+      this.#byNetwork.set(networkId, service, isMember);
   }
 
   #put(service: Service): void {
     if (!isConnected(service)) return;
     const { id, spec, endpoint } = service;
     this.#services.set(id, service);
+    this.#index(service, true);
     this.dirty.set(id, service);
     if (spec.endpoint.ports.length + endpoint.ports.length > 0) this.withPorts.set(id, service);
     if (usesIngressNetwork(service)) this.#onIngress.add(id);

@@ -1,9 +1,10 @@
 /**
  * The nodes that the allocator must check. Every change marks the nodes it affects, even a tentative change that is
  * rolled back. The allocator clears a mark only when the view is already correct, never because of an action that it
- * has only planned.
+ * has only planned. The networks that each node's tasks use are counted here, so that a check reads no task.
  * Invariant: an unmarked node has exactly the addresses that it needs.
  */
+import { tallyIn } from '../../../base/tally.ts';
 import type { Task } from '../../../model/objects.ts';
 import { holdsPlace } from '../../../model/task-state.ts';
 import type { Change } from '../../state/actions.ts';
@@ -12,7 +13,7 @@ import { type PodNetworks, reachIndex } from '../../state/reach-index.ts';
 import type { Follower, StateView } from '../../state/view.ts';
 
 /** Whether the task requires its node to be attached to networks. */
-export function needsGateways(task: Task | null): task is Task {
+function needsGateways(task: Task | null): task is Task {
   return holdsPlace(task) && task.networks.length > 0;
 }
 
@@ -20,12 +21,20 @@ export function needsGateways(task: Task | null): task is Task {
 export class DirtyNodes implements Follower {
   readonly #view: StateView;
   readonly #ids = new Set<string>();
+  /** By node and network, the tasks that need a gateway. */
+  readonly #uses = new Map<string, Map<string, number>>();
   /** The ingress network and the choice of its nodes at the last check; undefined before the first. */
   #ingress: string | null | undefined;
   #podNetworks: PodNetworks | undefined;
 
   constructor(view: StateView) {
     this.#view = view;
+    for (const task of view.all('task')) if (needsGateways(task)) this.#count(task, 1);
+  }
+
+  /** The networks on which the node's tasks need a gateway. */
+  networksOf(nodeId: string): Iterable<string> {
+    return this.#uses.get(nodeId)?.keys() ?? [];
   }
 
   /** The dirty nodes, given that the entry nodes must be attached to `ingressId` (null: to no ingress network). */
@@ -45,8 +54,13 @@ export class DirtyNodes implements Follower {
     const needed = needsGateways(before);
     const needs = needsGateways(after);
     if (needed && needs && before.nodeId === after.nodeId && before.networks === after.networks) return;
-    if (needed) this.#ids.add(before.nodeId);
-    if (needs) this.#ids.add(after.nodeId);
+    if (needs) this.#count(after, 1);
+    if (needed) this.#count(before, -1);
+  }
+
+  #count({ nodeId, networks }: Task, by: 1 | -1): void {
+    this.#ids.add(nodeId);
+    for (const { networkId } of networks) tallyIn(this.#uses, nodeId, networkId, by);
   }
 }
 

@@ -131,6 +131,12 @@ function holdsSame(before: Task | null, after: Task | null): boolean {
   return before.networks === after.networks && before.nodeId === after.nodeId;
 }
 
+/** How many attachments at the start of two lists are the same. Most changes of a node add one, or none. */
+function sharedStart(a: readonly NetworkAttachment[], b: readonly NetworkAttachment[]): number {
+  const first = a.findIndex((one, at) => one.networkId !== b[at]?.networkId || one.address !== b[at].address);
+  return first < 0 ? a.length : first;
+}
+
 /** The leases of all networks. Obtain with `view.derived(leasesOf)`. */
 export class Leases implements Follower {
   readonly #networks = new Map<string, NetworkLeases>();
@@ -166,8 +172,9 @@ export class Leases implements Follower {
       this.#countTask(after, 1);
       this.#countTask(before, -1);
     } else if (table === 'node') {
-      this.#countNode(after, 1);
-      this.#countNode(before, -1);
+      const kept = sharedStart(before?.attachments ?? [], after?.attachments ?? []);
+      this.#countNode(after, 1, kept);
+      this.#countNode(before, -1, kept);
     } else if (table === 'service') {
       this.#countService(after, 1);
       this.#countService(before, -1);
@@ -179,9 +186,11 @@ export class Leases implements Follower {
     this.#each(task.networks, (leases, address) => leases.countTask(task, address, by));
   }
 
-  #countNode(node: ClusterNode | null, by: 1 | -1): void {
+  #countNode(node: ClusterNode | null, by: 1 | -1, skipped = 0): void {
     if (node === null) return;
-    this.#each(node.attachments, (leases, address) => leases.countGateway(node.id, address, by));
+    this.#each(node.attachments.slice(skipped), (leases, address) =>
+      leases.countGateway(node.id, address, by),
+    );
     this.#each(node.containers ?? [], (leases, address) => leases.countHeld(address, by));
   }
 

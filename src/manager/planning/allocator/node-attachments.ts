@@ -15,7 +15,7 @@ import type { Arrivals, PlanNote } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import type { NetworkPool } from './network-pools.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
-import { needsGateways, dirtyNodes } from './dirty-nodes.ts';
+import { dirtyNodes } from './dirty-nodes.ts';
 import { reachIndex } from '../../state/reach-index.ts';
 import { needsPeers } from '../../state/overlay-index.ts';
 
@@ -66,8 +66,7 @@ function needOf(
   const { goneContainers = [] } = node.description;
   const containers = (node.containers ?? []).filter(({ container }) => !goneContainers.includes(container));
   const desired = new Set(joins);
-  for (const task of view.tasksOfNode(node.id))
-    if (needsGateways(task)) for (const { networkId } of task.networks) desired.add(networkId);
+  for (const networkId of view.derived(dirtyNodes).networksOf(node.id)) desired.add(networkId);
   for (const { networkId } of containers) desired.add(networkId);
   for (const id of view.derived(reachIndex).linkedTo(node, desired)) desired.add(id);
   const keep = node.attachments.filter(({ networkId }) => desired.has(networkId));

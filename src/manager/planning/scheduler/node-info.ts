@@ -5,6 +5,7 @@
  * - Only tasks that are not being stopped count as load.
  * - Removing a task undoes exactly what adding it did.
  */
+import { deepEqual } from '../../../base/deep-equal.ts';
 import { tally } from '../../../base/tally.ts';
 import type { ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
@@ -130,10 +131,12 @@ export function newNodeInfo(node: ClusterNode): NodeInfo {
 
 /** Updates `info` to a new version of the node. `tasks` are those that hold resources on it. */
 export function updateNodeInfo(info: NodeInfo, node: ClusterNode, tasks: Iterable<Task>): void {
+  const offersSame = deepEqual(info.node.description.resources, node.description.resources);
   info.node = node;
   info.className = classNameOf(node);
   info.pressure = pressureOf(node.description);
   info.takesTasks = isSchedulable(node);
+  if (offersSame) return;
   info.available = offeredResources(node);
   for (const task of tasks) takeClaim(info.available, resourceClaim(task));
 }

@@ -400,3 +400,29 @@ test('allocating for one more task does not scan other nodes, tasks and services
   );
   assert.equal(visited.mock.callCount(), 0);
 });
+
+test("attaching a node for a new task reads none of the node's other tasks", (context) => {
+  const store = makeStore({ nodes: [makeNode('n0')], networks: [makeNetwork('app'), makeNetwork('db')] });
+  applyAll(store, planAllocation(store, planContext()).actions);
+  const visited = context.mock.method(store, 'tasksOfNode');
+  const attachedAfter = (action: Action): string[] | undefined => {
+    applyAll(store, [action]);
+    applyAll(store, planAttachments(store).actions);
+    return store.get('node', 'n0')?.attachments.map(({ networkId }) => networkId);
+  };
+  const create = (id: string, networkId: string): Action => {
+    const networks = [{ networkId, address: '', aliases: [] }] as never;
+    return {
+      kind: 'create',
+      table: 'task',
+      object: makeTask(id, { node: 'n0', networks, status: { state: 'assigned' } }),
+    };
+  };
+  const remove = (id: string): Action => ({ kind: 'delete', table: 'task', id, expect: null });
+  assert.deepEqual(attachedAfter(create('a', 'app')), ['app']);
+  assert.deepEqual(attachedAfter(create('b', 'app')), ['app']);
+  assert.deepEqual(attachedAfter(create('c', 'db')), ['app', 'db']);
+  assert.deepEqual(attachedAfter(remove('a')), ['app', 'db']);
+  assert.deepEqual(attachedAfter(remove('b')), ['db']);
+  assert.equal(visited.mock.callCount(), 0);
+});
