@@ -1,9 +1,10 @@
 /** Helpers for converting between swarmd's specs and Docker's JSON. */
 import { isDeepStrictEqual } from 'node:util';
+import { compact as withoutUndefined } from '../../../base/compact.ts';
 
 /** An object without the members that are undefined. */
 export function compact<T extends object>(members: { readonly [K in keyof T]: T[K] | undefined }): T {
-  return Object.fromEntries(Object.entries(members).filter(([, value]) => value !== undefined)) as T;
+  return withoutUndefined(members) as T;
 }
 
 /** Returns undefined for an empty list, like Go's `omitempty`. */
