@@ -165,7 +165,12 @@ export class Manager {
     const { clock } = this.#dependencies;
     const { start } = this.#options;
     this.#raft = await this.#openRaft();
-    const proposer = logProposer(this.#raft, clock, (kind, tookMs) => this.metrics.proposed(kind, tookMs));
+    const proposer = logProposer(
+      this.#raft,
+      clock,
+      (kind, tookMs) => this.metrics.proposed(kind, tookMs),
+      () => clusterLevel(this.stateMachine.store),
+    );
     this.#proposer = levelChecked(proposer, this.stateMachine);
     try {
       const changed = (signal: AbortSignal) => this.#calls.changed(signal);

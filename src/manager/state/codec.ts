@@ -1,15 +1,17 @@
 /**
- * The MessagePack encoding of batches and checkpoints. Tasks are delta-encoded (task-rows.ts).
+ * The encoding of batches and checkpoints: MessagePack, or JSON for most batches (exact-json.ts). Tasks are
+ * delta-encoded (task-rows.ts).
  * Invariant: every encoding is self-contained, with no record structures shared in memory, so any later process can
  * read it.
  */
 import { Packr, Unpackr } from 'msgpackr';
 import { errorMessage } from '../../base/errors.ts';
-import { parseFeatureLevel } from '../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL, parseFeatureLevel } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { isNewerDataError } from '../../base/stored-format.ts';
 import { tableNames, type Task } from '../../model/objects.ts';
-import type { Action, Batch } from './actions.ts';
+import { type Action, BATCH_BYTES_MAX, type Batch } from './actions.ts';
+import { exactJson, readJson } from './exact-json.ts';
 import { type FeatureTable, featureTable, levelOf, rejectNewerLevel } from './feature-levels.ts';
 import { isOutcomeKey } from './idempotency-keys.ts';
 import { payloadLength } from './payload-length.ts';
@@ -21,20 +23,23 @@ import { TaskRowReader, TaskRowWriter } from './task-rows.ts';
 const packr = new Packr({ useRecords: true });
 const unpackr = new Unpackr({ useRecords: true, mapsAsObjects: true, int64AsType: 'number' });
 
-export function encodeBatch(batch: Batch): Uint8Array {
+/** `level` is the cluster's feature level. It does not change whether the result is within {@link BATCH_BYTES_MAX}. */
+export function encodeBatch(batch: Batch, level = BASE_FEATURE_LEVEL): Uint8Array {
   const writer = new TaskRowWriter();
   const actions = batch.actions.map((action) => {
     if (action.kind !== 'create' || action.table !== 'task') return action;
     const row = writer.write(action.object);
     return row === action.object ? action : row;
   });
-  return packr.pack({ ...batch, actions });
+  const entry = { ...batch, actions };
+  const json = exactJson(entry, level);
+  return json !== null && json.length <= BATCH_BYTES_MAX ? json : packr.pack(entry);
 }
 
 /** Decodes a log entry, or returns why it is invalid. */
 export function decodeBatch(data: Uint8Array): Result<Batch> {
   try {
-    const value: unknown = unpackr.unpack(data);
+    const value: unknown = readJson(data) ?? unpackr.unpack(data);
     if (typeof value !== 'object' || value === null || !('actions' in value) || !Array.isArray(value.actions))
       return refuse('the entry is not a batch of actions');
     const { parts = null, ...rest } = value as {

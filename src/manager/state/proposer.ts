@@ -1,6 +1,7 @@
 /** Proposes batches to the Raft log. Every call ends with exactly one outcome. */
 import { assertNever } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
+import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import type { ProposeOutcome, RefusalReason } from '../../raft/types.ts';
 import {
   type Action,
@@ -18,16 +19,20 @@ export interface LogWriter {
   propose(data: Uint8Array, signal: AbortSignal): Promise<ProposeOutcome>;
 }
 
-/** A {@link Proposer} that stamps batches with the leader's clock. `onOutcome` gets each outcome and latency. */
+/**
+ * A {@link Proposer} that stamps batches with the leader's clock. `onOutcome` gets each outcome and latency, and `level`
+ * gives the cluster's feature level.
+ */
 export function logProposer(
   log: LogWriter,
   clock: Clock,
   onOutcome: (kind: ProposeOutcome['kind'], tookMs: number) => void = () => {},
+  level: () => number = () => BASE_FEATURE_LEVEL,
 ): Proposer {
   return {
     async propose(actions: readonly Action[], signal: AbortSignal, once?: string): Promise<ProposeResult> {
       const batch = { at: clock.nowMs(), actions };
-      const data = encodeBatch(once === undefined ? batch : { ...batch, once });
+      const data = encodeBatch(once === undefined ? batch : { ...batch, once }, level());
       if (data.length > batchBytesMax(actions)) return { kind: 'too-large', bytes: data.length };
       const beganMs = clock.monotonicMs();
       const outcome = await log.propose(data, signal);

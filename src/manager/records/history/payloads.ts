@@ -1,15 +1,19 @@
 /**
- * The payloads of frames: compressed MessagePack. A change is stored as the members that differ from the object before.
+ * The payloads of frames: compressed JSON or MessagePack, as the cluster's feature level allows (`level`). A change is
+ * stored as the members that differ from the object before.
  * Invariant: a payload needs nothing but the state before it, so any manager's segment can be read by any other.
  */
 import { constants, crc32, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { Packr } from 'msgpackr';
 import { deepEqual } from '../../../base/deep-equal.ts';
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { HistoryEvent } from '../../../model/history/event.ts';
 import { type Task, tableNames } from '../../../model/objects.ts';
+import { exactJson, readJson } from '../../state/exact-json.ts';
 import type { StoreContents } from '../../state/store.ts';
 import { type TaskRow, TaskRowReader, TaskRowWriter } from '../../state/task-rows.ts';
 import { subjectsOf } from './event-log.ts';
+import { type EventRow, fromRows, toRows } from './event-rows.ts';
 import {
   type RecordedChange,
   type RecordedObject,
@@ -47,13 +51,14 @@ const packr = new Packr({ useRecords: true, mapsAsObjects: true, int64AsType: 'n
 /** On these payloads, Zstandard at this level takes half the time of the fastest deflate, and is smaller. */
 const COMPRESSION = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
 
-function pack(value: unknown): Payload {
-  const plain = packr.pack(value);
+function pack(value: object, level: number): Payload {
+  const plain = exactJson(value, level) ?? packr.pack(value);
   return { bytes: zstdCompressSync(plain, COMPRESSION), weight: plain.length };
 }
 
 function unpack(bytes: Uint8Array): unknown {
-  return packr.unpack(zstdDecompressSync(bytes));
+  const plain = zstdDecompressSync(bytes);
+  return readJson(plain) ?? packr.unpack(plain);
 }
 
 function creation(table: RecordedTable, object: RecordedObject, tasks: TaskRowWriter): Difference {
@@ -76,12 +81,19 @@ function differenceOf({ table, id, before, after }: RecordedChange, tasks: TaskR
 }
 
 /** A piece of a keyframe. */
-export function encodeObjects(table: RecordedTable, objects: readonly RecordedObject[]): Payload {
+export function encodeObjects(
+  table: RecordedTable,
+  objects: readonly RecordedObject[],
+  level: number,
+): Payload {
   const tasks = new TaskRowWriter();
-  return pack([[0, 0, objects.map((object) => creation(table, object, tasks))]] satisfies StoredEntry[]);
+  return pack(
+    [[0, 0, objects.map((object) => creation(table, object, tasks))]] satisfies StoredEntry[],
+    level,
+  );
 }
 
-export function encodeChanges(records: readonly EntryRecord[]): Payload {
+export function encodeChanges(records: readonly EntryRecord[], level: number): Payload {
   const tasks = new TaskRowWriter();
   return pack(
     records.map(
@@ -91,6 +103,7 @@ export function encodeChanges(records: readonly EntryRecord[]): Payload {
         changes.map((one) => differenceOf(one, tasks)),
       ],
     ),
+    level,
   );
 }
 
@@ -135,14 +148,14 @@ export class Replay {
 }
 
 /** The number of subjects, a hash of each, and the compressed events. */
-export function encodeEvents(events: readonly HistoryEvent[]): Uint8Array {
+export function encodeEvents(events: readonly HistoryEvent[], level: number): Uint8Array {
   const distinct = new Set<string>();
   for (const event of events) for (const subject of subjectsOf(event)) distinct.add(subject);
   const subjects = [...distinct];
   const hashes = Buffer.alloc(4 + 4 * subjects.length);
   hashes.writeUInt32BE(subjects.length);
   for (const [at, subject] of subjects.entries()) hashes.writeUInt32BE(crc32(subject), 4 + 4 * at);
-  return Buffer.concat([hashes, pack(events).bytes]);
+  return Buffer.concat([hashes, pack(level < LEVEL_0_3 ? events : toRows(events), level).bytes]);
 }
 
 /** The events of a payload; none, without decoding them, if none can be about one of `subjects`. */
@@ -152,5 +165,5 @@ export function decodeEvents(payload: Uint8Array, subjects?: readonly string[]):
   const wanted = new Set(subjects?.map((subject) => crc32(subject)));
   let isWanted = subjects === undefined;
   for (let at = 4; at < end && !isWanted; at += 4) isWanted = wanted.has(view.getUint32(at));
-  return isWanted ? (unpack(payload.subarray(end)) as HistoryEvent[]) : [];
+  return isWanted ? fromRows(unpack(payload.subarray(end)) as EventRow[]) : [];
 }

@@ -14,6 +14,7 @@ import type { Logger } from '../../../base/log.ts';
 import type { HistoryEvent } from '../../../model/history/event.ts';
 import { HISTORY_BYTES, HISTORY_FREE_BYTES, HISTORY_AGE_MS } from '../../../model/history/retention.ts';
 import type { Change } from '../../state/actions.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Frame } from './frames.ts';
 import { type EntryRecord, encodeChanges, encodeEvents, encodeObjects } from './payloads.ts';
@@ -74,6 +75,8 @@ export interface RecorderDependencies {
 /** The segment that is being written, with what has been queued for it. */
 interface Recording {
   readonly segment: Segment;
+  /** The cluster's feature level at the last entry that was queued. */
+  level: number;
   queuedIndex: number;
   changesLeft: number;
   weightLeft: number;
@@ -175,6 +178,7 @@ export class Recorder {
     const index = records.at(-1)?.index ?? 0;
     if (recording === null || Math.max(index, this.#index) <= recording.queuedIndex) return;
     recording.queuedIndex = Math.max(index, this.#index);
+    recording.level = clusterLevel(this.#deps.view);
     const place = {
       index: recording.queuedIndex,
       fromMs: records[0]?.atMs ?? this.#lastMs,
@@ -256,6 +260,7 @@ export class Recorder {
     const objects = keyframe.reduce((sum, [, all]) => sum + all.length, 0);
     const recording: Recording = {
       segment: newSegment(this.#index, atMs),
+      level: clusterLevel(view),
       queuedIndex: index,
       changesLeft: Math.max(limits.segmentChanges, CHANGES_PER_KEYFRAME * objects),
       weightLeft: limits.segmentWeight,
@@ -333,12 +338,12 @@ type Place = Pick<Frame, 'index' | 'fromMs' | 'toMs'>;
 
 function blockOf(recording: Recording, records: readonly EntryRecord[], place: Place): Frame[] {
   const events = records.flatMap((record) => record.events);
-  const { bytes, weight } = encodeChanges(records);
+  const { bytes, weight } = encodeChanges(records, recording.level);
   recording.weightLeft -= weight + BLOCK_WEIGHT;
   const changes: Frame = { kind: 'changes', ...place, isSealed: false, payload: bytes };
   return events.length === 0
     ? [changes]
-    : [{ ...changes, kind: 'events', payload: encodeEvents(events) }, changes];
+    : [{ ...changes, kind: 'events', payload: encodeEvents(events, recording.level) }, changes];
 }
 
 function* keyframeOf(recording: Recording, keyframe: Keyframe, record: EntryRecord): Generator<Frame[]> {
@@ -347,7 +352,11 @@ function* keyframeOf(recording: Recording, keyframe: Keyframe, record: EntryReco
   let stored = 0;
   for (const [table, objects] of keyframe) {
     for (let from = 0; from < objects.length; from += OBJECTS_PER_FRAME) {
-      const { bytes, weight } = encodeObjects(table, objects.slice(from, from + OBJECTS_PER_FRAME));
+      const { bytes, weight } = encodeObjects(
+        table,
+        objects.slice(from, from + OBJECTS_PER_FRAME),
+        recording.level,
+      );
       total += weight;
       stored += bytes.length;
       yield [{ kind: 'keyframe', ...place, isSealed: false, payload: bytes }];

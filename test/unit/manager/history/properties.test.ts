@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../../src/base/errors.ts';
+import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 import type { NodeId, ServiceId } from '../../../../src/model/ids.ts';
@@ -72,7 +73,10 @@ async function play(world: World, steps: readonly Step[], isConnected: boolean):
     world.advance([0, 1, 300, 1_500, 4_000][choice % 5] ?? 0);
     world.commit(actionsOf(world, choice), world.nowMs - skewMs);
   };
-  for (const { kind, choice } of steps) {
+  for (const [at, { kind, choice }] of steps.entries()) {
+    // Blocks have another format from this level on.
+    if (at === steps.length >> 1)
+      world.commit([{ kind: 'raise-level', level: LEVEL_0_3 }], world.nowMs - skewMs);
     const host = choice % 2 === 0 ? first : second;
     if (kind === 'commit') commit(choice);
     else if (kind === 'election') skewMs = skewOf({ kind, choice });
