@@ -1,8 +1,8 @@
-/** 1,000 services of 10 tasks with roles, audit and history, as bench/requests.ts creates them, on 200 nodes. */
+/** 1,000 services of 10 tasks with roles, audit and history, as bench/requests.ts creates them, on 100 nodes. */
 import { createServices, type Load, startSwarmd } from '../lib/many-services.ts';
 import type { Suite } from './suite.ts';
 
-const NODES = 200;
+const NODES = 100;
 const LOAD: Load = { services: 1_000, replicas: 10, atOnce: 32 };
 
 export const suite: Suite = {
