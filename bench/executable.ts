@@ -1,21 +1,21 @@
 /**
  * Compares the executable, the checkout and Docker's Swarm mode: `init` to a ready node, an idle manager's memory, and
- * the time of `service ls`.
+ * the time of `service ls`. Nomad's idle memory is shown too, if it is in PATH or micromamba can fetch it.
  *
  * `node bench/executable.ts [--runs 3] [--idle-seconds 30] [--commands 40]`. Builds the executable first. Needs root
  * and a container engine, and runs on a private host. Cleans up after itself.
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { execChecked } from '../test/e2e/lib/processes.ts';
 import { projectRoot } from '../tools/imports/check.ts';
-import { waitFor } from '../test/support/wait.ts';
 import { buildExecutable, canRunEngine, type EngineBed, enginePid, openEngineBed } from './lib/bed.ts';
-import { memoryOf, msText, print, printHeading, printTable, spreadOf, spreadText } from './lib/results.ts';
+import { EMPTY_NODE, initReady, measureStart, type Start, timeCommands } from './lib/footprint.ts';
+import { msText, print, printHeading, printTable, spreadOf, spreadText } from './lib/results.ts';
 import { initSwarm, leaveSwarm } from './lib/swarm-mode.ts';
+import { findNomad, measureIsolated } from './nomad/isolated.ts';
+import type { Figure } from './nomad/side.ts';
 
 interface Options {
   readonly runs: number;
@@ -26,47 +26,43 @@ interface Options {
 /** Command lines by name. */
 type Programs = ReadonlyMap<string, readonly string[]>;
 
-interface Start {
-  readonly readyMs: number;
-  readonly rss: number;
-  readonly anonymous: number;
-}
-
-async function timed(work: () => Promise<unknown>): Promise<number> {
-  const startedMs = performance.now();
-  await work();
-  return performance.now() - startedMs;
-}
-
-async function initReady(bed: EngineBed, daemon: Daemon): Promise<void> {
-  await daemon.start('init', ...bed.initFlags);
-  const isReady = async (): Promise<boolean> =>
-    (await daemon.call('node.list', {}))[0]?.status.state === 'ready';
-  await waitFor('the node to be ready', isReady, { everyMs: 10, timeoutMs: 30_000 });
+/** Nomad as one server and node without tasks; no row if it cannot be had. */
+async function nomadRows(runs: number, idleMs: number): Promise<string[][]> {
+  const version = findNomad();
+  if (version === null) return [];
+  const samples: (readonly Figure[])[] = [];
+  const { signal } = new AbortController();
+  for (let run = 0; run < runs; run++)
+    samples.push(await measureIsolated({ system: 'nomad', tasks: 0, parallelism: 1, idleMs }, signal));
+  const mebibytes = (row: number): string =>
+    spreadText(spreadOf(samples.map((figures) => figures[row]?.value ?? Number.NaN)), 'MiB');
+  return [[version, '', mebibytes(0), mebibytes(1)]];
 }
 
 async function measureStarts(bed: EngineBed, forms: Programs, { runs, idleMs }: Options): Promise<void> {
   const starts = new Map<string, Start[]>();
-  const measure = async (name: string, init: () => Promise<unknown>, pid: () => number): Promise<void> => {
-    const readyMs = await timed(init);
-    await delay(idleMs);
-    starts.set(name, [...(starts.get(name) ?? []), { readyMs, ...memoryOf(pid()) }]);
-  };
+  const add = (name: string, start: Start): unknown => starts.set(name, [...(starts.get(name) ?? []), start]);
   for (let run = 0; run < runs; run++) {
     for (const [name, command] of forms) {
       const daemon = bed.daemon(`${name}-${run}`);
       daemon.command = command;
-      await measure(
+      add(
         name,
-        () => initReady(bed, daemon),
-        () => daemon.pid,
+        await measureStart(
+          () => initReady(bed, daemon),
+          () => daemon.pid,
+          idleMs,
+        ),
       );
       await daemon.run('leave', '--force');
     }
-    await measure(
+    add(
       'dockerd, running already',
-      () => initSwarm(bed.engine),
-      () => enginePid(bed.engine, 'dockerd'),
+      await measureStart(
+        () => initSwarm(bed.engine),
+        () => enginePid(bed.engine, 'dockerd'),
+        idleMs,
+      ),
     );
     await leaveSwarm(bed.engine);
   }
@@ -75,10 +71,10 @@ async function measureStarts(bed: EngineBed, forms: Programs, { runs, idleMs }: 
     const mebibytes = (key: keyof Start): string => spreadText(spread(key), 'MiB', 2 ** 20);
     return [name, msText(spread('readyMs')), mebibytes('rss'), mebibytes('anonymous')];
   });
+  rows.push(...(await nomadRows(runs, idleMs)));
   printTable([['', 'init to ready', `resident after ${idleMs / 1_000} s`, 'of it not files'], ...rows]);
 }
 
-/** The commands alternate, so that a change in the machine's load affects all equally. */
 async function measureCommands(bed: EngineBed, forms: Programs, count: number): Promise<void> {
   const daemon = bed.daemon('commands');
   await initReady(bed, daemon);
@@ -88,16 +84,9 @@ async function measureCommands(bed: EngineBed, forms: Programs, count: number): 
     commands.set(`service ls, ${name}`, [...command, '-H', `unix://${daemon.socketPath}`, 'service', 'ls']);
   const docker = (await execChecked(['docker', '--version'])).split(',')[0] ?? '';
   commands.set(`service ls, ${docker}`, ['docker', '-H', `unix://${bed.engine.socketPath}`, 'service', 'ls']);
-  commands.set('node -e 0', [process.execPath, '-e', '0']);
-  const samples = new Map([...commands.keys()].map((name) => [name, [] as number[]]));
-  for (let round = 0; round <= count; round++) {
-    for (const [name, argv] of commands) {
-      const ms = await timed(() => execChecked(argv));
-      // The first round fills the caches.
-      if (round > 0) samples.get(name)?.push(ms);
-    }
-  }
-  printTable([['command', 'time'], ...[...samples].map(([name, times]) => [name, msText(spreadOf(times))])]);
+  commands.set('node -e 0', EMPTY_NODE);
+  const times = await timeCommands(commands, count);
+  printTable([['command', 'time'], ...[...times].map(([name, spread]) => [name, msText(spread)])]);
 }
 
 async function main(options: Options): Promise<void> {

@@ -14,6 +14,7 @@ import { startNomad, startSwarmd, type System } from './systems.ts';
 export interface Settings {
   readonly system: 'swarmd' | 'nomad';
   readonly directory: string;
+  /** With none, only the idle memory is measured. */
   readonly tasks: number;
   readonly parallelism: number;
   /** The pause before memory is read. */
@@ -101,8 +102,11 @@ async function deploy(system: System, { directory, tasks }: Settings, step: stri
 const settings = JSON.parse(process.argv[2] ?? '{}') as Settings;
 const system = await (settings.system === 'nomad' ? startNomad : startSwarmd)(settings);
 await delay(settings.idleMs);
-const figures = [...memory('no tasks'), ...(await deploy(system, settings, 'start'))];
-await delay(settings.idleMs);
-figures.push(...memory('with tasks'), ...(await deploy(system, settings, 'update')));
+const figures = memory('no tasks');
+if (settings.tasks > 0) {
+  figures.push(...(await deploy(system, settings, 'start')));
+  await delay(settings.idleMs);
+  figures.push(...memory('with tasks'), ...(await deploy(system, settings, 'update')));
+}
 // The end of the PID namespace ends the system and its tasks.
 process.stdout.write(JSON.stringify(figures), () => process.exit(0));
