@@ -18,7 +18,7 @@ import { isDuplicate } from '../manager/cluster/membership/node-claims.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
 import { parseParams } from '../model/validation/api-schema.ts';
-import { releaseRegularly } from '../system/trim-memory.ts';
+import { countBuffersInHeapLimit, releaseRegularly } from '../system/trim-memory.ts';
 import { askHelper } from './credential-helpers.ts';
 import { abandonMembership } from './recovery/abandon.ts';
 import { DashboardListener } from './dashboard-listener.ts';
@@ -57,6 +57,7 @@ export async function startNode(options: NodeOptions, mode: StartMode): Promise<
   try {
     const daemon = new Daemon(options, log, lock);
     await daemon.start(mode);
+    countBuffersInHeapLimit();
     void daemon.ended.finally(releaseRegularly());
     return daemon;
   } catch (error) {

@@ -1,7 +1,7 @@
 /** Entry point of `swarmd data-plane DIRECTORY`, which only the daemon runs. It loads nothing of the CLI or the daemon. */
 import { flushCompileCache } from 'node:module';
 import { errorMessage } from '../base/errors.ts';
-import { keepMemoryLow, keepTicksFast } from '../system/trim-memory.ts';
+import { countBuffersInHeapLimit, keepMemoryLow, keepTicksFast } from '../system/trim-memory.ts';
 import { setInherited } from '../system/inherited-fds.ts';
 import { FIRST_INHERITED_FD, INHERITED_VARIABLE } from './launch.ts';
 import { PlaneProcess } from './process.ts';
@@ -29,6 +29,7 @@ export async function main(argv: readonly string[]): Promise<number> {
   process.stdout.write('listening\n');
   // Node would write it only at the exit.
   flushCompileCache();
+  countBuffersInHeapLimit();
   keepMemoryLow();
   return 0;
 }

@@ -104,6 +104,11 @@ export interface HttpServerOptions {
   readonly callerOf?: (request: IncomingMessage) => Caller;
 }
 
+/** No route has a schema of Fastify's, whose own compilers take 2 MB of memory. */
+function noSchemas(): never {
+  throw new Error("routes validate their input themselves, without Fastify's schemas");
+}
+
 export class HttpServer {
   readonly #app: FastifyInstance;
   readonly #requests = new ActiveRequests();
@@ -150,6 +155,7 @@ export class HttpServer {
       clientErrorHandler: rejectMalformed,
       forceCloseConnections: true,
       exposeHeadRoutes: false,
+      schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
       rewriteUrl: (request) => withoutVersion(request.url ?? '/'),
       serverFactory: (handler) => {
         const common: ServerOptions = {

@@ -11,6 +11,7 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
 import { runInNewContext } from 'node:vm';
 import type { ResourceLimits, Worker } from 'node:worker_threads';
 import { foreignFunctions, loadLibc } from './libc.ts';
+import { executable } from './program.ts';
 
 /** Interval between checks for memory to release, milliseconds. */
 export const RELEASE_INTERVAL_MS = 300_000;
@@ -92,6 +93,15 @@ export function allowHeapGrowth(): void {
 export function keepCodeThroughPauses(): void {
   setFlagsFromString('--memory-reducer-delay-ms=60000');
   setFlagsFromString('--retain-maps-for-n-gc=16');
+}
+
+/**
+ * Without this, V8 marks the whole heap after every few dozen megabytes of short-lived buffers, which takes about 40% of
+ * the CPU time of an image's transfer. Call it once the process has started: V8 then rejects all code caches. Only the
+ * executable is sure to have a V8 with this flag.
+ */
+export function countBuffersInHeapLimit(): void {
+  if (executable !== null) setFlagsFromString('--external-memory-accounted-in-global-limit');
 }
 
 /** Starts a thread whose young generation has its full size at once: V8's setting for its growth is one for all threads. */

@@ -25,16 +25,33 @@ export interface Bundle {
 const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate'];
 const EMPTY = '\0empty';
 const LAZY_REQUIRE = 'createRequire(import.meta.url)(';
-/** A lazily required package stays in its importer's chunk. For re2js that is the main one, which every command loads. */
-const RE2_CHUNK = './re2js.js';
+/**
+ * Packages that are required on first use, if ever. Each gets a chunk of its own: it would stay in its importer's, and V8
+ * keeps the source of a loaded chunk in memory.
+ */
+const LAZY_PACKAGES = [
+  're2js',
+  'dockerode',
+  'pino',
+  'light-my-request',
+  '@fastify/ajv-compiler',
+  '@fastify/fast-json-stringify-compiler',
+];
+/** Modules of Node that a package loads at once, for a feature that swarmd does not use. */
+const UNUSED_BUILTINS: Readonly<Record<string, string>> = {
+  'node:child_process': 'commander',
+  'node:http2': 'fastify',
+};
 
+const chunkOf = (name: string): string => name.replace('@', '').replaceAll('/', '-');
 const runtime = (file: string): string => join(import.meta.dirname, 'runtime', file);
 
 const singleExecutable: Plugin = {
   name: 'single-executable',
-  resolveId: (id) => {
-    if (id === 're2js') return { id: RE2_CHUNK, external: true };
-    return unusedPackages.includes(id) ? EMPTY : null;
+  resolveId: (id, importer = '') => {
+    if (LAZY_PACKAGES.includes(id)) return { id: `./${chunkOf(id)}.js`, external: true };
+    const isUnused = id in UNUSED_BUILTINS && importer.includes(`/node_modules/${UNUSED_BUILTINS[id]}/`);
+    return isUnused || unusedPackages.includes(id) ? EMPTY : null;
   },
   load(path) {
     if (path === EMPTY) return 'module.exports = {};';
@@ -94,12 +111,12 @@ async function generate(
 
 /** Bundles the program. A warning of the bundler, such as an import that it cannot follow, is an error. */
 export async function bundle(): Promise<Bundle> {
-  const threads = threadModules.map((name) => [name.replaceAll('/', '-'), join(root, `src/${name}.ts`)]);
+  const threads = threadModules.map((name) => [chunkOf(name), join(root, `src/${name}.ts`)]);
+  const packages = LAZY_PACKAGES.map((name) => [chunkOf(name), fileURLToPath(import.meta.resolve(name))]);
   const { chunks, inputs } = await generate({
     [MAIN_CHUNK.replace(/\.js$/, '')]: runtime('main.ts'),
     [DATA_PLANE_CHUNK.replace(/\.js$/, '')]: runtime('data-plane.ts'),
-    re2js: fileURLToPath(import.meta.resolve('re2js')),
-    ...(Object.fromEntries(threads) as Record<string, string>),
+    ...(Object.fromEntries([...threads, ...packages]) as Record<string, string>),
   });
   const [loader = ''] = (await generate([runtime('loader.ts')])).chunks.values();
   const wrap = (code: string): string => `(function (exports, require, module) {${code}\n})`;

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import {
   globSync,
   mkdirSync,
+  mkdtempDisposableSync,
   mkdtempSync,
   readFileSync,
   renameSync,
@@ -10,20 +11,15 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { DASHBOARD_BUNDLE } from '../../src/system/dashboard-bundle.ts';
 import { addons } from './addons.ts';
-import { addonAsset, codeAsset } from './assets.ts';
+import { addonAsset, CHUNK_INDEX_ASSET, type ChunkIndex, CHUNKS_ASSET } from './assets.ts';
 import type { Bundle } from './bundle.ts';
 import { packageDirectory } from './platform-packages.ts';
 import { programFiles } from './program-files.ts';
 import { type Architecture, root } from './project.ts';
-
-/**
- * Flags of Node in the executable. Without this one, V8 marks the whole heap after every few dozen megabytes of
- * short-lived buffers, which takes about 40% of the CPU time of an image's transfer.
- */
-const NODE_FLAGS: readonly string[] = ['--external-memory-accounted-in-global-limit'];
 
 /** What to build. `out` is a directory. */
 export interface Target {
@@ -34,14 +30,39 @@ export interface Target {
 
 const nodeOf = (arch: string): string => join(packageDirectory(`node-linux-${arch}`), 'bin/node');
 
+/** V8's code cache by chunk name; none for an architecture that this machine cannot run. */
+function codeCaches({ chunks }: Bundle, arch: Architecture): Map<string, Buffer> {
+  if (process.platform !== 'linux' || arch !== process.arch) return new Map();
+  using work = mkdtempDisposableSync(join(tmpdir(), 'swarmd-chunks-'));
+  for (const [name, code] of chunks) writeFileSync(join(work.path, name), code);
+  execFileSync(nodeOf(arch), [join(import.meta.dirname, 'code-cache.ts'), work.path], { env: {} });
+  return new Map([...chunks.keys()].map((name) => [name, readFileSync(join(work.path, `${name}.cache`))]));
+}
+
+function chunkAssets({ chunks }: Bundle, caches: ReadonlyMap<string, Buffer>): [string, string | Buffer][] {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  const append = (part: Buffer = Buffer.alloc(0)): number => {
+    parts.push(part);
+    return (bytes += part.length);
+  };
+  const index: ChunkIndex = Object.fromEntries(
+    [...chunks].map(([name, code]) => [name, [bytes, append(Buffer.from(code)), append(caches.get(name))]]),
+  );
+  return [
+    [CHUNKS_ASSET, Buffer.concat(parts)],
+    [CHUNK_INDEX_ASSET, JSON.stringify(index)],
+  ];
+}
+
 function assetsOf(bundle: Bundle, { arch, version }: Target): Map<string, string | Buffer> {
   const assets = new Map<string, string | Buffer>([
     // src/host/remote/binary.ts finds this text to read the version of an executable that it cannot run.
     ['package.json', JSON.stringify({ name: 'swarmd', version })],
     ['loader.js', bundle.loader],
     [DASHBOARD_BUNDLE, bundle.dashboard],
+    ...chunkAssets(bundle, codeCaches(bundle, arch)),
   ]);
-  for (const [name, code] of bundle.chunks) assets.set(codeAsset(name), code);
   for (const path of programFiles()) assets.set(path, readFileSync(join(root, path)));
   for (const addon of addons) {
     const file = addon.file(arch);
@@ -60,19 +81,15 @@ export function buildExecutable(bundle: Bundle, target: Target): string {
       mkdirSync(dirname(join(work, name)), { recursive: true });
       writeFileSync(join(work, name), content);
     }
-    const node = nodeOf(target.arch);
-    if (process.platform === 'linux' && target.arch === process.arch) {
-      const script = join(import.meta.dirname, 'code-cache.ts');
-      execFileSync(node, [...NODE_FLAGS, script, work, ...bundle.chunks.keys()], { env: {} });
-    }
     const names = globSync('**', { cwd: work }).filter((name) => statSync(join(work, name)).isFile());
     const config = {
       main: 'loader.js',
       output: 'swarmd',
-      executable: node,
+      executable: nodeOf(target.arch),
       disableExperimentalSEAWarning: true,
       // Without `--`, Node would take `service create --env-file` for its own flag.
-      execArgv: [...NODE_FLAGS, '--'],
+      // A flag of V8 here would make it reject the code cache of Node's own modules.
+      execArgv: ['--'],
       // NODE_OPTIONS is meant for the user's own programs.
       execArgvExtension: 'none',
       assets: Object.fromEntries(names.toSorted().map((name) => [name, name])),

@@ -1,11 +1,11 @@
 /**
  * The first code of the executable, and of each of its threads: a CommonJS loader for the chunks of the bundle.
  *
- * Chunks are assets and are compiled only when required, so a short command never reads the daemon's code.
+ * Chunks are compiled only when required, so a short command never reads the daemon's code.
  */
-import { getAsset, getAssetKeys, getRawAsset } from 'node:sea';
+import { getAsset, getRawAsset } from 'node:sea';
 import { Script } from 'node:vm';
-import { codeAsset, codeCacheAsset, DATA_PLANE_CHUNK, MAIN_CHUNK } from '../assets.ts';
+import { CHUNK_INDEX_ASSET, type ChunkIndex, CHUNKS_ASSET, DATA_PLANE_CHUNK, MAIN_CHUNK } from '../assets.ts';
 
 interface Module {
   exports: unknown;
@@ -13,7 +13,8 @@ interface Module {
 type Chunk = (exports: unknown, require: (id: string) => unknown, module: Module) => void;
 
 const modules = new Map<string, Module>();
-const assets = new Set(getAssetKeys());
+const index = JSON.parse(getAsset(CHUNK_INDEX_ASSET, 'utf8')) as ChunkIndex;
+const chunks = Buffer.from(getRawAsset(CHUNKS_ASSET));
 
 function load(id: string): unknown {
   if (!id.startsWith('./')) return builtin(id);
@@ -35,10 +36,15 @@ function builtin(id: string): unknown {
 }
 
 function compile(name: string): Chunk {
-  const cache = codeCacheAsset(name);
+  const place = index[name];
+  if (place === undefined) throw new Error(`swarmd contains no chunk ${name}`);
+  const [start, cacheStart, end] = place;
   // V8 checks a code cache and compiles from source if it does not fit.
-  const options = assets.has(cache) ? { cachedData: new Uint8Array(getRawAsset(cache)) } : {};
-  const script = new Script(getAsset(codeAsset(name), 'utf8'), { filename: `swarmd:${name}`, ...options });
+  const options = cacheStart < end ? { cachedData: chunks.subarray(cacheStart, end) } : {};
+  const script = new Script(chunks.toString('utf8', start, cacheStart), {
+    filename: `swarmd:${name}`,
+    ...options,
+  });
   return script.runInThisContext() as Chunk;
 }
 
