@@ -5,7 +5,7 @@ import type { CliEnv } from './context.ts';
 import { reportFailure } from './output/errors.ts';
 import { withEscapedOutput } from './output/format.ts';
 import { systemEnv } from './system-env.ts';
-import { createProgram } from './program.ts';
+import { loadProgram } from './program.ts';
 
 /** Rewrites `help service scale` to `service scale --help`, because commander's `help` takes only one word. */
 function withWholeHelp(argv: readonly string[]): string[] {
@@ -39,9 +39,10 @@ export async function main(argv: readonly string[], cli?: CliEnv): Promise<numbe
   const env = { ...withEscapedOutput(cli ?? (real as NonNullable<typeof real>).cli), jsonErrors: false };
   const run: Run = { cli: env, exitCode: 0 };
   try {
-    const program = createProgram(run);
+    const words = withWholeHelp(argv);
+    const program = (await loadProgram(words.slice(2)))(run);
     env.jsonErrors = requestsJson(program, argv.slice(2));
-    await program.parseAsync(withWholeHelp(argv));
+    await program.parseAsync(words);
     return run.exitCode;
   } catch (error) {
     if (error instanceof CommanderError)

@@ -1,71 +1,86 @@
 /** Builds the command tree. */
 import { SwarmdCommand, type Run } from './command.ts';
-import {
-  registerDaemon,
-  registerInfo,
-  registerInit,
-  registerJoin,
-  registerJoinToken,
-  registerLeave,
-} from './commands/cluster.ts';
-import { registerAudit } from './commands/access/audit.ts';
-import { registerToken } from './commands/access/token.ts';
-import { registerSignIn } from './commands/access/oidc.ts';
-import { registerApiCertificate } from './commands/api-certificate.ts';
-import { registerKubeconfig } from './commands/access/kubeconfig.ts';
-import { registerCompletion } from './commands/completion.ts';
-import { registerContext } from './commands/context.ts';
-import { registerCopy } from './commands/copy.ts';
-import { registerDashboard } from './commands/dashboard.ts';
-import { registerDoctor } from './commands/doctor.ts';
-import { registerServiceExplain, registerTask, registerWhatIf } from './commands/service/explain.ts';
-import { registerFramework } from './commands/framework.ts';
-import { registerGrant } from './commands/access/grant.ts';
-import { registerEvents } from './commands/history/events.ts';
-import { registerTimeline } from './commands/history/timeline.ts';
-import { registerDiff } from './commands/history/diff.ts';
-import { registerImage } from './commands/image/image.ts';
-import { registerImport } from './commands/import/import.ts';
-import { registerInstall } from './commands/install.ts';
-import { registerAttach, registerExec, registerPortForward } from './commands/exec.ts';
-import { registerNetwork } from './commands/network.ts';
-import { registerNode } from './commands/node/node.ts';
-import { registerPackage } from './commands/package/package.ts';
-import { registerCompose } from './commands/project/compose.ts';
-import { registerDown } from './commands/project/down.ts';
-import { registerUp } from './commands/project/up.ts';
-import { registerQuota } from './commands/access/quota.ts';
-import { registerQuickstart } from './commands/quickstart.ts';
-import { registerRoute } from './commands/route.ts';
-import { registerVolume } from './commands/volume/index.ts';
-import { registerFileObjects } from './commands/secret-config.ts';
-import { registerServiceCreate } from './commands/service/create.ts';
-import { registerServiceLogs } from './commands/service/logs.ts';
-import { registerServiceRun } from './commands/service/run.ts';
-import {
-  registerServicePromote,
-  registerServiceRollback,
-  registerServiceScale,
-  registerServiceUpdate,
-} from './commands/service/update.ts';
-import {
-  registerServiceInspect,
-  registerServiceList,
-  registerServicePs,
-  registerServiceRemove,
-} from './commands/service/list.ts';
-import { registerLog, registerSnapshot } from './commands/snapshot.ts';
-import { registerStack } from './commands/stack/stack.ts';
-import { registerStats } from './commands/stats.ts';
-import { registerSwarm } from './commands/swarm.ts';
-import { registerBackupTarget } from './commands/backup-target.ts';
-import { registerWebhook } from './commands/history/webhook.ts';
+import { type CommandEntry, loadCommands } from './command-table.ts';
+import { withConfigFile, withConfigFlag } from './daemon/config-file.ts';
 import { formatHelp } from './help/format.ts';
 import { withConnectionFlags } from './connection/host.ts';
 import { styled } from './output/format.ts';
 
-/** The command tree for one run. */
-export function createProgram(run: Run): SwarmdCommand {
+const commands: readonly CommandEntry[] = [
+  [['quickstart', '__sample'], async () => (await import('./commands/quickstart.ts')).registerQuickstart],
+  [['uninstall'], async () => (await import('./commands/install.ts')).registerInstall],
+  [['init'], async () => (await import('./commands/cluster.ts')).registerInit],
+  [['join'], async () => (await import('./commands/cluster.ts')).registerJoin],
+  [['daemon'], async () => (await import('./commands/cluster.ts')).registerDaemon],
+  [['leave'], async () => (await import('./commands/cluster.ts')).registerLeave],
+  [['info'], async () => (await import('./commands/cluster.ts')).registerInfo],
+  [['doctor'], async () => (await import('./commands/doctor.ts')).registerDoctor],
+  [['context', 'dial-stdio'], async () => (await import('./commands/context.ts')).registerContext],
+  [['login', 'logout', 'oidc'], async () => (await import('./commands/access/oidc.ts')).registerSignIn],
+  [['join-token'], async () => (await import('./commands/cluster.ts')).registerJoinToken],
+  [['token', 'whoami'], async () => (await import('./commands/access/token.ts')).registerToken],
+  [['api-cert'], async () => (await import('./commands/api-certificate.ts')).registerApiCertificate],
+  [['kubeconfig'], async () => (await import('./commands/access/kubeconfig.ts')).registerKubeconfig],
+  [['swarm'], async () => (await import('./commands/swarm.ts')).registerSwarm],
+  [['node'], async () => (await import('./commands/node/node.ts')).registerNode],
+  [['up'], async () => (await import('./commands/project/up.ts')).registerUp],
+  [['down'], async () => (await import('./commands/project/down.ts')).registerDown],
+  [['compose'], async () => (await import('./commands/project/compose.ts')).registerCompose],
+  [['service'], async (args) => (await import('./commands/service/service.ts')).loadService(args)],
+  [['task'], async () => (await import('./commands/service/explain.ts')).registerTask],
+  [['volume'], async () => (await import('./commands/volume/index.ts')).registerVolume],
+  [['route'], async () => (await import('./commands/route.ts')).registerRoute],
+  [['stack'], async (args) => (await import('./commands/stack/stack.ts')).loadStack(args)],
+  [['load-commit'], async () => (await import('./commands/stack/load-commit.ts')).registerLoadCommit],
+  [['import'], async () => (await import('./commands/import/import.ts')).registerImport],
+  [['package'], async () => (await import('./commands/package/package.ts')).registerPackage],
+  [['framework'], async () => (await import('./commands/framework.ts')).registerFramework],
+  [['image'], async () => (await import('./commands/image/image.ts')).registerImage],
+  [['network'], async () => (await import('./commands/network.ts')).registerNetwork],
+  [['secret'], async () => (await import('./commands/secret-config.ts')).registerSecret],
+  [['config'], async () => (await import('./commands/secret-config.ts')).registerConfig],
+  [['exec'], async () => (await import('./commands/exec.ts')).registerExec],
+  [['attach'], async () => (await import('./commands/exec.ts')).registerAttach],
+  [['cp'], async () => (await import('./commands/copy.ts')).registerCopy],
+  [['stats', 'top'], async () => (await import('./commands/stats.ts')).registerStats],
+  [['port-forward'], async () => (await import('./commands/exec.ts')).registerPortForward],
+  [['grant'], async () => (await import('./commands/access/grant.ts')).registerGrant],
+  [['quota'], async () => (await import('./commands/access/quota.ts')).registerQuota],
+  [['audit'], async () => (await import('./commands/access/audit.ts')).registerAudit],
+  [['webhook'], async () => (await import('./commands/history/webhook.ts')).registerWebhook],
+  [['backup-target'], async () => (await import('./commands/backup-target.ts')).registerBackupTarget],
+  [['events'], async () => (await import('./commands/history/events.ts')).registerEvents],
+  [['timeline'], async () => (await import('./commands/history/timeline.ts')).registerTimeline],
+  [['diff'], async () => (await import('./commands/history/diff.ts')).registerDiff],
+  [['whatif'], async () => (await import('./commands/service/explain.ts')).registerWhatIf],
+  [['dashboard'], async () => (await import('./commands/dashboard.ts')).registerDashboard],
+  [['snapshot'], async () => (await import('./commands/snapshot.ts')).registerSnapshot],
+  [['log'], async () => (await import('./commands/snapshot.ts')).registerLog],
+  [['completion'], async () => (await import('./commands/completion.ts')).registerCompletion],
+];
+
+/** The arguments from the first that is not a global flag with its value. */
+function withoutGlobalFlags(args: readonly string[]): readonly string[] {
+  const { options } = withConfigFlag(withConnectionFlags(new SwarmdCommand()));
+  const flags = options.flatMap(({ long, short }) => [long, short]);
+  for (let at = 0; ; at++) {
+    const arg = args[at] ?? '';
+    if (flags.includes(arg)) at++;
+    else if (!arg.startsWith('--') || !flags.includes(arg.split('=', 1)[0])) return args.slice(at);
+  }
+}
+
+/** Loads the commands that `args` need, or all of them. The result builds the command tree for one run. */
+export async function loadProgram(args: readonly string[] = []): Promise<(run: Run) => SwarmdCommand> {
+  const register = await loadCommands(commands, withoutGlobalFlags(args));
+  return (run) => {
+    const program = emptyProgram(run);
+    register(program, run);
+    return program;
+  };
+}
+
+function emptyProgram(run: Run): SwarmdCommand {
   const { terminal } = run.cli;
   const program = new SwarmdCommand('swarmd')
     .description(
@@ -88,71 +103,6 @@ export function createProgram(run: Run): SwarmdCommand {
     .configureHelp({ formatHelp, styleTitle: (title) => styled(run.cli, 'bold', title) })
     .helpCommand('help [command...]', 'show help for a command')
     .throwUsageErrors();
-  withConnectionFlags(program);
-  registerQuickstart(program, run);
-  registerInstall(program, run);
-  registerInit(program, run);
-  registerJoin(program, run);
-  registerDaemon(program, run);
-  registerLeave(program, run);
-  registerInfo(program, run);
-  registerDoctor(program, run);
-  registerContext(program, run);
-  registerSignIn(program, run);
-  registerJoinToken(program, run);
-  registerToken(program, run);
-  registerApiCertificate(program, run);
-  registerKubeconfig(program, run);
-  registerSwarm(program, run);
-  registerNode(program, run);
-  registerUp(program, run);
-  registerDown(program, run);
-  registerCompose(program, run);
-  registerService(program, run);
-  registerTask(program, run);
-  registerVolume(program, run);
-  registerRoute(program, run);
-  registerStack(program, run);
-  registerImport(program, run);
-  registerPackage(program, run);
-  registerFramework(program, run);
-  registerImage(program, run);
-  registerNetwork(program, run);
-  registerFileObjects(program, run, 'secret');
-  registerFileObjects(program, run, 'config');
-  registerExec(program, run);
-  registerAttach(program, run);
-  registerCopy(program, run);
-  registerStats(program, run);
-  registerPortForward(program, run);
-  registerGrant(program, run);
-  registerQuota(program, run);
-  registerAudit(program, run);
-  registerWebhook(program, run);
-  registerBackupTarget(program, run);
-  registerEvents(program, run);
-  registerTimeline(program, run);
-  registerDiff(program, run);
-  registerWhatIf(program, run);
-  registerDashboard(program, run);
-  registerSnapshot(program, run);
-  registerLog(program, run);
-  registerCompletion(program, run);
+  withConfigFile(withConnectionFlags(program), run.cli);
   return program;
-}
-
-function registerService(program: SwarmdCommand, run: Run): void {
-  const service = program.sub('service', 'manage services');
-  registerServiceCreate(service, run);
-  registerServiceList(service, run);
-  registerServicePs(service, run);
-  registerServiceInspect(service, run);
-  registerServiceScale(service, run);
-  registerServiceUpdate(service, run);
-  registerServicePromote(service, run);
-  registerServiceRollback(service, run);
-  registerServiceRun(service, run);
-  registerServiceLogs(service, run);
-  registerServiceExplain(service, run);
-  registerServiceRemove(service, run);
 }

@@ -1,11 +1,9 @@
-/** The real `CliEnv`: terminal, environment, signals and child processes. */
-import { spawn } from 'node:child_process';
+/** The real `CliEnv`: terminal, environment, signals and child processes. Every command loads it, so it loads little. */
 import { closeSync, openSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { isatty } from 'node:tty';
-import { createInterface } from 'node:readline';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { dataDirError } from '../daemon/data-dir/errors.ts';
@@ -14,7 +12,7 @@ import { type SshSettings, sshSettingsOf } from '../host/remote/ssh.ts';
 import { executable, selfCommand, version } from '../system/program.ts';
 import { Connections } from './connection/connections.ts';
 import type { BackgroundDaemon, CliEnv, Terminal, KeyboardInput } from './context.ts';
-import { BACKGROUND, RESTART_SIGNAL } from './daemon/run.ts';
+import { BACKGROUND, RESTART_SIGNAL } from './daemon/process-marks.ts';
 
 /** Creates the environment of this process. `close` removes the signal handlers and closes ssh connections. */
 export function systemEnv(): { readonly cli: CliEnv; close(): void } {
@@ -106,7 +104,7 @@ function openLog(path: string): number {
 function startBackground(args: readonly string[], logFile: string): BackgroundDaemon {
   const log = openLog(logFile);
   const [program, ...leading] = selfCommand();
-  const child = spawn(program, [...leading, ...args], {
+  const child = process.getBuiltinModule('node:child_process').spawn(program, [...leading, ...args], {
     detached: true,
     stdio: ['ignore', log, log],
     env: { ...process.env, [BACKGROUND]: '1' },
@@ -154,7 +152,7 @@ async function readStdin(): Promise<Uint8Array> {
 }
 
 async function readLine(): Promise<string> {
-  const lines = createInterface({ input: process.stdin });
+  const lines = (await import('node:readline')).createInterface({ input: process.stdin });
   try {
     for await (const line of lines) return line;
     return '';

@@ -67,6 +67,9 @@ type Route = (Target | Pick<RequestOptions, 'createConnection'>) &
     readonly headers: Readonly<Record<string, string>>;
   };
 
+/** The global `performance` would load nine more modules of Node into each command. */
+const uptimeMs = (): number => process.uptime() * 1_000;
+
 /** How long an idle connection is kept; far below the daemon's own idle timeout. */
 const IDLE_TIMEOUT_MS = 1_000;
 /** The largest response body accepted. */
@@ -103,11 +106,11 @@ export function connectApi(host: string, given?: Transport, token?: string): Con
       const either = AbortSignal.any([signal, stop.signal]);
       // Drop stale connections: idle timers do not fire while this process is blocked, as by a credential helper's
       // prompt.
-      if (performance.now() - lastResponseMs > IDLE_TIMEOUT_MS)
+      if (uptimeMs() - lastResponseMs > IDLE_TIMEOUT_MS)
         for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
       const response = await post(pooled, host, method, params, either);
       const value = await readJson(response, host, either);
-      lastResponseMs = performance.now();
+      lastResponseMs = uptimeMs();
       if (response.statusCode !== successStatus(method)) throw errorOf(value, response.statusCode ?? 0);
       return value as ApiResult<M>;
     },

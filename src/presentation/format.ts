@@ -25,13 +25,38 @@ export function humanDuration(ms: number): string {
   return `${Math.floor(hours / 24 / 365)} years`;
 }
 
+const PLAIN_NAME = /^[\w:./-]{0,250}$/;
+/** In the order of the English collation, which puts them before digits and letters. */
+const PUNCTUATION = '_-:./';
+/** Creating a collator takes as long as this many comparisons without one: a fifth of a short command's time. */
+let plainComparisonsLeft = 2_000;
 let namesOrder: Intl.Collator | undefined;
 
 /** Natural sort order: web.2 before web.10. */
 export function naturalCompare(a: string, b: string): number {
+  if (namesOrder === undefined && plainComparisonsLeft-- > 0 && PLAIN_NAME.test(a) && PLAIN_NAME.test(b))
+    return comparePlainNames(a, b);
   // A cached collator is about ten times as fast as `localeCompare`.
   namesOrder ??= new Intl.Collator('en', { numeric: true });
   return namesOrder.compare(a, b);
+}
+
+/** The collator's order for names of ASCII letters, digits and {@link PUNCTUATION}. Lowercase wins a tie. */
+export function comparePlainNames(a: string, b: string): number {
+  const compare = (left: string, right: string): number => Number(left > right) - Number(left < right);
+  const letters = (name: string): string => name.replaceAll(/[^a-z]/gi, '');
+  return compare(sortKey(a), sortKey(b)) || compare(letters(b), letters(a));
+}
+
+/** A number is preceded by its length, so that a longer one comes later. */
+function sortKey(name: string): string {
+  return name
+    .toLowerCase()
+    .replaceAll(/0*(\d+)|[^a-z]/g, (part, digits: string | undefined) =>
+      digits === undefined
+        ? String(PUNCTUATION.indexOf(part))
+        : `9${String.fromCharCode(digits.length)}${digits}`,
+    );
 }
 
 /** Labels as the LABELS field of listings: `a=b,c=`. */

@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { systemErrorCode } from '../../src/base/errors.ts';
 import { manPage } from '../../src/cli/output/man-page.ts';
 import { systemEnv } from '../../src/cli/system-env.ts';
-import { createProgram } from '../../src/cli/program.ts';
+import { loadProgram } from '../../src/cli/program.ts';
 import { completionFiles, configTemplate, unitFile } from '../../src/host/install/contents.ts';
 import { CONFIG_FILE, packageLayout } from '../../src/host/install/paths.ts';
 import { DEBIAN_ARCH, debFileName, debianVersion } from '../../src/host/remote/debian-package.ts';
@@ -66,7 +66,7 @@ async function dataEntries({ binary, version, licenses }: DebOptions): Promise<E
   return [
     entry(packageLayout.binary, await readFile(binary), 0o755),
     ...texts.map(({ path, text }) => entry(path, text)),
-    entry(packageLayout.manPage, compress(generateManPage(version))),
+    entry(packageLayout.manPage, compress(await generateManPage(version))),
     entry(CONFIG_FILE, configTemplate()),
     entry('/usr/share/doc/swarmd/copyright', readProgramFile('packaging/deb/copyright')),
     entry('/usr/share/doc/swarmd/third-party-licenses.gz', compress(licenses)),
@@ -87,7 +87,8 @@ function debianChangelog(version: string): string {
   ].join('\n');
 }
 
-function generateManPage(version: string): string {
+async function generateManPage(version: string): Promise<string> {
+  const createProgram = await loadProgram();
   const real = systemEnv();
   try {
     return manPage(createProgram({ cli: real.cli, exitCode: 0 }), version);

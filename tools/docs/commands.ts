@@ -2,10 +2,11 @@
 import type { Command, Option } from 'commander';
 import { fullName, type SwarmdCommand } from '../../src/cli/command.ts';
 import { examplesOf } from '../../src/cli/help/examples.ts';
-import { createProgram } from '../../src/cli/program.ts';
+import { loadProgram } from '../../src/cli/program.ts';
 import { systemEnv } from '../../src/cli/system-env.ts';
 import { code, inline, table } from './markdown.ts';
 
+const createProgram = await loadProgram();
 const system = systemEnv();
 // No command runs here, so the signal handlers are not needed.
 system.close();

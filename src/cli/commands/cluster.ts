@@ -4,7 +4,6 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { InfoView } from '../../model/api.ts';
 import { managerCountWarnings } from '../../model/status/manager-count.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
-import { withConfigFile } from '../daemon/config-file.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { CLUSTER_PORT, parseAddress, withClusterFlags, withDaemonFlags } from '../flags/daemon.ts';
 import type { StartMode } from '../../daemon/types.ts';
@@ -108,7 +107,6 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
 /** Also registers the global `--config` flag, through which every command can find the daemon. */
 export function registerDaemon(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
-  withConfigFile(program, cli);
   const command = program
     .sub('daemon', 'run the daemon: resume the node in the data directory, or wait to init or join')
     .list(

@@ -8,6 +8,7 @@ import type { Config, Secret } from '../../model/objects.ts';
 import { payloadFields } from '../../model/payloads.ts';
 import { FlagReader, keyValues } from '../flags/values.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
+import type { Register } from '../command-table.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
@@ -23,7 +24,10 @@ type Kind = 'secret' | 'config';
 const columns = columnsOf('ID', 'Name', ['CREATED', 'CreatedAt'], ['UPDATED', 'UpdatedAt']);
 
 /** The `secret` or `config` commands. */
-export function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind): void {
+export const registerSecret: Register = (program, run) => registerFileObjects(program, run, 'secret');
+export const registerConfig: Register = (program, run) => registerFileObjects(program, run, 'config');
+
+function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind): void {
   const what =
     kind === 'secret' ? 'manage confidential files of services' : 'manage configuration files of services';
   const parent = program.sub(kind, what);

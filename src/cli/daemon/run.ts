@@ -11,6 +11,7 @@ import type { ApiConnection, BackgroundDaemon, CliEnv } from '../context.ts';
 import { daemonSettingsOf, addressChangeOf, nodeOptionsOf } from '../flags/daemon.ts';
 import { printError, printLine } from '../output/format.ts';
 import { logFileOf, rotateLogFile } from './log-file.ts';
+import { BACKGROUND, RESTART_SIGNAL } from './process-marks.ts';
 import { saveOptions } from './saved-options.ts';
 
 /** How long a background daemon may take to respond. */
@@ -19,12 +20,6 @@ const POLL_MS = 100;
 
 /** Log lines shown if it fails to start. */
 const LOG_LINES_SHOWN = 15;
-
-/** Environment variable that marks a background daemon. */
-export const BACKGROUND = 'SWARMD_BACKGROUND';
-
-/** Stops a daemon that is about to be restarted. */
-export const RESTART_SIGNAL = 'SIGUSR2';
 
 /** Prints the startup message of a daemon. */
 type Announce = (

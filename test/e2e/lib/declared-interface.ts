@@ -7,7 +7,7 @@ import { existsSync, globSync, mkdtempDisposableSync, readFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { SwarmdCommand } from '../../../src/cli/command.ts';
-import { createProgram } from '../../../src/cli/program.ts';
+import { loadProgram } from '../../../src/cli/program.ts';
 import * as client from '../../../src/http/client.ts';
 import type { Decoder } from '../../../src/http/docker/go-json.ts';
 import * as dockerSchema from '../../../src/http/docker/schema.ts';
@@ -23,6 +23,7 @@ import { allEntries } from '../../../src/model/settings/entries.ts';
 /** Facts by the part of the interface that they describe. */
 export type Facts = Readonly<Record<string, readonly string[]>>;
 
+const createProgram = await loadProgram();
 const program = createProgram({ cli: new TestCli().cliEnv(), exitCode: 0 });
 /** Releases up to 0.2.0 have a key table for each of these, such as `rebalanceKeys`. */
 const optionKeys = allEntries.flatMap(({ path, value }) =>

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { COMMAND_LINE_ONLY } from '../../../src/cli/daemon/config-file-values.ts';
 import { configKeys } from '../../../src/cli/flags/daemon.ts';
-import { createProgram } from '../../../src/cli/program.ts';
+import { loadProgram } from '../../../src/cli/program.ts';
 import { lockDataDir } from '../../../src/daemon/data-dir/lock.ts';
 import type { NodeOptions } from '../../../src/daemon/types.ts';
 import { readProgramFile } from '../../../src/system/program.ts';
@@ -91,8 +91,8 @@ async function hostOf(...args: string[]): Promise<string | undefined> {
 describe('the keys of the configuration file', () => {
   const keys = [...configKeys().keys()];
 
-  it('cover every flag of daemon, init and join', () => {
-    const { commands } = createProgram({ cli: cli.cliEnv(), exitCode: 0 });
+  it('cover every flag of daemon, init and join', async () => {
+    const { commands } = (await loadProgram())({ cli: cli.cliEnv(), exitCode: 0 });
     const flags = commands
       .filter((command) => ['daemon', 'init', 'join'].includes(command.name()))
       .flatMap(({ options }) => options.filter(({ hidden }) => !hidden).map((option) => option.name()));

@@ -6,7 +6,7 @@ import { formatTable } from '../../../src/cli/output/format.ts';
 import { formatBytes, formatDuration } from '../../../src/model/quantities.ts';
 import { renderTemplate, templateFields } from '../../../src/cli/output/template.ts';
 import { familiarImage } from '../../../src/model/summary/texts.ts';
-import { humanDuration, naturalCompare } from '../../../src/presentation/format.ts';
+import { humanDuration, comparePlainNames, naturalCompare } from '../../../src/presentation/format.ts';
 
 const service = {
   id: 'abc',
@@ -134,6 +134,19 @@ describe('output', () => {
 
   it('orders names as people do', () => {
     assert.deepEqual(['web.10', 'web.2', 'api.1'].toSorted(naturalCompare), ['api.1', 'web.2', 'web.10']);
+  });
+
+  it('orders plain names as the collator does', () => {
+    const collator = new Intl.Collator('en', { numeric: true });
+    const near = fc.string({ unit: fc.constantFrom(...'aAbZ0019_-:./'.split('')), maxLength: 5 });
+    const any = fc.stringMatching(/^[\w:./-]{0,30}$/);
+    fc.assert(
+      fc.property(fc.oneof(near, any), fc.oneof(near, any), near, (start, a, b) => {
+        for (const other of [start + b, start.toUpperCase() + a, `${start}0${a}`])
+          assert.equal(comparePlainNames(start + a, other), collator.compare(start + a, other));
+      }),
+      { numRuns: 5_000 },
+    );
   });
 
   it('pads columns and leaves no blanks at the end of a line', () => {

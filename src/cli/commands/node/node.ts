@@ -14,7 +14,6 @@ import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import { findEach, forEachRef, inspectNode } from '../../connection/lookup.ts';
 import { printError, printInspect, printLine, printList, printWarnings } from '../../output/format.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
-import { prettyNode } from '../../../presentation/pretty.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
 import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { drainHolds, followDrain } from './drain.ts';
@@ -245,6 +244,7 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
         )
       : null;
     if (pretty === true) {
+      const { prettyNode } = await import('../../../presentation/pretty.ts');
       for (const node of found)
         cli.terminal.stdout.write(prettyNode(node, await drainHolds(api, node), usageOf?.(node.id)));
     } else

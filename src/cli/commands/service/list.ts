@@ -22,7 +22,6 @@ import {
   taskRows,
 } from '../../output/rows.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
-import { prettyService } from '../../../presentation/pretty.ts';
 import { lastRunText, nextRunText } from '../../../presentation/schedule.ts';
 import { selectsTask } from '../../../model/network/selection.ts';
 import { runForEach, runWithApi } from '../../connection/run.ts';
@@ -188,6 +187,7 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
     const { format, pretty } = command.opts<{ format?: string; pretty?: boolean }>();
     const { found, exitCode } = await findEach(cli, refs, (ref) => viewService(cli, api, ref));
     if (pretty === true) {
+      const { prettyService } = await import('../../../presentation/pretty.ts');
       const networks = await api.call('network.list', { stack: null });
       for (const service of found)
         cli.terminal.stdout.write(prettyService(service, networks, cli.clock.nowMs()));
