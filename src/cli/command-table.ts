@@ -1,7 +1,7 @@
 /** Tables of commands, of which a run loads only the one that its arguments name. */
 import type { Run, SwarmdCommand } from './command.ts';
 
-/** Adds commands to `parent`. */
+/** Adds commands to `parent`, and nothing else: a flag or hook of `parent` would be missing from the runs of other commands. */
 export type Register = (parent: SwarmdCommand, run: Run) => void;
 
 /**

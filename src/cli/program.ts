@@ -4,6 +4,7 @@ import { type CommandEntry, loadCommands } from './command-table.ts';
 import { withConfigFile, withConfigFlag } from './daemon/config-file.ts';
 import { formatHelp } from './help/format.ts';
 import { withConnectionFlags } from './connection/host.ts';
+import { rejectRemoteDaemon } from './connection/local-only.ts';
 import { styled } from './output/format.ts';
 
 const commands: readonly CommandEntry[] = [
@@ -104,5 +105,7 @@ function emptyProgram(run: Run): SwarmdCommand {
     .helpCommand('help [command...]', 'show help for a command')
     .throwUsageErrors();
   withConfigFile(withConnectionFlags(program), run.cli);
-  return program;
+  return program.hook('preAction', (_program, command) =>
+    rejectRemoteDaemon(command as SwarmdCommand, run.cli),
+  );
 }

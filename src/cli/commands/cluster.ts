@@ -104,7 +104,6 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
   });
 }
 
-/** Also registers the global `--config` flag, through which every command can find the daemon. */
 export function registerDaemon(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program

@@ -1,6 +1,5 @@
 /** `context`: named daemon addresses. Also registers `dial-stdio`, the remote end of `ssh://` connections. */
 import { type Run, type SwarmdCommand } from '../command.ts';
-import { rejectRemoteDaemon } from '../connection/local-only.ts';
 import type * as actions from './context-actions.ts';
 
 type Action = keyof typeof actions;
@@ -41,7 +40,6 @@ export function registerContext(program: SwarmdCommand, run: Run): void {
       .flag('-f, --force', 'remove a context even if it is the current one'),
   );
   registerDialStdio(program, run);
-  program.hook('preAction', (_program, command) => rejectRemoteDaemon(command as SwarmdCommand, run.cli));
 }
 
 function withFields(command: SwarmdCommand): SwarmdCommand {

@@ -25,12 +25,15 @@ function pathsBelow(parent: Command): string[][] {
   );
 }
 
-it('every command has the same help and global flags by each of its names', async () => {
-  const flagsOf = (program: Command): string[] => program.options.map(({ flags }) => flags);
+it('every command has the same help, global flags and hooks by each of its names', async () => {
+  const globalsOf = (program: Command): unknown => [
+    program.options.map(({ flags }) => flags),
+    Object.entries(Reflect.get(program, '_lifeCycleHooks') as object).map(String),
+  ];
   for (const path of pathsBelow(whole)) {
     const program = await treeFor(...path);
     assert.equal(find(program, path).helpInformation(), find(whole, path).helpInformation());
-    assert.deepEqual(flagsOf(program), flagsOf(whole));
+    assert.deepEqual(globalsOf(program), globalsOf(whole));
   }
 });
 
