@@ -23,18 +23,33 @@ export const STARTUP_COLLECTION_MS = 10_000;
 /** Largest heap that is collected then, bytes: the pause grows with the heap. */
 export const STARTUP_COLLECTION_BYTES_MAX = 48 * 1024 * 1024;
 
+/** The same for another thread: earlier, so that the daemon's release covers what it frees. */
+export const THREAD_COLLECTION_MS = 8_000;
+
+/**
+ * Collects the garbage of this thread's start after `delayMs`, unless its heap is large. That includes the bytecode of
+ * functions that ran only a few times; V8 compiles one again at its next call.
+ */
+export function shrinkAfter(delayMs: number, onShrunk?: () => void): NodeJS.Timeout {
+  return setTimeout(() => {
+    if (getHeapStatistics().used_heap_size > STARTUP_COLLECTION_BYTES_MAX) return;
+    // The flag only makes all bytecode count as old.
+    setFlagsFromString('--stress-flush-code');
+    shrinkHeap();
+    setFlagsFromString('--no-stress-flush-code');
+    onShrunk?.();
+  }, delayMs).unref();
+}
+
 /**
  * Releases free memory once after startup, then periodically while the process is large. Returns a function that stops
  * this.
  */
 export function releaseRegularly(): () => void {
-  const afterStart = setTimeout(() => {
-    if (getHeapStatistics().used_heap_size > STARTUP_COLLECTION_BYTES_MAX) return;
-    shrinkHeap();
+  const afterStart = shrinkAfter(STARTUP_COLLECTION_MS, () => {
     releaseFreeMemory();
     unmapProgramPages();
-  }, STARTUP_COLLECTION_MS);
-  afterStart.unref();
+  });
   const timer = setInterval(() => {
     if (process.memoryUsage.rss() >= RELEASE_FROM_BYTES) releaseFreeMemory();
   }, RELEASE_INTERVAL_MS);
@@ -127,7 +142,7 @@ export function keepTicksFast(): void {
 
 /** Collects garbage and shrinks this thread's heap. Loading code grows the young generation, which V8 keeps for minutes. */
 export function shrinkHeap(): void {
-  newCollector()({ type: 'major', flavor: 'last-resort' });
+  newCollector()?.({ type: 'major', flavor: 'last-resort' });
 }
 
 /**
@@ -142,14 +157,15 @@ let transferCollector: Collector | undefined;
 export function countTransferred(bytes: number): void {
   if ((transferredBytes += bytes) < TRANSFER_BYTES) return;
   transferredBytes = 0;
-  (transferCollector ??= newCollector())({ type: 'minor' });
+  (transferCollector ??= newCollector())?.({ type: 'minor' });
 }
 
 type Collector = (options: object) => void;
 
-function newCollector(): Collector {
+/** Undefined if another thread has reset the flag meanwhile: V8's flags are one for all threads. */
+function newCollector(): Collector | undefined {
   setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as Collector;
+  const collect = runInNewContext('globalThis.gc') as Collector | undefined;
   // Code caches are valid only with the flags that they were created with.
   setFlagsFromString('--no-expose-gc');
   return collect;

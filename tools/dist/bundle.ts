@@ -96,8 +96,13 @@ async function generate(
       entryFileNames: '[name].js',
       chunkFileNames: '[name].js',
       comments: false,
-      // Names and lines stay, for stack traces. V8 keeps the source in memory: at one byte a character if all are ASCII.
-      minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
+      // Lines and the names of functions and classes stay, for stack traces.
+      // V8 keeps the source in memory: at one byte a character if all are ASCII.
+      minify: {
+        compress: false,
+        mangle: { keepNames: true },
+        codegen: { removeWhitespace: false, asciiOnly: true },
+      },
     });
     const chunks = output.filter((file) => file.type === 'chunk');
     return {

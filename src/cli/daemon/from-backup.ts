@@ -4,7 +4,6 @@ import { decodeText } from '../../base/text-file.ts';
 import { type BackupSource, checkTarget, parseCredentials } from '../../model/volumes/target.ts';
 import { humanDuration, localDateTime } from '../../presentation/format.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
-import { readContent } from '../commands/secret-config.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { parseTime } from '../flags/time.ts';
 import { printLine, printWarnings } from '../output/format.ts';
@@ -32,6 +31,7 @@ export async function backupSourceOf(command: SwarmdCommand, cli: CliEnv): Promi
   if (keyFile === undefined)
     throw usage('--from-backup needs --key-file, with what "swarmd backup-target key" printed');
   const read = async (file: string): Promise<string> => {
+    const { readContent } = await import('../commands/secret-config.ts');
     if (detach === true && /^(-$|\/dev\/(fd\/|stdin))/.test(file))
       throw usage('a daemon in the background cannot read a pipe; give a file');
     return decodeText(await readContent(cli, file)).trim();

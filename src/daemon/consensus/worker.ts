@@ -19,6 +19,7 @@ import type { LogKeys } from '../../raft/storage/encryption.ts';
 import { RpcServer } from '../../rpc/server.ts';
 import type { PeerIdentity, RpcHandlers } from '../../rpc/types.ts';
 import { tcpKeepaliveLimits } from '../../rpc/tcp-keepalive.ts';
+import { shrinkAfter, THREAD_COLLECTION_MS } from '../../system/trim-memory.ts';
 import { steadyClock } from '../steady-clock.ts';
 import type { ConsensusSettings, FromConsensus, ToConsensus } from './messages.ts';
 import { PeerLinks, RAFT_METHOD } from './peer-links.ts';
@@ -182,6 +183,7 @@ async function run(settings: ConsensusSettings, post: (message: FromConsensus) =
   // The previous run may have stopped partway through encrypting the log.
   if (settings.keys?.isSealing === true) seal(settings.keys);
   post({ kind: 'opened', port: server.address.port });
+  shrinkAfter(THREAD_COLLECTION_MS);
 }
 
 const post = (message: FromConsensus): void => parentPort?.postMessage(message);

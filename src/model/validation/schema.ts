@@ -121,20 +121,29 @@ function inRange(noun: string, min: number, max: number): { error(issue: { input
   return { error: ({ input }) => mismatch(`${noun} ${range}`, input) };
 }
 
+/** A schema takes kilobytes of memory, and hundreds of fields share a few ranges. */
+const ranges = new Map<string, z.ZodNumber>();
+
+function ranged(
+  noun: string,
+  base: (params: ReturnType<typeof inRange>) => z.ZodNumber,
+  min: number,
+  max: number,
+): z.ZodNumber {
+  const key = `${noun} ${min} ${max}`;
+  const schema = ranges.get(key) ?? base(inRange(noun, min, max)).check(z.gte(min), z.lte(max));
+  ranges.set(key, schema);
+  return schema;
+}
+
 /** An integer from `min` to `max`, inclusive. */
 export function integer(min: number, max = Number.MAX_SAFE_INTEGER): z.ZodNumber {
-  return z
-    .int(inRange('a whole number', min, max))
-    .min(min)
-    .max(max);
+  return ranged('a whole number', z.int, min, max);
 }
 
 /** A number from `min` to `max`, inclusive. */
 export function number(min: number, max = Number.MAX_SAFE_INTEGER): z.ZodNumber {
-  return z
-    .number(inRange('a number', min, max))
-    .min(min)
-    .max(max);
+  return ranged('a number', z.number, min, max);
 }
 
 /** A read-only array. Unlike `z.array().readonly()`, it does not freeze the value. */
