@@ -232,12 +232,11 @@ export class ControlLoop {
       } catch (error) {
         // An object that breaks one planner must not stop the others.
         this.#logDefect('a planner failed', error, { planner: planner.name });
-        dirtySet.wake([['', nowMs + DEFECT_RETRY_MS]]);
         isComplete = false;
       }
     }
-    dirtySet.end();
-    if (!isComplete) dirtySet.markAll();
+    if (isComplete) dirtySet.end();
+    else dirtySet.endFailed(scope, nowMs + DEFECT_RETRY_MS);
   }
 
   #logDefect(message: string, error: unknown, fields: LogFields): void {

@@ -196,6 +196,14 @@ export class DirtySet implements Follower, Scope {
     this.allocation = this.attachments = this.#everything = false;
   }
 
+  /** Ends an iteration in which a planner failed. Only its scope is planned again, so that other subjects do not queue behind a sweep. */
+  endFailed(scope: Scope | undefined, retryAt: number): void {
+    this.wake(['', ...this.services, ...this.nodes].map((subject) => [subject, retryAt]));
+    this.end();
+    this.allocation = this.attachments = true;
+    this.#everything = scope === undefined;
+  }
+
   /** Marks the subjects of actions that were planned but not applied. */
   markActions(actions: readonly Action[]): void {
     this.allocation = this.attachments = true;

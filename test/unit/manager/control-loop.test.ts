@@ -138,13 +138,22 @@ describe('control loop', () => {
     await loop.stop();
   });
 
-  it('goes on with a sweep only after a delay while a planner fails', async () => {
-    const { loop, clock, events } = setUpSweep(() => assert.fail('a defect'));
+  it('finishes a sweep although a planner fails, and repeats only the failed turn after a delay', async () => {
+    const { loop, clock, events } = setUpSweep((_view, { scope }) =>
+      scope.services.has('b') ? assert.fail('a defect') : emptyPlan,
+    );
     await settle();
-    assert.deepEqual(events, ['a']);
-    clock.advance(1_000);
     await settle();
-    assert.deepEqual(events, ['a', 'b']);
+    assert.deepEqual(events.splice(0), ['a', 'b', 'c', 'n1', 'planned']);
+    for (let retry = 0; retry < 2; retry++) {
+      clock.advance(999);
+      await settle();
+      assert.deepEqual(events, []);
+      clock.advance(1);
+      await settle();
+      // A deadline's subject may be a service or a node.
+      assert.deepEqual(new Set(events.splice(0).join(' ').split(/ +/)), new Set(['b', 'planned']));
+    }
     await loop.stop();
   });
 
