@@ -8,8 +8,8 @@ import { LEVEL_0_3 } from '../../base/feature-level.ts';
 
 /** Deeper than any object of the state nests. */
 const DEPTH_MAX = 32;
-/** MessagePack changes a lone surrogate, which JSON escapes, and this key. */
-const CHANGED_BY_MESSAGE_PACK = /\\ud|"__proto__"/;
+/** MessagePack changes a lone surrogate, which JSON escapes, this key and, without its addon, a leading byte order mark. */
+const CHANGED_BY_MESSAGE_PACK = /\\ud|"__proto__"|"\uFEFF/;
 
 /** The value as JSON; null if that would not be exact, or if a manager at the feature level `level` may not read it. */
 export function exactJson(value: object, level: number): Uint8Array | null {

@@ -59,6 +59,7 @@ test('what JSON would change is written as MessagePack', () => {
     new Date(0),
     new Map([['a', 1]]),
     'a\ud800',
+    `\ufeff${'a'.repeat(100)}`,
     { '\udc00': 1 },
     JSON.parse('{"__proto__":"a"}'),
     { constructor: 'a' },
