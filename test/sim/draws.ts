@@ -245,7 +245,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     hasControllers: [13, 19].includes(seed % 23),
     hasObjects: seed % 21 === 19,
     losesOverlay: seed % 16 === 12,
-    ...(seed % 27 === 24 && { tasksPerIteration: 2 }),
+    ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
     ...(dice.chance(120) && {

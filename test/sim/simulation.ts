@@ -135,7 +135,7 @@ class Simulation {
         state.subscribe((changes) => {
           this.#releases?.applied(state.store, changes);
           this.#frameworks?.applied(changes);
-          if (!host.isRetired) this.#mix?.ledger.applied(state.store, changes);
+          if (!host.isRetired) this.#mix?.ledger.applied(state.store, changes, host.clock?.nowMs() ?? 0);
           if (host.isRetired) this.#clusterChecks.leftBehind(changes);
           else this.#clusterChecks.applied(state.store, changes);
         });

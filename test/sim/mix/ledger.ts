@@ -42,7 +42,8 @@ export interface PromiseCheck {
   readonly outlastsLoss?: true;
   /** Entries were lost. It comes before the first commit after that. */
   rewound?(store: Store): void;
-  committed?(store: Store, changes: readonly Change[]): void;
+  /** `atMs` is the wall clock of the replica that applied the entry first. */
+  committed?(store: Store, changes: readonly Change[], atMs: number): void;
   started?(run: Run): void;
   stopping?(run: Run): void;
   removed?(machine: Machine, volume: string): void;
@@ -130,14 +131,14 @@ export class Ledger {
   }
 
   /** Records each entry once, from the first replica that applies it. */
-  applied(store: Store, changes: readonly Change[] | null): void {
+  applied(store: Store, changes: readonly Change[] | null, atMs: number): void {
     if (store.index <= this.#index || changes === null) return;
     this.#index = store.index;
     this.store = store;
     if (this.#isRewound && this.hasLostEntries) for (const check of this.checks) check.rewound?.(store);
     this.#isRewound = false;
     for (const change of changes) this.#record(store, change);
-    for (const check of this.checks) check.committed?.(store, changes);
+    for (const check of this.checks) check.committed?.(store, changes, atMs);
   }
 
   #record(store: Store, { table, id, before, after }: Change): void {

@@ -17,7 +17,7 @@ const DATA_SEEDS = [
   22, 62, 142, 270, 454, 14, 94, 154, 162, 210, 246, 390, 494, 506, 526, 570, 578, 886, 934, 1658, 2298, 2926,
 ];
 /** Their leaders plan in turns. */
-const SWEEP_SEEDS = [24, 51, 78, 105];
+const SWEEP_SEEDS = [6, 33, 60, 87];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',

@@ -53,6 +53,13 @@ const nothing = () => ({ ready: new Set<string>(), unready: new Set<string>(), s
 export function rollouts(ledger: Ledger): PromiseCheck {
   /** The plan may be older than the entry before its own, so what that entry changed is not held against it. */
   let recent = nothing();
+  /** By node, when the managers last saw it down. A slow disk may commit a plan of that time after the node is back. */
+  const outages = new Map<string, { readonly fromMs: number; toMs: number }>();
+
+  function wasPlannedInOutage({ nodeId, meta }: Task): boolean {
+    const outage = outages.get(nodeId);
+    return outage !== undefined && meta.updatedAt >= outage.fromMs && meta.updatedAt < outage.toMs;
+  }
 
   function stopBreach(service: Service, tasks: readonly Task[], task: Task): string | null {
     const { rollout, identity } = service.spec;
@@ -90,15 +97,21 @@ export function rollouts(ledger: Ledger): PromiseCheck {
   }
 
   return {
-    committed(store, changes) {
+    committed(store, changes, atMs) {
       const next = nothing();
       for (const { table, id, before, after } of changes) {
         if (table === 'service' && before?.specVersion !== after?.specVersion) next.services.add(id);
+        if (table === 'node' && before?.status.state !== after?.status.state) {
+          const outage = outages.get(id);
+          if (after?.status.state === 'down') outages.set(id, { fromMs: atMs, toMs: atMs });
+          else if (outage !== undefined && before?.status.state === 'down') outage.toMs = atMs;
+        }
         if (table !== 'task' || after === null) continue;
         const service = store.get('service', after.serviceId);
         if (service?.spec.rollout === undefined) continue;
         const isLost = before !== null && isReady(before) && !isReady(after);
-        const isStop = isLost && !isWanted(after) && stopCause(store, after, new Map()) === 'update';
+        const isGivenUp = isLost && !isWanted(after) && !wasPlannedInOutage(after);
+        const isStop = isGivenUp && stopCause(store, after, new Map()) === 'update';
         if (isLost && !isStop) next.unready.add(id);
         if (isReady(after) && before !== null && !isReady(before)) next.ready.add(id);
         if (ledger.hasLostEntries || recent.services.has(service.id)) continue;
