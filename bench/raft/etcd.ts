@@ -1,6 +1,5 @@
 /**
- * An etcd cluster, driven by gRPC directly over Node's HTTP/2. A stream for each request is costly, so this client can be
- * the bottleneck.
+ * An etcd cluster with its default durability: a member syncs its log before it acknowledges an entry.
  *
  * Implements only the protobuf that the benchmark needs: Put(key = 1, value = 2) and Range(key = 1), linearizable by
  * default. Runs in plaintext, like etcd's published benchmarks, or with mutual TLS, which swarmd always uses.
@@ -9,8 +8,10 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
-import { type ClientHttp2Session, connect } from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import type { GroupOptions } from './group.ts';
+import { GrpcConnection } from './grpc.ts';
 import { type Group, type Target, until, VALUE_BYTES } from './settings.ts';
 
 const MEMBERS = [0, 1, 2];
@@ -25,34 +26,6 @@ function field(number: number, bytes: Uint8Array): Buffer {
     head.push((length & 127) | 128);
   }
   return Buffer.concat([Uint8Array.from(head), bytes]);
-}
-
-function framed(message: Buffer): Buffer {
-  const head = Buffer.alloc(5);
-  head.writeUInt32BE(message.length, 1);
-  return Buffer.concat([head, message]);
-}
-
-function call(session: ClientHttp2Session, path: string, message: Buffer): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const stream = session.request({
-      ':method': 'POST',
-      ':path': path,
-      'content-type': 'application/grpc',
-      te: 'trailers',
-    });
-    let status = '';
-    stream.on('trailers', (headers) => {
-      status = String(headers['grpc-status']);
-    });
-    stream.on('response', (headers) => {
-      if (headers['grpc-status'] !== undefined) status = String(headers['grpc-status']);
-    });
-    stream.on('error', reject);
-    stream.on('close', () => (status === '0' ? resolve() : reject(new Error(`grpc status ${status}`))));
-    stream.resume();
-    stream.end(framed(message));
-  });
 }
 
 /** Certificate and key files shared by all, created once per run. */
@@ -192,6 +165,10 @@ export class EtcdGroup implements Group {
     return own !== null && all !== null && own.applied >= all.applied;
   }
 
+  pids(): number[] {
+    return this.#children.flatMap((child) => child?.pid ?? []);
+  }
+
   async stop(): Promise<void> {
     await Promise.all(MEMBERS.map((index) => this.kill(index, 'SIGKILL')));
   }
@@ -205,19 +182,20 @@ export class EtcdGroup implements Group {
             cert: readFileSync(this.#tls.cert),
             key: readFileSync(this.#tls.key),
           };
-    const open = Array.from({ length: connections }, () => connect(this.#client(index), secure));
-    for (const session of open) session.on('error', () => {});
+    const url = new URL(this.#client(index));
+    const address = { host: url.hostname, port: Number(url.port) };
+    const dial = (): Socket =>
+      this.#tls === null ? connect(address) : connectTls({ ...address, ...secure, ALPNProtocols: ['h2'] });
+    const open = Array.from({ length: connections }, () => new GrpcConnection(dial(), url));
     const value = field(2, new Uint8Array(VALUE_BYTES).fill(120));
-    const pick = (): ClientHttp2Session => {
-      const session = open.shift() as ClientHttp2Session;
-      open.push(session);
-      return session;
-    };
+    let next = 0;
+    const call = (path: string, message: Buffer): Promise<void> =>
+      (open[next++ % open.length] as GrpcConnection).call(path, message);
     return {
-      put: (key) => call(pick(), '/etcdserverpb.KV/Put', Buffer.concat([field(1, Buffer.from(key)), value])),
-      get: (key) => call(pick(), '/etcdserverpb.KV/Range', field(1, Buffer.from(key))),
+      put: (key) => call('/etcdserverpb.KV/Put', Buffer.concat([field(1, Buffer.from(key)), value])),
+      get: (key) => call('/etcdserverpb.KV/Range', field(1, Buffer.from(key))),
       close: async () => {
-        for (const session of open) session.destroy();
+        for (const connection of open) connection.close();
       },
     };
   }

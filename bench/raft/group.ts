@@ -2,8 +2,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
 import { systemClock } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { systemRandom } from '../../src/base/random.ts';
@@ -46,13 +46,16 @@ export class SwarmdGroup implements Group {
   readonly #settings: MemberSettings[];
   readonly #children: (ChildProcess | null)[] = [null, null, null];
   readonly #client: ServerCredentials;
+  readonly #tree: string;
 
-  private constructor(settings: MemberSettings[], client: ServerCredentials) {
+  private constructor(settings: MemberSettings[], client: ServerCredentials, tree: string) {
     this.#settings = settings;
     this.#client = client;
+    this.#tree = tree;
   }
 
-  static async start(options: GroupOptions): Promise<SwarmdGroup> {
+  /** The members run the sources in `tree`. */
+  static async start(options: GroupOptions, tree = join(import.meta.dirname, '../..')): Promise<SwarmdGroup> {
     const issue = await issuer();
     const settings: MemberSettings[] = [];
     for (const index of MEMBERS) {
@@ -67,7 +70,7 @@ export class SwarmdGroup implements Group {
         credentials: await issue(`m${index}`),
       });
     }
-    const group = new SwarmdGroup(settings, await issue('client'));
+    const group = new SwarmdGroup(settings, await issue('client'), tree);
     try {
       for (const index of MEMBERS) await group.start(index);
       await until('a leader', async () => (await group.#leading()) !== null);
@@ -84,7 +87,7 @@ export class SwarmdGroup implements Group {
   }
 
   async start(index: number): Promise<void> {
-    const script = fileURLToPath(new URL('member.ts', import.meta.url));
+    const script = join(this.#tree, 'bench/raft/member.ts');
     const child = spawn(process.execPath, [script, JSON.stringify(this.#settings[index])], {
       stdio: ['ignore', 'pipe', 'inherit'],
       env: { ...process.env, UV_THREADPOOL_SIZE: '16' },
@@ -116,6 +119,10 @@ export class SwarmdGroup implements Group {
     this.#settings[index] = { ...old, self, bootstrap: false };
     await this.start(index);
     await this.#atLeader('add', self);
+  }
+
+  pids(): number[] {
+    return this.#children.flatMap((child) => child?.pid ?? []);
   }
 
   async stop(): Promise<void> {

@@ -1,10 +1,11 @@
 /**
  * swarmd's consensus beside etcd, in one run: three members of each on loopback, 256-byte values, the same load.
  *
- * `node bench/raft/run.ts [--parts throughput,rates,failover,restart] [--seconds 5] [--trials 20] [--megabytes 205]
- * [--clients 1,64,256] [--rates 1000,5000,10000] [--only swarmd|etcd|etcd-tls]`. swarmd speaks mutual TLS; etcd is
- * measured plain and with it. Needs Debian's etcd-server and etcd-client for the comparison; without them only
- * swarmd's results are printed. The client may be the bottleneck, so rates are lower bounds. Asserts nothing.
+ * `node bench/raft/run.ts [--parts one-client,throughput,rates,failover,restart] [--warm-up 10000] [--writes 5000]
+ * [--seconds 5] [--trials 20] [--megabytes 205] [--clients 64,256] [--rates 1000,5000,10000]
+ * [--only swarmd|etcd|etcd-tls]`.
+ * swarmd speaks mutual TLS; etcd is measured plain and with it. Needs Debian's etcd-server and etcd-client for the
+ * comparison; without them only swarmd's results are printed. Asserts nothing.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -14,27 +15,35 @@ import { parseArgs } from 'node:util';
 import { EtcdGroup } from './etcd.ts';
 import { type GroupOptions, SwarmdGroup } from './group.ts';
 import { closedLoop, fixedRate, type LoadResults } from './load.ts';
-import { type Group, type Target, type Timing, until, VALUE_BYTES } from './settings.ts';
+import { oneClient } from './one-client.ts';
+import {
+  defaultTiming as slow,
+  type Group,
+  key,
+  type Target,
+  type Timing,
+  until,
+  VALUE_BYTES,
+} from './settings.ts';
 
 const { values: flags } = parseArgs({
   options: {
-    parts: { type: 'string', default: 'throughput,rates,failover,restart' },
+    parts: { type: 'string', default: 'one-client,throughput,rates,failover,restart' },
+    'warm-up': { type: 'string', default: '10000' },
+    writes: { type: 'string', default: '5000' },
     seconds: { type: 'string', default: '5' },
     trials: { type: 'string', default: '20' },
     megabytes: { type: 'string', default: '205' },
-    clients: { type: 'string', default: '1,64,256' },
+    clients: { type: 'string', default: '64,256' },
     rates: { type: 'string', default: '1000,5000,10000' },
     only: { type: 'string', default: '' },
   },
 });
 const seconds = Number(flags.seconds);
 const trials = Number(flags.trials);
-const slow: Timing = { name: '100 ms/1 s', tickMs: 100, electionTicks: 10 };
 const fast: Timing = { name: '50/250 ms', tickMs: 50, electionTicks: 5 };
 
-const CLIENT_NOTE = `Every rate is a lower bound, and every latency an upper bound: the client is one Node process on the members' cores.
-Its requests to etcd cost more than those to swarmd, so the rates do not show which of the two is faster.
-"client CPU" is in percent of one core.
+const CLIENT_NOTE = `The client is one Node process on the members' cores. "client CPU" is in percent of one core.
 `;
 
 /** What is compared. */
@@ -54,6 +63,11 @@ function print(cells: readonly (string | number)[]): void {
   console.log(
     `| ${cells.map((cell) => (typeof cell === 'number' ? cell.toFixed(cell >= 100 ? 0 : 2) : cell)).join(' | ')} |`,
   );
+}
+
+function printHead(columns: readonly string[]): void {
+  print(columns);
+  print(columns.map(() => '---'));
 }
 
 function printLoad(name: string, what: string, results: LoadResults): void {
@@ -86,7 +100,32 @@ async function withGroup(
   }
 }
 
-const key = (n: number): string => `key-${n % 10_000}`;
+/** Starts a cluster of each system, then measures them side by side. */
+async function compareOneClient(
+  chosen: readonly System[],
+  directory: string,
+  groups: readonly Group[] = [],
+): Promise<void> {
+  const next = chosen[groups.length];
+  if (next !== undefined)
+    return withGroup(next, directory, slow, (group) =>
+      compareOneClient(chosen, directory, [...groups, group]),
+    );
+  const costs = await oneClient(groups, { warmUp: Number(flags['warm-up']), writes: Number(flags.writes) });
+  printHead([
+    'a write of one client',
+    'p50 ms',
+    'mean ms',
+    "members' CPU µs",
+    'context switches',
+    'client CPU',
+  ]);
+  for (const [nth, { p50Ms, meanMs, cpuUs, switches, clientCpuUs }] of costs.entries()) {
+    const client = `${clientCpuUs.toFixed(0)} µs, ${(clientCpuUs / meanMs / 10).toFixed(0)} %`;
+    print([chosen[nth]?.name ?? '', p50Ms, meanMs, cpuUs, switches, client]);
+  }
+  console.log();
+}
 
 async function throughput(name: string, target: Target): Promise<void> {
   for (const clients of flags.clients.split(',').map(Number)) {
@@ -197,13 +236,12 @@ try {
   const hasEtcd = spawnSync('etcd', ['--version']).status === 0;
   if (!hasEtcd) console.log('etcd is not here (apt-get install etcd-server etcd-client): no comparison');
   console.log(CLIENT_NOTE);
-  const columns = ['who', 'what', 'requests/s, at least', 'p50 ms', 'p99 ms', 'errors', 'client CPU'];
-  print(columns);
-  print(columns.map(() => '---'));
-  for (const system of systems) {
-    if (flags.only !== '' && flags.only !== system.name) continue;
-    if (system.name === 'swarmd' || hasEtcd) await measure(system, directory, parts);
-  }
+  const chosen = systems.filter(
+    ({ name }) => (flags.only === '' || flags.only === name) && (name === 'swarmd' || hasEtcd),
+  );
+  if (parts.delete('one-client')) await compareOneClient(chosen, directory);
+  if (parts.size > 0) printHead(['who', 'what', 'requests/s', 'p50 ms', 'p99 ms', 'errors', 'client CPU']);
+  for (const system of chosen) await measure(system, directory, parts);
 } finally {
   await rm(directory, { recursive: true, force: true });
 }

@@ -42,10 +42,18 @@ export interface Group {
   replace(member: number): Promise<void>;
   /** Whether a member has caught up with the cluster. */
   hasAll(member: number): Promise<boolean>;
+  /** The processes of the members that run. */
+  pids(): readonly number[];
   stop(): Promise<void>;
 }
 
 export const VALUE_BYTES = 256;
+
+/** The default of both systems. */
+export const defaultTiming: Timing = { name: '100 ms/1 s', tickMs: 100, electionTicks: 10 };
+
+/** The key of the `n`th request. */
+export const key = (n: number): string => `key-${n % 10_000}`;
 
 /** Waits until `condition` holds, two minutes at most; polls every `everyMs`. */
 export async function until(what: string, condition: () => Promise<boolean>, everyMs = 10): Promise<void> {
