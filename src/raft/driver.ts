@@ -140,7 +140,13 @@ export class RaftDriver {
       this.#guard(() => this.#core.reportSnapshot(to, outcome));
     });
     this.#snapshotReceiver = new SnapshotReceiver(memberId, sendTo);
-    this.#messages = new MessageSender(this.#core.state, members, deps.transport, this.#snapshotSender);
+    this.#messages = new MessageSender(
+      this.#core.state,
+      members,
+      deps.transport,
+      this.#snapshotSender,
+      deps.clock,
+    );
     this.#calls = new MembershipCalls(options.promotionLagEntries, {
       core: this.#core,
       members,
@@ -249,6 +255,7 @@ export class RaftDriver {
     if (this.#phase === 'running') this.#phase = 'stopping';
     this.#tickTimer?.cancel();
     this.#failover.stop();
+    this.#messages.flush();
     this.#snapshotSender.stopAll();
     this.#proposals.refuseQueued('stopping', null);
     this.#proposals.abandon('the node is stopping');
@@ -434,6 +441,7 @@ export class RaftDriver {
     assert(this.#phase === 'running' || this.#phase === 'stopping', 'a node fails while it lives');
     this.#phase = 'failed';
     this.#tickTimer?.cancel();
+    this.#messages.discard();
     this.#snapshotSender.stopAll();
     this.#proposals.refuseQueued('stopping', null);
     this.#proposals.abandon(logFailed(error));
