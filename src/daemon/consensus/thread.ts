@@ -5,7 +5,7 @@
 import type { Worker } from 'node:worker_threads';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { MessageBatch, unpackError, unpackMessages } from '../../raft/transport/thread-port.ts';
+import { MessageBatch, transferList, unpackError, unpackMessages } from '../../raft/transport/thread-port.ts';
 import type { FromDriver } from '../../raft/transport/thread-messages.ts';
 import { RaftNode } from '../../raft/node.ts';
 import type { LogKeys } from '../../raft/storage/encryption.ts';
@@ -85,7 +85,7 @@ export class ConsensusThread {
 
   #post(message: ToConsensus): void {
     if (this.#isEnded) return;
-    this.#worker.postMessage(message, message.kind === 'raft' ? [message.packed.block.buffer] : []);
+    this.#worker.postMessage(message, message.kind === 'raft' ? transferList(message.packed) : []);
   }
 
   #onMessage(message: FromConsensus): void {

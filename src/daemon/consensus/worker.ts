@@ -13,7 +13,7 @@ import { systemRandom } from '../../base/random.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { RaftDriver } from '../../raft/driver.ts';
 import { LevelStorage } from '../../raft/storage/level-storage.ts';
-import { MessageBatch, packError, unpackMessages } from '../../raft/transport/thread-port.ts';
+import { MessageBatch, packError, transferList, unpackMessages } from '../../raft/transport/thread-port.ts';
 import type { FromDriver, ToDriver } from '../../raft/transport/thread-messages.ts';
 import type { LogKeys } from '../../raft/storage/encryption.ts';
 import { RpcServer } from '../../rpc/server.ts';
@@ -128,7 +128,7 @@ async function run(settings: ConsensusSettings, post: (message: FromConsensus) =
     await Promise.all([links.close(), server.close()]);
   };
   const batch = new MessageBatch((packed) =>
-    port.postMessage({ kind: 'raft', packed } satisfies FromConsensus, [packed.block.buffer]),
+    port.postMessage({ kind: 'raft', packed } satisfies FromConsensus, transferList(packed)),
   );
   const emit = (message: FromDriver): void => {
     if (message.kind === 'status') {

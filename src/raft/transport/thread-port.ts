@@ -1,6 +1,6 @@
 /**
  * Batches messages between a node and a driver in different threads. A batch is one structured clone, with all its byte
- * arrays in one transferred buffer.
+ * arrays in one buffer.
  *
  * Invariants: order is preserved. Byte arrays are copied, since they may be views into other buffers. The exception is
  * a state to restore, which is large and unshared, and is transferred in a batch of its own.
@@ -26,11 +26,19 @@ interface PackedError {
   readonly details: unknown;
 }
 
-/** Packs messages. Pass `block.buffer` in the transfer list. */
+/** Up to this size, cloning a buffer costs less than transferring it. */
+const CLONED_BYTES_MAX = 4_096;
+
+/** The transfer list with which to post a batch. */
+export function transferList({ block }: PackedMessages): ArrayBuffer[] {
+  return block.length > CLONED_BYTES_MAX ? [block.buffer] : [];
+}
+
+/** Packs messages. */
 export function packMessages(messages: readonly Message[]): PackedMessages {
   const [only] = messages;
   if (messages.length === 1 && only?.kind === 'restore' && isWholeBuffer(only.state))
-    return { messages: [{ ...only, state: NONE }], lengths: [only.state.length], block: only.state };
+    return { messages: [{ ...only, state: null }], lengths: [only.state.length], block: only.state };
   const parts: Uint8Array[] = [];
   const packed = messages.map((message) => packMessage(message, parts));
   let bytes = 0;
@@ -57,8 +65,6 @@ export function unpackMessages<T extends Message>(packed: PackedMessages): T[] {
   return packed.messages.map((message) => unpackMessage(message as Message, next) as T);
 }
 
-const NONE = new Uint8Array(0);
-
 function isWholeBuffer(bytes: Uint8Array): bytes is Uint8Array<ArrayBuffer> {
   return bytes.buffer instanceof ArrayBuffer && bytes.length === bytes.buffer.byteLength;
 }
@@ -68,14 +74,14 @@ function packMessage(message: Message, parts: Uint8Array[]): unknown {
   switch (message.kind) {
     case 'propose':
       parts.push(message.data);
-      return { ...message, data: NONE };
+      return { ...message, data: null };
     case 'frame':
       parts.push(message.frame);
-      return { ...message, frame: NONE };
+      return { ...message, frame: null };
     case 'snapshot':
     case 'restore':
       parts.push(message.state);
-      return { ...message, state: NONE };
+      return { ...message, state: null };
     case 'apply': {
       for (const { data } of message.entries) parts.push(data);
       const first = message.entries[0]?.index ?? 0;

@@ -3,7 +3,12 @@ import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import { AssertionError } from '../../../src/base/assert.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { MessageBatch, packMessages, unpackMessages } from '../../../src/raft/transport/thread-port.ts';
+import {
+  MessageBatch,
+  packMessages,
+  transferList,
+  unpackMessages,
+} from '../../../src/raft/transport/thread-port.ts';
 import type { FromDriver, ToDriver } from '../../../src/raft/transport/thread-messages.ts';
 
 type Message = ToDriver | FromDriver;
@@ -51,6 +56,18 @@ describe('messages between threads', () => {
         assert.deepEqual(unpackMessages(crossed), messages);
       }),
     );
+  });
+
+  test('a small batch is cloned and a large one transferred', () => {
+    for (const [length, left] of [
+      [300, 300],
+      [100_000, 0],
+    ] as const) {
+      const messages: Message[] = [{ kind: 'propose', id: 1, data: new Uint8Array(length).fill(7) }];
+      const packed = packMessages(messages);
+      assert.deepEqual(unpackMessages(structuredClone(packed, { transfer: transferList(packed) })), messages);
+      assert.equal(packed.block.length, left);
+    }
   });
 
   test('an error keeps its class, code, details and stack', () => {
