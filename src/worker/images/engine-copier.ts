@@ -104,7 +104,11 @@ export class EngineCopier {
     // The containerd store rejects an archive that omits layers, and skips them in a pull. The classic store is the reverse.
     const loadPart = (): Promise<void> => load(shared).catch(() => this.#pull(digest, tag, signal));
     if (shared === 0 || (await this.#attempt(loadPart, signal)) === null) await load(0);
-    if ((await this.#engine.inspect(tag, signal))?.layers.join() !== layers.join())
+    await this.#requireLayers(tag, layers, signal);
+  }
+
+  async #requireLayers(name: string, layers: readonly string[], signal: AbortSignal): Promise<void> {
+    if ((await this.#engine.inspect(name, signal))?.layers.join() !== layers.join())
       throw new SwarmdError('RUNTIME', 'the engine did not load it');
   }
 
@@ -125,6 +129,8 @@ export class EngineCopier {
     await using endpoint = await this.#open(handle, parent);
     const reference = this.#temporary(endpoint, `@${digest}`, names);
     await this.#engine.pull(reference, endpoint.login, AbortSignal.any([parent, endpoint.failed]));
+    // The containerd store skips a layer that it has under a compressed digest, and then takes the image for incomplete.
+    await this.#requireLayers(reference, this.#store.config(image)?.layers ?? [], parent);
     await this.#engine.tag(reference, tag, parent);
   }
 

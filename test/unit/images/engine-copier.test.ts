@@ -148,6 +148,17 @@ it('the containerd store pulls only the layers that it lacks, and none that is d
   assert.equal(target.images.size, 0);
 });
 
+it('a pull that leaves the image incomplete is followed by a whole archive', async (t) => {
+  const { copierOf, copyIn } = setUp(t, 'remote');
+  await copyIn('app:1', [BASE, ONE]);
+  const { digest } = await copyIn('app:2', [BASE, TWO]);
+  const target = new FakeImageEngine('containerd');
+  target.pull = async (reference) =>
+    void target.images.set(reference, { id: 'id', layers: [], sizeBytes: 0, hasTag: false });
+  await copierOf(target).copyOut(digest, 'app:2', soon());
+  assert.deepEqual([[...target.images.keys()], target.loads[0]?.includes(BASE)], [['app:2'], true]);
+});
+
 it('a cancelled push leaves no temporary name, and exports nothing', async (t) => {
   const { engine, copier } = setUp(t, 'classic');
   const abort = new AbortController();
