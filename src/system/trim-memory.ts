@@ -26,17 +26,11 @@ export const STARTUP_COLLECTION_BYTES_MAX = 48 * 1024 * 1024;
 /** The same for another thread: earlier, so that the daemon's release covers what it frees. */
 export const THREAD_COLLECTION_MS = 8_000;
 
-/**
- * Collects the garbage of this thread's start after `delayMs`, unless its heap is large. That includes the bytecode of
- * functions that ran only a few times; V8 compiles one again at its next call.
- */
+/** Collects the garbage of this thread's start after `delayMs`, unless its heap is large. */
 export function shrinkAfter(delayMs: number, onShrunk?: () => void): NodeJS.Timeout {
   return setTimeout(() => {
     if (getHeapStatistics().used_heap_size > STARTUP_COLLECTION_BYTES_MAX) return;
-    // The flag only makes all bytecode count as old.
-    setFlagsFromString('--stress-flush-code');
     shrinkHeap();
-    setFlagsFromString('--no-stress-flush-code');
     onShrunk?.();
   }, delayMs).unref();
 }

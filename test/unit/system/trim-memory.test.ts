@@ -2,12 +2,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { getHeapCodeStatistics, getHeapStatistics } from 'node:v8';
-import { runInThisContext } from 'node:vm';
+import { getHeapStatistics } from 'node:v8';
 import {
   countTransferred,
   releaseFreeMemory,
-  shrinkAfter,
   shrinkHeap,
   unmapProgramPages,
 } from '../../../src/system/trim-memory.ts';
@@ -39,27 +37,6 @@ test('a heap that garbage has grown shrinks', () => {
   shrinkHeap();
   const released = before - getHeapStatistics().total_physical_size;
   assert.ok(released > 20_000_000, `${released} bytes were released`);
-});
-
-test('the bytecode of functions that ran once is dropped after the start, and they still run', (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] });
-  const body = 'sum += step;'.repeat(200);
-  const adders = Array.from(
-    { length: 500 },
-    (_, index) =>
-      runInThisContext(`(step) => { let sum = ${index}; ${body} return sum; }`) as (step: number) => number,
-  );
-  const sums = adders.map((add) => add(1));
-  shrinkHeap();
-  const before = getHeapCodeStatistics().bytecode_and_metadata_size;
-  shrinkAfter(1_000);
-  t.mock.timers.tick(1_000);
-  const dropped = before - getHeapCodeStatistics().bytecode_and_metadata_size;
-  assert.ok(dropped > 500 * 200 * 4, `${dropped} bytes were dropped`);
-  assert.deepEqual(
-    adders.map((add) => add(1)),
-    sums,
-  );
 });
 
 test('pages of the program file are unmapped, and the program goes on', (t) => {
