@@ -16,7 +16,7 @@ export function injectEngineFault(kind: EngineFault, { engine }: WorkerHost, dic
       if (running !== undefined) engine.fake.exit(running, dice.oneOf(0, 1, 137));
       return;
     case 'task-vanishes':
-      if (running !== undefined) engine.fake.vanish(running);
+      if (running !== undefined) engine.vanish(running);
       return;
     case 'task-unhealthy':
       engine.sickness = dice.oneOf(0, 300, 1_000);

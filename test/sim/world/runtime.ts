@@ -91,6 +91,10 @@ export function isUnpullable({ container }: Task['spec']): boolean {
   return container.command?.[0] === 'unpullable';
 }
 
+function restarts({ pod }: Container, hasFailed: boolean): boolean {
+  return pod?.shape.restart === 'always' || (pod?.shape.restart === 'on-failure' && hasFailed);
+}
+
 /** An engine; it outlives the workers that use it. */
 export class Engine {
   readonly state: EngineState = { delayMaxMs: 0, failure: 0 };
@@ -130,6 +134,13 @@ export class Engine {
   /** Kills all containers of the task, also while the engine hangs. */
   kill(id: TaskId): void {
     for (const { taskId, member } of this.running()) if (taskId === id) this.fake.exit(member.id, 137);
+  }
+
+  /** Removes a container behind the cluster's back. A pod that restarts its containers creates it again. */
+  vanish(id: TaskId): void {
+    const container = this.#containers.get(id);
+    if (container !== undefined) container.mayRestart = restarts(container, true);
+    this.fake.vanish(id);
   }
 
   /** Deletes some local volume behind the cluster's back. */
@@ -220,9 +231,7 @@ export class Engine {
           const exitCode = fake.exitCode(taskId);
           await fake.renew(taskId, history, signal);
           if (container === undefined || exitCode === undefined) return;
-          const policy = container.pod?.shape.restart;
-          const hasFailed = exitCode !== 0 || container.stopped !== undefined;
-          container.mayRestart = policy === 'always' || (policy === 'on-failure' && hasFailed);
+          container.mayRestart = restarts(container, exitCode !== 0 || container.stopped !== undefined);
           delete container.stopped;
         }),
       stop: (taskId, signal) => around('stop', () => fake.stop(taskId, signal)),
@@ -246,7 +255,8 @@ export class Engine {
     await this.fake.create(member, setup, signal);
     if (this.fake.starts(member.id) > 0) return;
     const { pod } = setup;
-    const container = { taskId: pod?.shape.taskId ?? member.id, member, pod, isHealthy: false };
+    const mayRestart = this.#containers.get(member.id)?.mayRestart === true;
+    const container = { taskId: pod?.shape.taskId ?? member.id, member, pod, isHealthy: false, mayRestart };
     this.#containers.set(member.id, container);
     for (const { source, volume } of namedVolumes(container)) {
       const isLocal = (volume?.driver ?? volume?.driverOptions) === undefined;
