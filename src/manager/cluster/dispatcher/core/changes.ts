@@ -42,6 +42,8 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
   const networks = new Set<NetworkId>();
   const selections = new Set<Task>();
   const volumes = new Map<NodeId, Set<string>>();
+  /** The names of the services whose Kubernetes objects changed. */
+  const owned = new Set<string | undefined>();
   for (const change of changes) {
     switch (change.table) {
       case 'task':
@@ -99,13 +101,14 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'volumeOperation':
         break;
       case 'kubernetesObject':
-        for (const name of new Set([change.before?.service, change.after?.service])) {
-          const service = name === undefined ? undefined : view.byName('service', name);
-          if (service !== undefined) sink.records.refreshService(view, service.id);
-        }
+        owned.add(change.before?.service).add(change.after?.service);
         break;
     }
   }
+  owned.delete(undefined);
+  // A service that is being removed has a record too, but its name does not find it.
+  for (const { id, spec } of owned.size === 0 ? [] : view.all('service'))
+    if (owned.has(spec.name)) sink.records.refreshService(view, id);
   for (const [nodeId, names] of volumes) volumesChanged(sink, view, nodeId, names);
   for (const task of selections) selectionChanged(sink, view, task);
   for (const { id } of changedMembers(view, changes)) sink.records.refreshTask(view, id);
