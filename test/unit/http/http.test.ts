@@ -259,7 +259,7 @@ describe('HTTP API: the client and its host', () => {
     });
     await new Promise<void>((resolve) => void fake.listen(socketPath, resolve));
     let nowMs = 0;
-    t.mock.method(performance, 'now', () => nowMs);
+    t.mock.method(process, 'uptime', () => nowMs / 1_000);
     const client = connectApi(socketPath);
     const counts: number[] = [];
     for (nowMs of [0, 1, 200_000]) {
