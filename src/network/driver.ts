@@ -59,8 +59,6 @@ const CHECK_MS = 10_000;
 const IDLE_AFTER_CHECKS = 6;
 /** While a pass creates or removes more networks than these, routing goes on beside it. */
 const NETWORKS_AT_ONCE = 4;
-/** The engine and the kernel may change between a pass's observation and its steps, so one failure rejects no task. */
-const PASSES_PER_TASK = 2;
 
 /**
  * The node's task networks. The first `update` starts the reconciler; `close` stops it, optionally after `removeAll`.
@@ -214,9 +212,9 @@ export class OverlayNetworks implements TaskNetworkProvider {
     const { attachments, dnsServers, namespace } = networking;
     if (attachments.length + dnsServers.length === 0 && namespace === undefined) return networking;
     this.#remember(assigned);
-    const isReady = (): boolean =>
+    const isReady =
       this.#failure === null && assigned.every((network) => this.#outcomes.get(network.id) === null);
-    for (let pass = 0; pass < PASSES_PER_TASK && !isReady(); pass++) await abortable(this.#request(), signal);
+    if (!isReady) await abortable(this.#request(), signal);
     for (const network of assigned) {
       const failed = this.#outcomes.get(network.id) ?? this.#failure;
       if (failed !== null) throw failed;

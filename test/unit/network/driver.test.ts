@@ -255,14 +255,6 @@ test('a network that cannot be created fails only its own tasks, with the reason
   });
 });
 
-test('a step that fails in one pass only rejects no task', async (t) => {
-  const { networks, kernel } = start(t);
-  const attempts = () => kernel.lines.filter((line) => line.includes('link add vx4097')).length;
-  Object.defineProperty(kernel, 'fail', { get: () => (attempts() > 1 ? null : /link add vx4097/) });
-  await networks.prepare(taskOn([app, '10.16.1.5']), both, signal);
-  assert.equal(attempts(), 2);
-});
-
 test('a network the node does not know is UNAVAILABLE; an aborted wait is CANCELLED', async (t) => {
   const { networks } = start(t);
   await assert.rejects(networks.prepare(taskOn([app, '10.16.1.5']), new Map(), signal), {

@@ -59,7 +59,8 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         nodeChanged(sink, view, change.before, change.after, networks);
         break;
       case 'network':
-        if (change.after !== null) networkChanged(sink, view, change.after.id);
+        // A removed network leaves its nodes before their attachments go: the next one may get its VNI at once.
+        networkChanged(sink, view, change.id as NetworkId);
         break;
       case 'credential':
         // Credentials are sent with tasks. Tasks that may still be pulling need the new one now.
