@@ -86,6 +86,8 @@ class End implements RpcConnection {
   readonly #handlers: RpcHandlers;
   readonly #onClose = new Set<(error: SwarmdError) => void>();
   #resolveClosed: (reason: string) => void = () => {};
+  /** A message was lost in a reset. As in TCP, no later one arrives. */
+  #hasGap = false;
   readonly #queue: { label: string; atMs: number; sinceMs: number; deliver: () => void }[] = [];
 
   constructor(
@@ -110,9 +112,10 @@ class End implements RpcConnection {
     if (!this.isOpen || !this.process.alive) return;
     const { faults, dice } = this.#network;
     if (faults.reset > 0 && dice.chance(faults.reset)) {
+      this.#hasGap = true;
       this.breakDown();
-      return;
     }
+    if (this.#hasGap) return;
     this.#enqueue(`${label} ${this.host}>${this.other.host}`, deliver);
   }
 
