@@ -164,11 +164,10 @@ export async function startWorker(
             if (item.kind === 'prepull') reports.set(item.id, { ...statusOf('ready'), isPrepull: true });
             if (item.kind !== 'task') continue;
             if (isUnwanted(item.value)) reports.set(item.id, statusOf('shutdown'));
-            else if (
-              pretends &&
-              item.value.desiredState === 'running' &&
-              item.value.status.state === 'assigned'
-            ) {
+            else if (!pretends || !['assigned', 'ready'].includes(item.value.status.state)) continue;
+            // An update stops a task only once its replacement is prepared.
+            else if (item.value.desiredState === 'ready') reports.set(item.id, statusOf('ready'));
+            else if (item.value.desiredState === 'running') {
               const start = (): void => {
                 reports.set(
                   item.id,
