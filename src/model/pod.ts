@@ -88,7 +88,7 @@ export interface MemberStatus {
   readonly previousRun?: MemberRun;
 }
 
-/** Whether a pod with this setting begins anew in place after a restart of the engine. */
+/** Whether a pod with this setting restarts in place after a restart of the engine. */
 export function outlastsEngine(restart: string | undefined): boolean {
   return restart === 'always' || restart === 'on-failure';
 }

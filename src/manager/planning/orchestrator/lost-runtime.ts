@@ -4,7 +4,7 @@
  * Invariants:
  * - A task that is up leaves only if another node can start its successor now. Unless it shares or is a canary, that
  *   node prepares the successor first.
- * - A pod that can begin anew in place stays, up or not, for as long as its node awaits the engine.
+ * - A pod that can restart in place stays, up or not, for as long as its node awaits the engine.
  */
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
