@@ -136,10 +136,15 @@ async function change(call: Call, input: Input): Promise<Reply> {
     const named = versionOf(document.metadata.resourceVersion) ?? read;
     if (before !== null) requireUid(call, before, document.metadata.uid);
     // `service scale` and autoscaling change the view, but not the stored document, whose version the leader checks.
-    if (named < read && valueAt(document, 'spec', 'replicas') !== valueAt(before, 'spec', 'replicas'))
+    const currentReplicas = valueAt(before, 'spec', 'replicas');
+    if (named < read && valueAt(document, 'spec', 'replicas') !== currentReplicas)
       throw conflict(resource, name);
     // The change was computed from what was read, whatever later version the client names.
-    const current = before && { resourceVersion: Math.min(read, named), uid: before.metadata.uid ?? '' };
+    const current = before && {
+      resourceVersion: Math.min(read, named),
+      uid: before.metadata.uid ?? '',
+      ...(typeof currentReplicas === 'number' && { currentReplicas }),
+    };
     try {
       const verb = before === null ? 'create' : 'update';
       return await written(

@@ -10,6 +10,8 @@ export interface ObjectWrite extends ObjectName {
   /** The call fails with CONFLICT if the document has changed since this version, or the object has another uid. */
   readonly resourceVersion?: number;
   readonly uid?: string;
+  /** It also fails if the workload has another count by now: a scaling changes its service, but not its document. */
+  readonly currentReplicas?: number;
   readonly dryRun: boolean;
 }
 

@@ -84,7 +84,7 @@ function planWrite(
   const before = verb === 'create' && isSquatter ? undefined : found;
   const stack = before?.stack ?? stackFor(view, caller, write);
   requireReach(caller, stack, write);
-  requireCurrent(write, before);
+  requireCurrent(view, write, before);
   if (verb === 'create') requireKubernetesStack(view, stack);
   if (verb === 'create') requireNoFormer(view, caller, write);
   const id = objectId(stack, write);
@@ -162,15 +162,17 @@ function requireKubernetesStack(view: StateView, stack: string): void {
     );
 }
 
-function requireCurrent(write: ObjectWrite, before: KubernetesObject | undefined): void {
-  const { verb, kind, name, resourceVersion = Infinity, uid } = write;
+function requireCurrent(view: StateView, write: ObjectWrite, before: KubernetesObject | undefined): void {
+  const { verb, kind, name, resourceVersion = Infinity, uid, currentReplicas } = write;
   if (before === undefined) {
     // A namespace exists as soon as it is used.
     if (verb === 'create' || kind === 'Namespace') return;
     throw new SwarmdError('NOT_FOUND', `${kind} ${name} not found`);
   }
   if (verb === 'create') throw new SwarmdError('ALREADY_EXISTS', `${kind} ${name} already exists`);
-  if (resourceVersion < documentVersion(before) || (uid ?? before.uid) !== before.uid)
+  const mode = view.byName('service', before.service ?? '')?.spec.mode;
+  const isScaled = mode?.kind === 'replicated' && (currentReplicas ?? mode.replicas) !== mode.replicas;
+  if (isScaled || resourceVersion < documentVersion(before) || (uid ?? before.uid) !== before.uid)
     throw new SwarmdError('CONFLICT', `${kind} ${name} has changed; read it again and repeat the change`);
 }
 

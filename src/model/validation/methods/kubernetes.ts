@@ -19,6 +19,7 @@ export const kubernetesShapes = (once: z.ZodType<string | null>) => ({
         .default(null),
       resourceVersion: z.number().describe('The call fails if the object has changed since.').optional(),
       uid: z.string().describe('The call fails if the object has another.').optional(),
+      currentReplicas: z.number().describe('The call fails if the workload has another count.').optional(),
       dryRun: z.boolean().default(false).describe('Only checks the change.'),
       once,
     },
