@@ -262,6 +262,18 @@ test('imagePullSecrets become the credentials of the service', async () => {
   assert.match(await warningsWith('other.test/init'), /a credential helper for other\.test/);
 });
 
+test('a request above its limit is warned of, and so is a pod that asks to stay on a lost node', async () => {
+  const warningsOf = async (container: object, pod = {}): Promise<string> =>
+    (await new KubernetesCluster().put(web(container, pod))).warnings.join();
+  const resources = (cpu: string) => ({ resources: { requests: { cpu }, limits: { cpu: '1' } } });
+  assert.match(await warningsOf(resources('1001m')), /requests\.cpu: it exceeds the limit/);
+  const staying = (tolerationSeconds: number) => ({
+    tolerations: [{ key: 'node.kubernetes.io/unreachable', operator: 'Exists', tolerationSeconds }],
+  });
+  assert.match(await warningsOf({}, staying(6_000)), /replaced as soon as its node is down/);
+  assert.equal(await warningsOf(resources('1000m'), staying(300)), '');
+});
+
 test('bad writes change nothing', async () => {
   const cluster = new KubernetesCluster();
   const { document } = await cluster.put(web());

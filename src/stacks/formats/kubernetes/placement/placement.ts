@@ -79,7 +79,10 @@ function readToleration(field: Field): Toleration[] {
     key?.startsWith('node.kubernetes.io/') === true ||
     key?.startsWith('node.alpha.kubernetes.io/') === true
   ) {
-    field.notApplicable("a node's conditions are not taints");
+    // Exports have the default.
+    if (key.endsWith('/unreachable') && field.get('tolerationSeconds')?.text() !== '300')
+      field.ignore('a pod is replaced as soon as its node is down, and loses its emptyDirs');
+    else field.notApplicable("a node's conditions are not taints");
     return [];
   }
   if (['Gt', 'Lt'].includes(field.get('operator')?.text() ?? '')) {

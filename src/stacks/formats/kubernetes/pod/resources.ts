@@ -17,8 +17,12 @@ export function readResources(resources: Field | undefined): Resources {
   resources
     ?.get('claims')
     ?.ignore('swarmd allocates no devices by claims; request a count, such as nvidia.com/gpu');
+  const requests = readAmounts(resources?.get('requests'));
+  for (const name of ['cpu', 'memory'])
+    if ((requests.get(name) ?? 0) > (limits.get(name) || Infinity))
+      resources?.get('requests', name)?.warn('it exceeds the limit, so more is reserved than can be used');
   // A limit without a request is the request, too.
-  return { limits, requests: new Map([...limits, ...readAmounts(resources?.get('requests'))]) };
+  return { limits, requests: new Map([...limits, ...requests]) };
 }
 
 export function readAmounts(field: Field | undefined): Amounts {
