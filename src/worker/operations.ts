@@ -18,6 +18,7 @@ import { taskTemplateData } from '../model/task-template.ts';
 import type { AssignmentTables } from './core/assignments.ts';
 import type { LocalTask, Observation, Operation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { splitPod } from './core/pod.ts';
+import { mayBeginAnew } from './core/resume.ts';
 import { historyAfter } from './core/pod-restarts.ts';
 import { failureCode } from './core/rebuild.ts';
 import { expandHostname, expandTask, taskFiles } from './core/task-expansion.ts';
@@ -242,15 +243,17 @@ export class OperationRunner {
         this.#networking.set(taskId, await this.#prepareNetworks(required(task), signal));
         return null;
       case 'create':
-        await this.#create(runtime, required(task), signal).catch(async (error: unknown) => {
+        await this.#forContainers(runtime, required(task), signal, 'create').catch(async (error: unknown) => {
           // A pod that has begun is not prepared again, and the image may have gone with the container.
           if (!hasCode(error, 'NOT_FOUND') || this.#membersOf(taskId) === undefined) throw error;
           await this.pull(required(task), signal, () => {});
-          await this.#create(runtime, required(task), signal);
+          await this.#forContainers(runtime, required(task), signal, 'create');
         });
         break;
       case 'start':
         this.#stopHooks.forget(taskId);
+        if (task?.spec.pod !== undefined && mayBeginAnew(this.#local(taskId)))
+          await this.#forContainers(runtime, task, signal, 'restoreFiles');
         await groupVolumes(this.#dependencies, runtime, required(task), signal);
         await this.#ports.start(runtime, required(task), signal);
         break;
@@ -309,7 +312,13 @@ export class OperationRunner {
     if (state !== null) await sockets.accepted(task, state, signal);
   }
 
-  async #create(runtime: Runtime, task: Task, signal: AbortSignal): Promise<void> {
+  /** Calls the runtime with each of the task's containers and its setup. */
+  async #forContainers(
+    runtime: Runtime,
+    task: Task,
+    signal: AbortSignal,
+    step: 'create' | 'restoreFiles',
+  ): Promise<void> {
     const { nodeAddress, hostname, assignments, platform } = this.#dependencies;
     const data = taskTemplateData(task, { hostname, platform: platform() });
     const services = discoveredServices(task, assignments());
@@ -338,15 +347,19 @@ export class OperationRunner {
     });
     for (const { expanded, own } of containers) {
       const setup = { networking, ...own, nodeAddress, hostname };
-      if (expanded.id !== task.id) await runtime.create(expanded, setup, signal);
-      else await runtime.create(withMounts(expanded, mounts), { ...setup, ...namespaces }, signal);
+      if (expanded.id !== task.id) await runtime[step]?.(expanded, setup, signal);
+      else await runtime[step]?.(withMounts(expanded, mounts), { ...setup, ...namespaces }, signal);
     }
     this.#networking.delete(task.id);
   }
 
+  #local(taskId: TaskId): LocalTask | undefined {
+    return Array.from(this.#dependencies.localTasks()).find(({ id }) => id === taskId);
+  }
+
   /** The last report of the containers of a pod that lacks some of them while it runs. */
   #membersOf(taskId: TaskId): readonly MemberStatus[] | undefined {
-    const local = Array.from(this.#dependencies.localTasks()).find(({ id }) => id === taskId);
+    const local = this.#local(taskId);
     const seen = local?.observed === 'unknown' ? null : local?.observed;
     return seen?.members && (local?.status.members ?? []);
   }

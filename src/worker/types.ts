@@ -166,6 +166,8 @@ export interface Runtime {
     contents: Pick<TaskSetup, 'secrets' | 'configs'>,
     signal: AbortSignal,
   ): Promise<void>;
+  /** Writes the files of one existing container again, if a reboot has erased them. */
+  restoreFiles?(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
   /** Gives the volumes of a task's containers to the groups that their mounts name, unless it has done so. */
   groupVolumes?(taskId: TaskId, members: readonly Task[], signal: AbortSignal): Promise<void>;
   /** Connects a running task to the networks in `names`. Idempotent. */

@@ -3,7 +3,7 @@
  * @needs hosts
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Task } from '../../src/model/objects.ts';
@@ -284,4 +284,29 @@ test('a pod keeps its volumes through a prune and a restart of the engine, and i
     [id],
   );
   await forward.stop();
+});
+
+test('a pod keeps its id and its volumes on disk through a reboot, which erases its files in memory', async () => {
+  const { daemon, engine } = one;
+  const [volumes, secrets] = [['/data'], ['key']];
+  const note = 'echo $(cat /run/secrets/key) $(grep -o ndots:. /etc/resolv.conf) >> /data/log';
+  await deploy({
+    booted: runs(`${note}; sleep 1000`, {
+      ...{ volumes, secrets, dns_opt: ['ndots:5'], 'x-pod': 'always' },
+      'x-init-containers': { setup: runs(note, { volumes, secrets }) },
+    }),
+  });
+  const { id, nodeId } = await taskOf('p_booted', ({ state }) => state === 'running');
+  const hasNotes = (count: number) => async (): Promise<boolean> => {
+    assert.equal(await daemon.run('exec', id, 'cat', '/data/log'), 'sesame ndots:5\n'.repeat(count));
+    return true;
+  };
+  await waitFor('the first run', hasNotes(2));
+  await daemon.kill();
+  await engine.stop();
+  for (const place of ['/run', '/dev/shm'])
+    rmSync(join(place, 'swarmd-secrets', nodeId), { recursive: true, force: true });
+  await engine.start();
+  await daemon.start('daemon');
+  await waitFor('the next run', hasNotes(4), { timeoutMs: 40_000 });
 });

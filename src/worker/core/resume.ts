@@ -35,9 +35,15 @@ export function wasUp(task: Task, { state }: TaskStatus): boolean {
   return (state === 'failed' || state === 'complete') && task.desiredState === 'running' && !task.finished;
 }
 
+/** Whether the task is a pod that has lost all its processes, and can start again with the containers' volumes. */
+export function mayBeginAnew(local: LocalTask | undefined): boolean {
+  return local?.observed !== 'unknown' && local?.observed?.mayBeginAnew === true && !hasEnded(local);
+}
+
 /** Whether the task has ended since, other than by finishing its work. */
 function isInterrupted(local: LocalTask): local is LocalTask & { readonly task: Task } {
-  if (local.wasUp !== true || local.task === null || !hasEnded(local)) return false;
+  if (local.wasUp !== true || local.task === null) return false;
+  if (!hasEnded(local)) return mayBeginAnew(local);
   const { spec, jobIteration } = local.task;
   return (
     local.status.state !== 'complete' || (spec.restart.condition === 'any' && jobIteration === undefined)
@@ -95,6 +101,7 @@ function obstacle(local: LocalTask & { readonly task: Task }): string | null {
   if (task.desiredState !== 'running' || local.isForgotten) return 'it was being stopped';
   const reason = overlapRisk(task) ?? missingInput(task);
   if (reason !== null) return reason;
+  if (mayBeginAnew(local)) return null;
   if (hasAnonymousVolume(local, task)) return 'it has an anonymous volume, which a new container would lose';
   if (condition === 'none') return 'its restart policy is none';
   if (maxAttempts > 0 && (task.restarts?.count ?? 0) + resumes >= maxAttempts)

@@ -210,12 +210,12 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
 
 /** After a reboot the task may have been replaced, so a new worker asks the managers, or else follows resume.ts. */
 function beginAnew(local: LocalTask, observed: Observation, context: StepContext): Advance | null {
-  if (!context.complete && context.isLeaderless === true) return exited(local, observed, context);
   if (local.status.state === 'running' && local.status.healthy !== false) {
     const status = { ...local.status, healthy: false, error: observed.error, at: context.nowMs };
     return { kind: 'status', local: { ...local, status } };
   }
-  return context.complete ? { kind: 'run', operation: 'start' } : null;
+  const isWanted = context.complete || (context.isLeaderless === true && mayResume(local));
+  return isWanted ? { kind: 'run', operation: 'start' } : null;
 }
 
 /** Only the node sees an image's volumes. If it were cut off before it told of them, the slot would move without its data. */

@@ -62,6 +62,8 @@ export class PodRuntime implements Runtime {
     await this.#containers.join?.(this.#holder(taskId), ...rest);
   readonly rewriteFiles: NonNullable<Containers['rewriteFiles']> = async (...args) =>
     await this.#containers.rewriteFiles?.(...args);
+  readonly restoreFiles: NonNullable<Containers['restoreFiles']> = async (...args) =>
+    await this.#containers.restoreFiles?.(...args);
   readonly groupVolumes: NonNullable<Containers['groupVolumes']> = async (...args) =>
     await this.#containers.groupVolumes?.(...args);
   readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>

@@ -6,6 +6,7 @@ import type { Task, TaskStatus } from '../../../src/model/objects.ts';
 import type { Observation, Operation, WorkerEvent } from '../../../src/worker/core/local-task.ts';
 import { failureCode, REBUILDS_MAX } from '../../../src/worker/core/rebuild.ts';
 import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
+import { unstartedTasks } from '../../../src/worker/core/resume.ts';
 import { makeTask } from '../../support/fixtures/worker.ts';
 import type { SecretId } from '../../../src/model/ids.ts';
 import { partTarget } from '../../../src/model/stack/bundle.ts';
@@ -23,6 +24,10 @@ class Worker {
 
   get status(): TaskStatus | undefined {
     return this.#state.tasks.get(this.task.id)?.status;
+  }
+
+  get obstacles(): string[] {
+    return unstartedTasks(this.#state).map(({ reason }) => reason);
   }
 
   feed(event: WorkerEvent): void {
@@ -270,6 +275,22 @@ test('a pod whose pause container has ended starts again, but after a reboot onl
   assert.equal(wanted.pending, 'start');
   replaced.want('shutdown');
   assert.deepEqual([replaced.status?.state, replaced.pending], ['shutdown', null]);
+});
+
+test('without a leader, a rebooted pod begins anew or waits, and so keeps its volumes', () => {
+  const alone = (task: Task): Worker => {
+    const worker = Object.assign(new Worker(), { task });
+    worker.feed({ kind: 'restored', tasks: [{ task, status: { ...task.status, state: 'running' } }] });
+    worker.done('inspect', { phase: 'exited', members: [], mayBeginAnew: true, error: 'it has ended' });
+    worker.feed({ kind: 'leaderless', isLeaderless: true });
+    return worker;
+  };
+  assert.equal(alone(makeTask()).pending, 'start');
+  const waiting = alone({ ...makeTask(), firstOrdinal: 0 });
+  assert.deepEqual([waiting.status?.state, waiting.pending], ['running', null]);
+  assert.match(waiting.obstacles.join(), /stable identity/);
+  waiting.want('running');
+  assert.equal(waiting.pending, 'start');
 });
 
 test("a job's pod waits for an image that cannot be pulled, and any other task is rejected", () => {

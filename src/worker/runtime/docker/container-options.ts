@@ -83,7 +83,7 @@ export function containerCreateOptions(
 ): ContainerPlan {
   const { container } = task.spec;
   const [first, ...furtherNetworks] = networkJoins(setup.networking);
-  const files = containerFiles(task, setup, resolvConfFiles(task, setup.networking));
+  const files = containerFiles(task, setup);
   const ports = portBindings(task, setup);
   // The engine refuses them for a container in another one's network namespace.
   const exposed = first?.network.startsWith('container:') === true ? [] : exposedPorts(container.labels);
@@ -365,12 +365,12 @@ function addressConfig({ address, address6 }: Attachment): Dockerode.EndpointSet
 
 /** What is mounted for the container's secrets and configs, and for `others`. */
 export function containerFiles(
-  { spec: { container } }: Task,
-  contents: Pick<TaskSetup, 'secrets' | 'configs'>,
-  others: readonly ArchiveFile[] = [],
+  task: Task,
+  contents: Pick<TaskSetup, 'secrets' | 'configs'> & Partial<Pick<TaskSetup, 'networking'>>,
 ): readonly ArchiveFile[] {
+  const { container } = task.spec;
   const files = [
-    ...others,
+    ...(contents.networking === undefined ? [] : resolvConfFiles(task, contents.networking)),
     ...container.secrets.map((use) => archiveFile(use, secretPath, contents.secrets.get(use.id))),
     ...container.configs.map((use) => archiveFile(use, configPath, contents.configs.get(use.id))),
   ];

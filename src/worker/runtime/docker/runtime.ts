@@ -390,10 +390,14 @@ export class DockerRuntime implements Runtime {
   }
 
   readonly rewriteFiles: NonNullable<Runtime['rewriteFiles']> = async (task, contents, signal) => {
-    const found = await this.#known(task.id, signal);
-    const info = found === null || found.partial ? null : await this.#containers.inspect(found.id, signal);
+    const info = await this.#existing(task.id, signal);
     if (info !== null) await this.#files.rewrite(task.id, info, containerFiles(task, contents));
   };
+
+  async restoreFiles(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    const info = await this.#existing(task.id, signal);
+    if (info !== null) await this.#files.restore(task.id, info, containerFiles(task, setup));
+  }
 
   readonly groupVolumes: NonNullable<Runtime['groupVolumes']> = async (taskId, ...rest) =>
     this.#addNotes(taskId, (await this.#storage.groups.apply(taskId, ...rest)).map(warningNote));
@@ -530,6 +534,11 @@ export class DockerRuntime implements Runtime {
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
     const info = await this.#required(taskId, signal);
     return info.State.Running ? await this.#channels.stats(taskId, info, signal) : null;
+  }
+
+  async #existing(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> {
+    const found = await this.#known(taskId, signal);
+    return found === null || found.partial ? null : await this.#containers.inspect(found.id, signal);
   }
 
   async #required(

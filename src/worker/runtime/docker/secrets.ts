@@ -10,6 +10,7 @@ import {
   mkdir,
   readdir,
   readFile,
+  rename,
   rm,
   rmdir,
   statfs,
@@ -100,10 +101,28 @@ export class SecretDirectory {
   }
 }
 
-async function writeFiles(directory: string, files: readonly ArchiveFile[]): Promise<WrittenFiles> {
+async function createDirectory(directory: string): Promise<void> {
   // Retry once: removing another task may delete the parent directory concurrently.
   const create = (): Promise<unknown> => mkdir(directory, { recursive: true, mode: 0o700 });
   await create().catch(create);
+}
+
+/** Writes one of a task's files or directories again. It appears only when `finish` has completed it. */
+export async function restoreEntry(
+  path: string,
+  file: ArchiveFile,
+  finish: (draft: string) => Promise<void>,
+): Promise<void> {
+  const draft = `${path}.partial`;
+  await createDirectory(dirname(path));
+  await rm(draft, { recursive: true, force: true });
+  for (const one of filesBelow(draft, file)) await writeEntry(one.path, one);
+  await finish(draft);
+  await rename(draft, path);
+}
+
+async function writeFiles(directory: string, files: readonly ArchiveFile[]): Promise<WrittenFiles> {
+  await createDirectory(directory);
   let canExecute = true;
   for (const file of files.flatMap((one, index) => filesBelow(`/${index}`, one))) {
     const source = join(directory, file.path);

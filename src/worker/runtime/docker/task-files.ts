@@ -17,7 +17,7 @@ import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { type ArchiveFile, FILES_VOLUME_PREFIX, filesBelow, isExecutable, tarArchive } from './files.ts';
 import { mountPointSettings, withFileMounts } from './mounts.ts';
-import { isMemoryPath, SecretDirectory, type WrittenFiles } from './secrets.ts';
+import { isMemoryPath, restoreEntry, SecretDirectory, type WrittenFiles } from './secrets.ts';
 import { rewriteDirectory } from './storage/live-directory.ts';
 
 /** The container whose files are being prepared. */
@@ -35,6 +35,16 @@ const HELPER_REMOVAL_MS = 30_000;
 
 function isNotFound(error: unknown): boolean {
   return statusOf(error instanceof SwarmdError ? error.cause : error) === 404;
+}
+
+/** Go writes an empty list as null. */
+function sourceOf(mounts: Dockerode.ContainerInspectInfo['Mounts'] | null, { path }: ArchiveFile): string {
+  return mounts?.find(({ Destination }) => Destination === path)?.Source ?? '';
+}
+
+/** Whether it is a live directory whose files can all lie in memory. */
+function isRewritable({ live }: ArchiveFile, { canExecute }: { readonly canExecute: boolean }): boolean {
+  return live !== undefined && (canExecute || !live.some(isExecutable));
 }
 
 /** The files of one node's containers. */
@@ -66,9 +76,9 @@ export class DockerTaskFiles {
     const volume = plan.files.some(isOnDisk) ? await this.#writeToVolume(job, isOnDisk) : '';
     const rewritten = new Set<ArchiveFile>();
     for (const [index, file] of plan.files.entries()) {
-      if (memory === null || file.live === undefined || file.live.some(isOnDisk)) continue;
+      if (memory === null || !isRewritable(file, memory)) continue;
       await rewriteDirectory(`${memory.directory}/${index}`, file, this.#clock.nowMs());
-      for (const one of file.live) rewritten.add(one);
+      for (const one of file.live ?? []) rewritten.add(one);
     }
     const mounts = plan.files.flatMap((file, index) =>
       rewritten.has(file)
@@ -106,12 +116,27 @@ export class DockerTaskFiles {
   ): Promise<void> {
     const memory = await this.#memory;
     for (const directory of files) {
-      const place = Mounts.find(({ Destination }) => Destination === directory.path)?.Source ?? '';
-      if (directory.live === undefined || memory?.isOf(taskId, place) !== true) continue;
-      if (!memory.canExecute && directory.live.some(isExecutable)) continue;
+      const place = sourceOf(Mounts, directory);
+      if (memory?.isOf(taskId, place) !== true || !isRewritable(directory, memory)) continue;
       // A reboot has emptied the tmpfs, and ended the container.
       if ((await stat(place).catch(() => null)) === null) continue;
       await rewriteDirectory(place, directory, this.#clock.nowMs());
+    }
+  }
+
+  /** Writes those of `files` again that the container mounts from memory, and that a reboot has erased. */
+  async restore(
+    taskId: TaskId,
+    { Mounts }: Dockerode.ContainerInspectInfo,
+    files: readonly ArchiveFile[],
+  ): Promise<void> {
+    const memory = await this.#memory;
+    for (const file of files) {
+      const place = sourceOf(Mounts, file);
+      if (memory?.isOf(taskId, place) !== true || (await stat(place).catch(() => null)) !== null) continue;
+      await restoreEntry(place, file, async (draft) => {
+        if (isRewritable(file, memory)) await rewriteDirectory(draft, file, this.#clock.nowMs());
+      });
     }
   }
 
