@@ -4,7 +4,8 @@
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { JoinRequest } from '../model/session/messages.ts';
-import { backlogMsOf, LIVENESS_METHOD } from '../model/session/reconnect.ts';
+import { backlogMsOf, LIVENESS_METHOD, STANDBY_METHOD } from '../model/session/reconnect.ts';
+import { standBy } from '../rpc/standby.ts';
 import { WAKE_METHOD } from '../model/routes/traffic.ts';
 import { parseServiceIds } from '../model/validation/routes/traffic.ts';
 import type { RpcContext, RpcHandlers } from '../rpc/types.ts';
@@ -167,6 +168,12 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
         manager.blocked.rejectIfBlocked(context.connection.peer);
         if (await manager.relay.passNotice(params, context)) return null;
         return manager.dispatcher().alive(params, context);
+      },
+      [STANDBY_METHOD]: (_params, context) => {
+        requirePeer(context);
+        manager.blocked.rejectIfBlocked(context.connection.peer);
+        standBy(context.connection);
+        return Promise.resolve(null);
       },
       'dispatcher.heartbeat': (params, context) => sessionCall('dispatcher.heartbeat', params, context),
       'dispatcher.leave': (params, context) => sessionCall('dispatcher.leave', params, context),

@@ -182,8 +182,8 @@ export class PeerConnection implements RpcConnection {
 
   allowSilence(silenceMs: number): void {
     if (this.#closing !== null) return;
-    const { limits, clock, ticks, transport } = this.#options;
-    if (silenceMs > limits.idleTcpTimeoutMs) enableTcpKeepalive(transport, limits.idleTcpTimeoutMs);
+    const { limits, clock, ticks } = this.#options;
+    if (silenceMs > limits.idleTcpTimeoutMs) this.setTcpTimeout();
     // Certificate expiry is checked on ticks, so never skip ticks beyond it.
     const validMs = (this.peer?.certificateExpiresAtMs ?? Infinity) - earliestMs(timesOf(clock));
     const skipTicks = Math.floor(Math.max(0, Math.min(silenceMs, validMs)) / limits.pingIntervalMs);
@@ -192,6 +192,10 @@ export class PeerConnection implements RpcConnection {
     this.#stopKeepalive = ticks.subscribe(() => this.#onKeepalive(), skipTicks);
     stop();
     this.#silentTicks = 0;
+  }
+
+  setTcpTimeout(timeoutMs = this.#options.limits.idleTcpTimeoutMs): boolean {
+    return enableTcpKeepalive(this.#options.transport, timeoutMs);
   }
 
   close(reason: string): void {

@@ -24,14 +24,15 @@ export function tcpKeepaliveLimits(library: Libc | null = loadLibc()): Partial<R
 
 /**
  * Makes the kernel close the connection after `timeoutMs` without an acknowledgement. Probes start after a third of
- * that, which also keeps an idle connection alive in stateful firewalls.
+ * that, which also keeps an idle connection alive in stateful firewalls. False if that is not possible.
  */
-export function enableTcpKeepalive(socket: Socket, timeoutMs: number): void {
+export function enableTcpKeepalive(socket: Socket, timeoutMs: number): boolean {
   const library = loadLibc();
   const { fd = -1 } = (socket as unknown as { readonly _handle?: { readonly fd?: number } })._handle ?? {};
-  if (library === null || fd < 0) return;
+  if (library === null || fd < 0) return false;
   const { functions, addressOf } = library;
   const timeout = new Uint32Array([timeoutMs]);
   functions.setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, addressOf(timeout), 4);
   socket.setKeepAlive(true, Math.max(PROBE_INTERVAL_MS, timeoutMs / 3), PROBE_INTERVAL_MS, 1);
+  return true;
 }

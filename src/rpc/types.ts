@@ -41,6 +41,11 @@ export interface RpcConnection {
   notifyNow(method: string, messages: readonly Uint8Array[]): void;
   /** Suspends pings for `silenceMs` from now, while something else monitors the peer. 0 resumes them. */
   allowSilence(silenceMs: number): void;
+  /**
+   * Has the kernel close the connection after this long without an acknowledgement, by default `idleTcpTimeoutMs`. False
+   * if it cannot.
+   */
+  setTcpTimeout?(timeoutMs?: number): boolean;
   /** Closes the connection; pending calls and streams end with UNAVAILABLE. Idempotent. */
   close(reason: string): void;
   /** Resolves with the reason once the connection is closed, whoever closed it. */

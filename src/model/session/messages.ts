@@ -3,7 +3,7 @@
  *
  * The worker opens the stream `dispatcher.session` (SessionRequest in, SessionMessage out) and calls
  * `dispatcher.heartbeat`, `dispatcher.status`, `dispatcher.restart`, `dispatcher.leave`, `dispatcher.alive` and
- * `dispatcher.needs`. Calls to the worker are in ../task-io.ts.
+ * `dispatcher.needs`, and at followers `dispatcher.standby`. Calls to the worker are in ../task-io.ts.
  *
  * Invariant: within a session, assignment sequence numbers increase by one and the first set is `complete`. On a gap,
  * the worker opens a new session.

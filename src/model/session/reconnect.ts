@@ -25,6 +25,9 @@ export function backlogMsOf(nodes: number): number {
   return nodes < BACKLOG_NODES_MIN ? 0 : 2 ** Math.floor(Math.log2(nodes)) * BACKLOG_MS_PER_NODE;
 }
 
+/** The call with which a node asks a follower to keep its idle connection. Releases before 0.3.0 reject it. */
+export const STANDBY_METHOD = 'dispatcher.standby';
+
 /** Longest wait before a node tries the same manager again. All nodes together try about 1,000 to 2,000 times a second. */
 export function retryCapMs(backlogMs: number): number {
   return Math.max(RECONNECT_CAP_MS, backlogMs / BACKLOG_MS_PER_NODE);

@@ -5,6 +5,7 @@
  * - Each address has its own retry loop and at most one connection, so no address delays another.
  * - An address is retried within {@link retryCapMs}, unless the node waits in the queue of a large cluster's leader.
  * - A manager with several addresses gets one request at a time, since a second session would end the first.
+ * - A standby connection stands for the first dial, and over a lost path fails as soon as that would.
  * - Only the winner's connection stays open.
  */
 import { onAbort } from '../../base/abort.ts';
@@ -13,7 +14,7 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
-import { retryCapMs } from '../../model/session/reconnect.ts';
+import { CONNECT_TIMEOUT_MS, retryCapMs } from '../../model/session/reconnect.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 
 export interface LeaderSearchDependencies<Opened> {
@@ -28,6 +29,8 @@ export interface LeaderSearchDependencies<Opened> {
   discard(opened: Opened): void;
   /** How long this node may have to queue at a manager; 0 in a small cluster. */
   readonly backlogMs?: number;
+  /** Open connections by address, which the search takes over. */
+  readonly standby?: ReadonlyMap<string, RpcConnection>;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -85,7 +88,12 @@ export class LeaderSearch<Opened> {
     silentLeader: string | null,
     signal: AbortSignal,
   ): Promise<Found<Opened> | null> {
-    if (signal.aborted) return null;
+    const { standby, backlogMs = 0 } = this.#dependencies;
+    for (const connection of standby?.values() ?? []) {
+      this.#connections.add(connection);
+      connection.allowSilence(backlogMs);
+      connection.setTcpTimeout?.(CONNECT_TIMEOUT_MS);
+    }
     using _listener = onAbort(signal, () => this.#finish(null));
     if (silentLeader !== null) this.#unreachable.add(silentLeader);
     for (const address of addresses) this.#add(address, silentLeader);
@@ -99,9 +107,16 @@ export class LeaderSearch<Opened> {
 
   #finish(found: Found<Opened> | null): void {
     this.#done.abort(new SwarmdError('CANCELLED', 'the search for the leader has ended'));
-    if (found !== null) this.#connections.delete(found.connection);
+    if (found !== null) {
+      this.#connections.delete(found.connection);
+      if (this.#isStandby(found.address, found.connection)) found.connection.setTcpTimeout?.();
+    }
     for (const connection of this.#connections) this.#close(connection);
     this.#result.resolve(found);
+  }
+
+  #isStandby(address: string, connection: RpcConnection): boolean {
+    return this.#dependencies.standby?.get(address) === connection;
   }
 
   #close(connection: RpcConnection): void {
@@ -116,9 +131,9 @@ export class LeaderSearch<Opened> {
 
   /** `leader` is the address that this manager is believed to follow. Never rejects. */
   async #keepTrying(address: string, leader: string | null): Promise<void> {
-    const { clock, random, backlogMs = 0 } = this.#dependencies;
+    const { clock, random, standby, backlogMs = 0 } = this.#dependencies;
     const { signal } = this.#done;
-    let connection: RpcConnection | null = null;
+    let connection = standby?.get(address) ?? null;
     for (let failures = 0; !signal.aborted; failures++) {
       this.#pending.add(address);
       try {
@@ -133,6 +148,7 @@ export class LeaderSearch<Opened> {
           this.#leader = leader = redirectOf(error);
           if (leader !== null) this.#add(leader, null);
         } else if (connection !== null) {
+          if (this.#isStandby(address, connection)) this.#unreachable.add(address);
           this.#close(connection);
           connection = null;
         }

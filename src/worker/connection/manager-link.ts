@@ -21,6 +21,7 @@ import type { Queueing, RpcConnection, RpcHandlers } from '../../rpc/types.ts';
 import { type Found, LeaderSearch, RECONNECT_BASE_MS, retryDelayMs } from './leader-search.ts';
 import { LivenessNotices } from './liveness-notices.ts';
 import { REPORT_DELAY_MS, RESTART_NOTICE_MS, Session, type SessionDependencies } from './session.ts';
+import { StandbyConnections } from './standby-connections.ts';
 
 export interface ManagerLinkDependencies extends SessionDependencies {
   connect(
@@ -65,6 +66,7 @@ export const FIRST_CONTACT_MS = 10_000;
 export class ManagerLink {
   readonly #dependencies: ManagerLinkDependencies;
   readonly #abort = new AbortController();
+  readonly #standby: StandbyConnections;
   #addresses: readonly string[];
   #running: Promise<void> | null = null;
   #session: Session | null = null;
@@ -82,6 +84,10 @@ export class ManagerLink {
   constructor(dependencies: ManagerLinkDependencies, addresses: readonly string[]) {
     this.#dependencies = dependencies;
     this.#addresses = addresses;
+    const { clock, random, log } = dependencies;
+    const dial = (address: string): Promise<RpcConnection> =>
+      this.#dial(address, this.#abort.signal, this.#backlogMs);
+    this.#standby = new StandbyConnections({ dial, clock, random, log });
   }
 
   /** `firstEndMs` is the end of the lease that applies until the first contact. */
@@ -115,6 +121,7 @@ export class ManagerLink {
     this.#abort.abort(new SwarmdError('CANCELLED', 'the worker is stopping'));
     this.#partitionTimer?.cancel();
     await this.#running;
+    this.#standby.close();
   }
 
   /**
@@ -180,8 +187,9 @@ export class ManagerLink {
     this.#search?.add(address);
   }
 
-  /** Ends the session, so that a new search begins. */
+  /** Gives up all connections, so that a new search begins. */
   reconnect(): void {
+    this.#standby.close();
     this.#session?.stream.destroy();
   }
 
@@ -218,6 +226,7 @@ export class ManagerLink {
         open: (connection, relayTo, address) => this.#open(connection, relayTo, address),
         discard: ({ session }) => session.destroy(),
         backlogMs: this.#backlogMs,
+        standby: this.#standby.take(),
         clock,
         random,
         log,
@@ -325,7 +334,8 @@ export class ManagerLink {
       });
     }
     try {
-      while (await this.#serve(opened, address)) opened = await this.#open(connection, relayTo, address);
+      while (await this.#serve(opened, address, connection))
+        opened = await this.#open(connection, relayTo, address);
     } catch (error) {
       if (!this.#abort.signal.aborted)
         log.warn('session with the leader ended', { address, error: errorMessage(error) });
@@ -350,13 +360,21 @@ export class ManagerLink {
   }
 
   /** Dispatches the messages of one session. Returns true if it was closed to send a new description. */
-  async #serve({ session, first, description }: OpenedSession, address: string): Promise<boolean> {
+  async #serve(
+    { session, first, description }: OpenedSession,
+    address: string,
+    { peer }: RpcConnection,
+  ): Promise<boolean> {
     const { log, onMessage } = this.#dependencies;
     this.#session = session;
     this.#reopen = false;
     try {
       for (let message: SessionMessage | null = first; message !== null; message = await session.next()) {
-        if ('managers' in message) this.#backlogMs = message.backlogMs ?? 0;
+        if ('managers' in message) {
+          this.#backlogMs = message.backlogMs ?? 0;
+          const others = message.managers.flatMap((one) => (one.nodeId === peer?.nodeId ? [] : one.address));
+          this.#standby.keep(others, this.#backlogMs);
+        }
         if (message.kind === 'welcome') {
           session.welcome(message.sessionId, message.heartbeatMs);
           this.#previousSession = message.sessionId;

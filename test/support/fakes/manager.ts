@@ -10,6 +10,7 @@ import type {
   StatusReport,
   StatusResponse,
 } from '../../../src/model/session/messages.ts';
+import { STANDBY_METHOD } from '../../../src/model/session/reconnect.ts';
 import type { RpcConnection, RpcHandlers, RpcStream } from '../../../src/rpc/types.ts';
 
 /** One session as the manager sees it. */
@@ -122,6 +123,7 @@ export class FakeManager {
   async #call(method: string, params: unknown): Promise<unknown> {
     await (this.silent ? new Promise(() => {}) : Promise.resolve());
     if (this.down) throw new SwarmdError('UNAVAILABLE', 'connection lost');
+    if (method === STANDBY_METHOD) return null;
     const { sessionId } = params as { sessionId: string };
     if (sessionId !== this.#session?.id || this.#session.ended) {
       throw new SwarmdError('FAILED_PRECONDITION', 'unknown session');

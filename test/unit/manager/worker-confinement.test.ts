@@ -195,6 +195,12 @@ const rules = {
       assert.deepEqual(frames, ['wake theirs']);
     },
     'dispatcher.alive': needsOwnSession('dispatcher.alive'),
+    async 'dispatcher.standby'() {
+      const unpinged: string[] = [];
+      for (const [id, connection] of Object.entries(leader.connections))
+        Object.assign(connection, { setTcpTimeout: () => true, allowSilence: () => unpinged.push(id) });
+      assert.deepEqual([await leader.call('dispatcher.standby'), unpinged], [null, ['me']]);
+    },
     async 'dispatcher.status'() {
       await needsOwnSession('dispatcher.status')();
       const ids = ['t-mine', 't-theirs', 't-waiting'];
