@@ -28,7 +28,8 @@ export class HeldItems {
 
   inventory(): Inventory | null {
     this.#partial = [];
-    return this.#items.size === 0 ? null : new Inventory(this.#items.values().flatMap((one) => one.values()));
+    const items = Array<AssignmentItem>().concat(...this.#items.values().map((one) => [...one.values()]));
+    return this.#items.size === 0 ? null : new Inventory(items);
   }
 
   take(message: AssignmentMessage, claimed: Inventory | null): void {

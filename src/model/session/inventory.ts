@@ -55,30 +55,37 @@ export function added(sum: number, digest: number): number {
 /** A set of items, by bucket. */
 export class Inventory {
   readonly sums: readonly number[];
-  readonly #buckets: ({ readonly digests: number[]; readonly items: AssignmentItem[] } | undefined)[];
+  readonly #items: readonly AssignmentItem[];
+  readonly #digests: number[] = [];
+  /** The positions of each bucket's items. Most comparisons need only the sums. */
+  #buckets: Map<number, number[]> | undefined;
 
-  constructor(items: Iterable<AssignmentItem>) {
+  constructor(items: readonly AssignmentItem[]) {
     const sums = Array<number>(BUCKETS).fill(0);
-    this.#buckets = Array<undefined>(BUCKETS);
     for (const item of items) {
       const digest = digestOf(item);
-      const at = bucketOf(digest);
-      const bucket = (this.#buckets[at] ??= { digests: [], items: [] });
-      bucket.digests.push(digest);
-      bucket.items.push(item);
-      sums[at] = added(sums[at] ?? 0, digest);
+      const bucket = bucketOf(digest);
+      this.#digests.push(digest);
+      sums[bucket] = added(sums[bucket] ?? 0, digest);
     }
+    this.#items = items;
     this.sums = sums;
   }
 
+  #positionsIn(bucket: number): readonly number[] {
+    this.#buckets ??= Map.groupBy(this.#digests.keys(), (at) => bucketOf(this.#digests[at] ?? 0));
+    return this.#buckets.get(bucket) ?? [];
+  }
+
   digestsIn(bucket: number): readonly number[] {
-    return this.#buckets[bucket]?.digests ?? [];
+    return this.#positionsIn(bucket).map((at) => this.#digests[at] ?? 0);
   }
 
   /** The bucket's items whose digests are not among `except`. */
   itemsIn(bucket: number, except: ReadonlySet<number>): AssignmentItem[] {
-    const { digests = [], items = [] } = this.#buckets[bucket] ?? {};
-    return items.filter((_, at) => !except.has(digests[at] ?? 0));
+    return this.#positionsIn(bucket)
+      .filter((at) => !except.has(this.#digests[at] ?? 0))
+      .map((at) => this.#items[at] as AssignmentItem);
   }
 
   /** What a node tells the leader of these items, with the digests in the buckets `listed`. */
@@ -90,7 +97,7 @@ export class Inventory {
   completed(message: AssignmentMessage): AssignmentMessage {
     if (message.keepsAllBut === undefined) return message;
     const dropped = new Set(message.keepsAllBut);
-    const kept = ALL_BUCKETS.flatMap((bucket) => this.itemsIn(bucket, dropped));
+    const kept = this.#items.filter((_, at) => !dropped.has(this.#digests[at] ?? 0));
     return { ...message, put: [...kept, ...message.put] };
   }
 }

@@ -73,7 +73,7 @@ const SHARED_RECORDS_MIN = 16;
 export class Topics {
   #version = 0;
   #takes = 0;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<AssignmentKind, Map<string, Entry>>();
   readonly #topics = new Map<Scope, Topic>();
   readonly #subscribers = new Map<NodeId, Subscriber>();
   /** The topics whose logs have grown since the last `release`. */
@@ -82,19 +82,19 @@ export class Topics {
   readonly #differences = new Map<Topic, Map<number, Difference>>();
 
   get(kind: AssignmentKind, id: string): Publication | null {
-    return this.#entries.get(`${kind}/${id}`)?.publication ?? null;
+    return this.#entries.get(kind)?.get(id)?.publication ?? null;
   }
 
   /** Sets or removes a record. Returns whether that concerns any subscriber. */
   publish(kind: AssignmentKind, id: string, publication: Publication | null): boolean {
-    const key = `${kind}/${id}`;
-    const known = this.#entries.get(key);
+    const entries = this.#entries.getOrInsertComputed(kind, () => new Map<string, Entry>());
+    const known = entries.get(id);
     const before = known?.publication ?? null;
     if (deepEqual(before, publication)) return false;
     const entry = known ?? { name: { kind, id }, publication, topics: [], variants: null, takenIn: 0 };
     const [left, topics] = [entry.topics, publication?.scopes.map((scope) => this.#topic(scope)) ?? []];
-    if (publication === null) this.#entries.delete(key);
-    else this.#entries.set(key, entry);
+    if (publication === null) entries.delete(id);
+    else entries.set(id, entry);
     for (const topic of left) {
       if (topic.uniform.delete(entry)) topic.pages = null;
       topic.varying.delete(entry);
@@ -111,7 +111,7 @@ export class Topics {
     this.#version += 1;
     if (this.#differences.size > 0) this.#differences.clear();
     let isAwaited = false;
-    for (const topic of new Set([...left, ...topics])) {
+    for (const topic of left.length === 0 ? topics : new Set([...left, ...topics])) {
       topic.groups = null;
       this.#dropIfUnused(topic);
       if (topic.subscribers.size === 0 || looksAlike(before, publication, topic.scope)) continue;
@@ -221,9 +221,7 @@ export class Topics {
   /** The records in the log from index `first`. One that was removed and published again has a new entry. */
   #logged({ log }: Topic, first: number): Set<Entry> {
     const current = ({ entry }: Topic['log'][number]): Entry =>
-      entry.publication === null
-        ? (this.#entries.get(`${entry.name.kind}/${entry.name.id}`) ?? entry)
-        : entry;
+      entry.publication === null ? (this.#entries.get(entry.name.kind)?.get(entry.name.id) ?? entry) : entry;
     return new Set(log.slice(first).map(current));
   }
 
