@@ -75,11 +75,12 @@ function overlapRisk({
     : null;
 }
 
-/** What the task needs that only a leader has; null if nothing. */
-function missingInput({ spec }: Task): string | null {
+/** What the task needs that only a leader has; null if nothing. The containers of a pod that begins anew keep their variables. */
+function missingInput({ spec }: Task, beginsAnew: boolean): string | null {
   if (secretIdsOf(spec).length > 0) return 'its secrets are not stored on this node';
   if (configIdsOf(spec).length > 0) return 'its configs are not stored on this node';
-  if (spec.discoveryVariables === true) return 'its variables need the current list of services';
+  if (spec.discoveryVariables === true && !beginsAnew)
+    return 'its variables need the current list of services';
   return (spec.shares ?? []).length > 0 ? 'it shares namespaces or volumes with another task' : null;
 }
 
@@ -99,9 +100,8 @@ function obstacle(local: LocalTask & { readonly task: Task }): string | null {
   const { task, resumes = 0, status } = local;
   const { condition, maxAttempts } = task.spec.restart;
   if (task.desiredState !== 'running' || local.isForgotten) return 'it was being stopped';
-  const reason = overlapRisk(task) ?? missingInput(task);
-  if (reason !== null) return reason;
-  if (mayBeginAnew(local)) return null;
+  const reason = overlapRisk(task) ?? missingInput(task, mayBeginAnew(local));
+  if (reason !== null || mayBeginAnew(local)) return reason;
   if (hasAnonymousVolume(local, task)) return 'it has an anonymous volume, which a new container would lose';
   if (condition === 'none') return 'its restart policy is none';
   if (maxAttempts > 0 && (task.restarts?.count ?? 0) + resumes >= maxAttempts)

@@ -285,7 +285,7 @@ test('without a leader, a rebooted pod begins anew or waits, and so keeps its vo
     worker.feed({ kind: 'leaderless', isLeaderless: true });
     return worker;
   };
-  assert.equal(alone(makeTask()).pending, 'start');
+  assert.equal(alone(makeTask({ spec: { discoveryVariables: true } })).pending, 'start');
   const waiting = alone({ ...makeTask(), firstOrdinal: 0 });
   assert.deepEqual([waiting.status?.state, waiting.pending], ['running', null]);
   assert.match(waiting.obstacles.join(), /stable identity/);
