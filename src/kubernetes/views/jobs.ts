@@ -68,7 +68,8 @@ function runStatus({ pods }: Workload, run: JobResult | undefined, more: readonl
     completionTime: run?.outcome === 'complete' ? time(run.endedAt) : undefined,
     active: active || undefined,
     succeeded: (run?.outcome === undefined ? succeeded : run.succeeded) || undefined,
-    failed: Math.max(failed, run?.failed ?? 0) || undefined,
+    // The pod that used up the limit may have been lost with its node, or have restarted in place.
+    failed: Math.max(failed, run?.failed ?? 0, Number(run?.reason === 'BackoffLimitExceeded')) || undefined,
     terminating,
     ready,
   });

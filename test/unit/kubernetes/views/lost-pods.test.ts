@@ -34,6 +34,16 @@ for (const [reason, lose] of Object.entries(losses))
     assert.match(phases.join(), /^(Running,)*(Failed,?)+$/);
   });
 
+test('a Job that may not be retried counts the pod that a drain took as failed', async () => {
+  const cluster = new ReadCluster();
+  const template = { spec: podSpec({ image: 'stuck' }, { restartPolicy: 'Never' }) };
+  await cluster.put(object('Job', 'once', { apiVersion: 'batch/v1', spec: { backoffLimit: 0, template } }));
+  await cluster.run(5);
+  cluster.changeNodes(losses['Terminated'] ?? assert.fail());
+  await cluster.run(5);
+  assert.equal(at(await cluster.get('Job', 'once'), 'status.failed'), 1);
+});
+
 test('no container is ready while the engine cannot say which one has exited', async () => {
   const cluster = new ReadCluster();
   await cluster.put(object('Pod', 'one', { spec: podSpec({ image: 'app:1' }) }));
