@@ -3,13 +3,16 @@
  * services of 100 with ten services on each network, 1% of the services are updated, 5% of the nodes are lost at once,
  * and the leader is killed.
  *
- * `node bench/scale/run.ts [--nodes 1000,3000,10000] [--pool 100] [--heartbeat MS]`. Needs root, for a network
- * namespace. A constraint confines the services of each network to a pool of `--pool` nodes. With 0 they spread over the
+ * `node bench/scale/run.ts [--nodes 1000,3000,10000] [--pool 100] [--heartbeat MS] [--chart FILE.svg]`. Needs root, for
+ * a network namespace. `SWARMD_TEST_BINARY` names the managers' executable.
+ * A constraint confines the services of each network to a pool of `--pool` nodes. With 0 they spread over the
  * cluster, so that each task is sent to up to 1,000 nodes, and all of those decode it on this one machine.
  * The heartbeat period is by default 1 s for every 500 nodes, as docs/operating/scale.md advises, and at least 5 s.
  */
+import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { mebibytes, print, printHeading, printTable } from '../lib/results.ts';
+import { growthChart } from './chart.ts';
 import type { Cost } from './meter.ts';
 import { type Outcome, runSize } from './phases.ts';
 
@@ -18,6 +21,7 @@ const { values } = parseArgs({
     nodes: { type: 'string', default: '1000,3000,10000' },
     pool: { type: 'string', default: '100' },
     heartbeat: { type: 'string' },
+    chart: { type: 'string' },
   },
 });
 
@@ -27,11 +31,25 @@ function wholeNumber(flag: string, text: string, min: number): number {
   return process.exit(2);
 }
 
+const perTask = ({ costs, tasks }: Outcome): number =>
+  costs.deploy?.isFinished === true ? costs.deploy.leaderSeconds / tasks : Number.NaN;
+
+const peakOf = ({ costs }: Outcome): number => Math.max(...Object.values(costs).map(({ peakBytes }) => peakBytes));
+
+function chartOf(outcomes: readonly Outcome[]): string {
+  const panels: Record<string, (outcome: Outcome) => number> = {
+    "the leader's CPU time per task, µs": (one) => perTask(one) * 1e6,
+    "the leader's peak memory, MiB": (one) => peakOf(one) / 2 ** 20,
+    'failover, s': ({ costs: { failover } }) => (failover?.isFinished === true ? failover.seconds : Number.NaN),
+  };
+  return growthChart(
+    Object.entries(panels).map(([title, costOf]) => ({ title, points: outcomes.map((one) => [one.nodes, costOf(one)]) })),
+  );
+}
+
 function printGrowth(outcomes: readonly Outcome[]): void {
   const cell = (cost: Cost | undefined, text: (finished: Cost) => string): string =>
     cost === undefined ? '-' : cost.isFinished ? text(cost) : 'not finished';
-  const perTask = ({ costs, tasks }: Outcome): number =>
-    costs.deploy?.isFinished === true ? costs.deploy.leaderSeconds / tasks : Number.NaN;
   const base = outcomes.map(perTask).find(Number.isFinite) ?? Number.NaN;
   printTable([
     ['nodes', 'tasks', 'CPU per join', 'CPU per task', 'growth', 'peak memory', 'failover', 'tasks replaced'],
@@ -43,7 +61,7 @@ function printGrowth(outcomes: readonly Outcome[]): void {
         cell(costs.join, ({ leaderSeconds }) => `${((leaderSeconds / nodes) * 1e3).toFixed(1)} ms`),
         cell(costs.deploy, () => `${(perTask(outcome) * 1e6).toFixed(0)} µs`),
         cell(costs.deploy, () => (perTask(outcome) / base).toFixed(2)),
-        mebibytes(Math.max(...Object.values(costs).map(({ peakBytes }) => peakBytes))),
+        mebibytes(peakOf(outcome)),
         cell(costs.failover, ({ seconds }) => `${seconds.toFixed(1)} s`),
         String(costs.failover?.counts.started ?? '-'),
       ];
@@ -62,6 +80,7 @@ async function main(): Promise<void> {
     outcomes.push(await runSize({ nodes, poolNodes, heartbeatMs }));
   }
   printGrowth(outcomes);
+  if (values.chart !== undefined) writeFileSync(values.chart, chartOf(outcomes));
   print();
   process.exit(outcomes.every(({ costs }) => costs.failover?.isFinished === true) ? 0 : 1);
 }
