@@ -11,7 +11,7 @@
 import { onAbort } from '../../base/abort.ts';
 import { backoffMs, withJitter } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
-import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, hasCode, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import { CONNECT_TIMEOUT_MS, retryCapMs } from '../../model/session/reconnect.ts';
@@ -148,7 +148,8 @@ export class LeaderSearch<Opened> {
           this.#leader = leader = redirectOf(error);
           if (leader !== null) this.#add(leader, null);
         } else if (connection !== null) {
-          if (this.#isStandby(address, connection)) this.#unreachable.add(address);
+          if (this.#isStandby(address, connection) && hasCode(error, 'UNAVAILABLE'))
+            this.#unreachable.add(address);
           this.#close(connection);
           connection = null;
         }

@@ -375,6 +375,7 @@ export class ManagerLink {
           const others = message.managers.flatMap((one) => (one.nodeId === peer?.nodeId ? [] : one.address));
           this.#standby.keep(others, this.#backlogMs);
         }
+        if (message.kind === 'trust') this.#standby.trust(message.rootsPem);
         if (message.kind === 'welcome') {
           session.welcome(message.sessionId, message.heartbeatMs);
           this.#previousSession = message.sessionId;

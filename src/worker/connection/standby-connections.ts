@@ -29,6 +29,8 @@ export class StandbyConnections {
   readonly #dependencies: StandbyDependencies;
   readonly #loops = new Map<string, AbortController>();
   #ready = new Map<string, RpcConnection>();
+  #backlogMs = 0;
+  #rootsPem = '';
 
   constructor(dependencies: StandbyDependencies) {
     this.#dependencies = dependencies;
@@ -36,6 +38,7 @@ export class StandbyConnections {
 
   /** Keeps a connection to each of these addresses, and to no other. Without a backlog it keeps none. */
   keep(addresses: readonly string[], backlogMs: number): void {
+    this.#backlogMs = backlogMs;
     const wanted = new Set(backlogMs > 0 ? addresses : []);
     for (const [address, loop] of this.#loops) {
       if (wanted.has(address)) continue;
@@ -47,8 +50,15 @@ export class StandbyConnections {
     for (const address of wanted.difference(this.#loops)) {
       const loop = new AbortController();
       this.#loops.set(address, loop);
-      void this.#maintain(address, backlogMs, loop.signal);
+      void this.#maintain(address, loop.signal);
     }
+  }
+
+  /** Replaces the connections that were verified under other roots. */
+  trust(rootsPem: string): void {
+    if (rootsPem === this.#rootsPem) return;
+    this.#rootsPem = rootsPem;
+    for (const connection of this.#ready.values()) connection.close("the cluster's roots have changed");
   }
 
   /** Hands over the open connections by address, and dials no more. The caller closes them. */
@@ -64,9 +74,10 @@ export class StandbyConnections {
   }
 
   /** Never rejects. */
-  async #maintain(address: string, backlogMs: number, signal: AbortSignal): Promise<void> {
+  async #maintain(address: string, signal: AbortSignal): Promise<void> {
     const { dial, clock, random, log } = this.#dependencies;
     for (let attempt = 1; !signal.aborted; attempt++) {
+      const backlogMs = this.#backlogMs;
       let connection: RpcConnection | undefined;
       try {
         await sleep(clock, withJitter(backoffMs(attempt, backlogMs, STANDBY_RETRY_CAP_MS), random), signal);

@@ -117,6 +117,15 @@ test('a closed one is replaced, and none stays to a former manager or after a st
   assert.deepEqual([...open.keys()], []);
 });
 
+test('a rotation of the root replaces them', async (t) => {
+  const { m1, dials, open, pass } = await standingBy(t);
+  for (let repeated = 0; repeated < 2; repeated++) {
+    m1.send({ kind: 'trust', rootsPem: 'new', signingRootPem: 'new' });
+    await pass(BACKLOG_MS);
+    assert.deepEqual([dials.length, open.size], [4, 2]);
+  }
+});
+
 test('with older managers, or without the kernel to monitor it, a node seldom tries, and dials after an election', async (t) => {
   const call = () => Promise.reject(new SwarmdError('NOT_FOUND', 'no such method'));
   for (const change of [{ call }, { setTcpTimeout: () => false }]) {
