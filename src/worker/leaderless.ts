@@ -5,7 +5,7 @@ import { taskName } from '../model/task-template.ts';
 import type { AgentDependencies } from './agent-options.ts';
 import { FIRST_CONTACT_MS } from './connection/manager-link.ts';
 import type { WorkerState } from './core/local-task.ts';
-import { unstartedTasks } from './core/resume.ts';
+import { mayBeginAnew, unstartedTasks } from './core/resume.ts';
 
 type Dependencies = Pick<AgentDependencies, 'clock' | 'log'>;
 
@@ -54,7 +54,8 @@ export class Leaderless {
   log(state: WorkerState): void {
     const { log } = this.#dependencies;
     const reasons = new Map(unstartedTasks(state).map(({ taskId, reason }) => [taskId, reason]));
-    for (const { id, task, resumes } of state.tasks.values()) {
+    for (const local of state.tasks.values()) {
+      const { id, task, resumes = mayBeginAnew(local) ? 1 : undefined } = local;
       const reason = reasons.get(id);
       const news = reason ?? resumes;
       if (task === null || news === undefined || this.#logged.get(id) === news) continue;

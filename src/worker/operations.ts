@@ -321,7 +321,8 @@ export class OperationRunner {
   ): Promise<void> {
     const { nodeAddress, hostname, assignments, platform } = this.#dependencies;
     const data = taskTemplateData(task, { hostname, platform: platform() });
-    const services = discoveredServices(task, assignments());
+    // A container that exists has its variables.
+    const services = step === 'create' ? discoveredServices(task, assignments()) : [];
     const {
       networking: joined,
       mounts = [],

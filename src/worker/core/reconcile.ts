@@ -326,8 +326,10 @@ function applyDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>):
     ...(event.operation === 'listen'
       ? { listenRounds: local.listenRounds + 1, closedPorts: event.observed?.closedPorts ?? [] }
       : {}),
-    // The inspect after a failed stop or remove must not reset its failure count.
-    ...(local.stuck !== null && event.operation === 'inspect' ? {} : { stuck: null, attempts: 0 }),
+    // The inspect after a failed stop, remove or new beginning of a pod must not reset its failure count.
+    ...((local.stuck !== null || event.observed?.mayBeginAnew) && event.operation === 'inspect'
+      ? {}
+      : { stuck: null, attempts: 0 }),
     outages: 0,
     // Keep a value that was set while the operation was in flight.
     retryAt: local.retryAt,

@@ -28,7 +28,7 @@ import {
 } from './local-task.ts';
 import { isSettled } from './pod.ts';
 import { beginRebuild, isIncomplete, isPartial, rebuildOperation } from './rebuild.ts';
-import { mayResume, resumed } from './resume.ts';
+import { mayBeginAnew, mayResume, resumed } from './resume.ts';
 import { awaitedProvider, lendsVolumes } from './sharing.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
@@ -375,7 +375,7 @@ function sameStatus(a: TaskStatus, b: TaskStatus): boolean {
 
 /** Whether the failure may come from something that was removed since the task was prepared. */
 function needsRebuild(local: LocalTask, operation: Operation, { code, waits }: OperationFailure): boolean {
-  if (waits || code === 'TIMEOUT' || local.status.state === 'running') return false;
+  if (waits || code === 'TIMEOUT' || local.status.state === 'running' || mayBeginAnew(local)) return false;
   if (operation === 'create') return code === 'NOT_FOUND';
   // CONFLICT means that the container is being removed. One created before a reboot has lost its tmpfs files.
   return operation === 'start' && (code === 'NOT_FOUND' || code === 'CONFLICT' || !local.prepared);
@@ -415,8 +415,9 @@ export function afterFailure(
     return { local: failure.waits ? retrying : { ...retrying, stuck: failure.message }, mustReport: false };
   const rebuilding = needsRebuild(local, operation, failure) ? beginRebuild(idle, nowMs) : null;
   if (rebuilding !== null) return { local: rebuilding, mustReport: false };
+  // A pod that begins anew prepares its networks and files again, and starts only its pause container.
   const mayRetry =
-    operation === 'start'
+    operation === 'start' && !mayBeginAnew(local)
       ? failure.code === 'TIMEOUT'
       : isRetriable(failure.code) && attempts < PREPARE_ATTEMPTS_MAX;
   if (failure.waits || mayRetry || (operation === 'prepare' && isPodOfJob(local))) {

@@ -272,7 +272,14 @@ test('a pod whose pause container has ended starts again, but after a reboot onl
   };
   const [wanted, replaced] = [rebooted(), rebooted()];
   wanted.want('running');
-  assert.equal(wanted.pending, 'start');
+  wanted.fails('start', 'UNAVAILABLE');
+  wanted.done('inspect', ended);
+  assert.deepEqual([wanted.status?.state, wanted.pending], ['running', 'start']);
+  for (let i = 0; i < 20 && wanted.status?.state === 'running'; i++) {
+    wanted.fails('start', 'UNAVAILABLE');
+    wanted.done('inspect', ended);
+  }
+  assert.equal(wanted.status?.state, 'failed');
   replaced.want('shutdown');
   assert.deepEqual([replaced.status?.state, replaced.pending], ['shutdown', null]);
 });

@@ -60,7 +60,11 @@ interface Rebooted {
 async function reboot(
   t: TestContext,
   tasks: readonly Task[],
-  { status = RUNNING, refusal }: { status?: TaskStatus; refusal?: SwarmdError } = {},
+  {
+    status = RUNNING,
+    refusal,
+    beginsAnew,
+  }: { status?: TaskStatus; refusal?: SwarmdError; beginsAnew?: true } = {},
 ): Promise<Rebooted> {
   const clock = new ManualClock();
   const starts: string[] = [];
@@ -71,6 +75,16 @@ async function reboot(
     runtime.exit(task.id, 255);
   }
   starts.length = 0;
+  if (beginsAnew) {
+    const inspect = runtime.inspect.bind(runtime);
+    runtime.inspect = async (id, until) => {
+      const state = await inspect(id, until);
+      return state && { ...state, ...(starts.includes(id) ? { phase: 'running' } : { mayBeginAnew: true }) };
+    };
+    runtime.list = async () =>
+      (await Promise.all(tasks.map(({ id }) => runtime.inspect(id, signal)))).filter((one) => one !== null);
+    runtime.start = async (id) => void starts.push(id);
+  }
   const manager = Object.assign(new FakeManager('m:2377'), { down: true });
   const endpoints = tasks.map(({ id, serviceId, slot, networks }) => {
     return { taskId: id, serviceId, slot, nodeId, nodeAddress: '', networks, ports: [] };
@@ -236,4 +250,11 @@ test('a resumed task that keeps failing is tried a limited number of times, and 
   await node.pass(120_000);
   assert.equal(node.starts.length, RESUMES_MAX);
   assert.match(node.agent.unstartedTasks()[0]?.reason ?? '', /each of 8 starts: task: non-zero exit \(3\)/);
+});
+
+test('a pod with discovery variables begins anew from what its node has stored', async (t) => {
+  const task = ran({ spec: { pod: { restart: 'always' }, discoveryVariables: true } });
+  const node = await reboot(t, [task], { beginsAnew: true });
+  await node.pass(FIRST_CONTACT_MS + 1_000);
+  assert.deepEqual([node.starts, node.agent.unstartedTasks()], [[task.id], []]);
 });

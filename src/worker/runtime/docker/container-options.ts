@@ -363,7 +363,7 @@ function addressConfig({ address, address6 }: Attachment): Dockerode.EndpointSet
   return { IPv4Address: address, ...(address6 === undefined ? {} : { IPv6Address: address6 }) };
 }
 
-/** What is mounted for the container's secrets and configs, and for `others`. */
+/** What is mounted for the container's secrets and configs, and with `networking` for its resolver. */
 export function containerFiles(
   task: Task,
   contents: Pick<TaskSetup, 'secrets' | 'configs'> & Partial<Pick<TaskSetup, 'networking'>>,
