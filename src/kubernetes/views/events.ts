@@ -4,6 +4,7 @@ import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { exitsOf } from '../../model/status/restarts.ts';
+import { isHeldBack } from '../../model/task-state.ts';
 import { creationProblem } from './containers.ts';
 import type { Pod } from './pod-set.ts';
 import { podReference, schedulingProblem } from './pods.ts';
@@ -123,6 +124,13 @@ export function podEvents(pod: Pod): View[] {
     note('Warning', 'FailedScheduling', unscheduled.message);
   const waiting = findCondition(task, 'Waiting');
   if (waiting?.reason === 'Preparing' && task.status.error === '') note('Normal', 'Pulling', waiting.message);
+  // The cause follows from other tasks and nodes, with which this view does not change.
+  if (isHeldBack(task))
+    note(
+      'Normal',
+      'Waiting',
+      `It may not start yet; to see why: swarmd service ps ${task.serviceAnnotations.name}`,
+    );
   if (task.status.state === 'running') note('Normal', 'Started', 'Started the containers');
   const own = task.spec.waitsFor === undefined ? creationProblem(task)?.message : undefined;
   const inherited = task.origin?.kind === 'ended' && !pod.isReady ? task.origin.error : undefined;

@@ -1,10 +1,10 @@
 /** The views that follow from one stored object: its own, and such as the ReplicaSets of a Deployment. */
-import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
+import { isScaledBy, type KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { namespaceView } from './cluster.ts';
 import { cronJobViews, jobView } from './jobs.ts';
 import { podWithoutTask } from './pods.ts';
-import { autoscalerView, budgetView, isCoveredBy, isScaledBy } from './policies.ts';
+import { autoscalerView, budgetView, isCoveredBy } from './policies.ts';
 import { ingressView, serviceView } from './services.ts';
 import { claimView, volumeView } from './storage.ts';
 import { storedView, type View } from './view.ts';

@@ -29,11 +29,6 @@ export function selectorAt(value: unknown, ...keys: readonly string[]): LabelSel
   return [...selectorOfLabels(labelsAt(selector, 'matchLabels')), ...expressions];
 }
 
-export function isScaledBy(autoscaler: KubernetesObject, { kind, name }: KubernetesObject): boolean {
-  const target = valueAt(servedDocument(autoscaler), 'spec', 'scaleTargetRef');
-  return textAt(target, 'kind') === kind && textAt(target, 'name') === name;
-}
-
 /** It has no current metrics: only the leader measures, and measurements have no version. */
 export function autoscalerView(object: KubernetesObject, target: Workload | undefined): View {
   const service = target?.service;

@@ -9,7 +9,7 @@ import type { Caller } from '../access/caller.ts';
 import { utcText } from '../cron.ts';
 import type { Meta } from '../meta.ts';
 import type { Placement } from '../spec.ts';
-import type { KubernetesDocument } from './document.ts';
+import { type KubernetesDocument, membersAt } from './document.ts';
 import { storedKinds } from './kinds.ts';
 
 /** The longest JSON text of an object. It fits a log entry, and a Secret of 1 MiB fits it. */
@@ -36,6 +36,8 @@ export interface TemplateRevision {
   /** The same for its earlier revisions, whose tasks may still run. */
   readonly formerSpecVersions?: readonly number[];
   readonly changeCause?: string;
+  /** Its Deployment has been paused since it was written, so the next template takes its place. */
+  readonly isDraft?: true;
 }
 
 /** Digests of a workload's service and of its tasks, as they were derived when the object was first stored. */
@@ -142,4 +144,13 @@ export function isDerivedFrom(object: KubernetesObject): boolean {
 export function newUid(random: Random): string {
   const hex = Array.from({ length: 4 }, () => random.uint32().toString(16).padStart(8, '0')).join('');
   return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-');
+}
+
+export function isScaledBy(
+  autoscaler: KubernetesObject,
+  { kind, namespace, name }: KubernetesObject,
+): boolean {
+  if (autoscaler.kind !== 'HorizontalPodAutoscaler' || autoscaler.namespace !== namespace) return false;
+  const target = membersAt(documentOf(autoscaler), 'spec', 'scaleTargetRef');
+  return target['kind'] === kind && target['name'] === name;
 }

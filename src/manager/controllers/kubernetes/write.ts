@@ -112,7 +112,7 @@ function planWrite(
     actions,
     warnings: [
       ...(before !== undefined && isSquatter ? [notice] : []),
-      ...finalizerWarnings(document),
+      ...deletionWarnings(document),
       ...warnings,
     ],
   };
@@ -128,12 +128,15 @@ function requireSameLabels(before: KubernetesObject, { metadata }: KubernetesDoc
   );
 }
 
-/** Kubernetes' own are left out, because exports have them. */
-function finalizerWarnings(document: KubernetesDocument): string[] {
+/** Kubernetes' own finalizers are left out, because exports have them. */
+function deletionWarnings(document: KubernetesDocument): string[] {
   const isAdded = (name: unknown): boolean => !String(name).startsWith('kubernetes.io/');
-  return listAt(document, 'metadata', 'finalizers').some(isAdded)
-    ? ['metadata.finalizers: ignored: swarmd deletes an object at once']
-    : [];
+  return [
+    listAt(document, 'metadata', 'finalizers').some(isAdded) &&
+      'metadata.finalizers: ignored: swarmd deletes an object at once',
+    listAt(document, 'metadata', 'ownerReferences').length > 0 &&
+      'metadata.ownerReferences: the object stays when its owner is deleted',
+  ].filter((warning) => warning !== false);
 }
 
 function requireReach(caller: Caller, stack: string, { kind, namespace }: ObjectWrite): void {

@@ -95,7 +95,7 @@ export function objectWrite(
 function templatesOf(
   view: StateView,
   object: KubernetesObject,
-  known: readonly TemplateRevision[],
+  stored: readonly TemplateRevision[],
   written: ReadonlyMap<string, Service>,
   nowMs: number,
 ): readonly TemplateRevision[] | undefined {
@@ -105,15 +105,20 @@ function templatesOf(
   const document = documentOf(object);
   const template = valueAt(document, 'spec', 'template');
   const isOther = ({ json }: TemplateRevision): boolean => !deepEqual(JSON.parse(json), template);
-  const last = known.at(-1);
+  const last = stored.at(-1);
+  const isPaused = valueAt(document, 'spec', 'paused') === true;
   const changeCause = valueAt(document, 'metadata', 'annotations', 'kubernetes.io/change-cause');
+  const cause = typeof changeCause === 'string' && { changeCause };
   // A template may also differ only in the defaults that it spells out. `kubectl annotate` gives a cause afterwards.
-  if (last !== undefined && (deepEqual(running?.spec.task, service?.spec.task) || !isOther(last)))
-    return typeof changeCause === 'string' ? known.with(-1, { ...last, changeCause }) : known;
+  if (last !== undefined && (deepEqual(running?.spec.task, service?.spec.task) || !isOther(last))) {
+    const { isDraft: _, ...released } = last;
+    return stored.with(-1, { ...(isPaused ? last : released), ...cause });
+  }
+  const known = stored.filter(({ isDraft }) => isDraft !== true);
   const same = known.find((one) => !isOther(one));
   const returns = same?.formerSpecVersions?.length ?? 0;
   const added = {
-    revision: (last?.revision ?? 0) + 1,
+    revision: (known.at(-1)?.revision ?? 0) + 1,
     json: JSON.stringify(template),
     createdAt: nowMs,
     specVersion: service?.specVersion ?? 1,
@@ -124,7 +129,8 @@ function templatesOf(
         returns - FORMER_TEMPLATES,
       ),
     }),
-    ...(typeof changeCause === 'string' && { changeCause }),
+    ...cause,
+    ...(isPaused && known.length > 0 && same === undefined && { isDraft: true as const }),
   };
   let room = KUBERNETES_OBJECT_BYTES_MAX / 2 - object.json.length - added.json.length;
   const limit = Math.max(FORMER_TEMPLATES, Number(valueAt(document, 'spec', 'revisionHistoryLimit')) || 0);

@@ -136,3 +136,24 @@ test('a CronJob for February 31 never runs, and a finalizer is warned of', async
   assert.match((await cluster.put(job)).warnings.join(), /finalizers: ignored/);
   assert.equal(cluster.service('shop_manual').spec.schedule?.suspended, true);
 });
+
+test('the edits of a paused Deployment make one revision, so an undo skips those that never ran', async () => {
+  const cluster = new KubernetesCluster();
+  const web = (image: string, paused: boolean) =>
+    workload('Deployment', 'web', { paused }, podSpec({ image }));
+  for (const step of ['app:1', 'app:1!', 'app:2!', 'app:3!', 'app:3', 'app:4!', 'app:5'])
+    await cluster.put(web(step.slice(0, 5), step.endsWith('!')));
+  const { templates = [] } = cluster.stored(web('', false)) ?? {};
+  assert.deepEqual(
+    templates.map(({ revision, json }) => `${revision} ${/app:\d/.exec(json)?.[0]}`),
+    ['1 app:1', '2 app:3', '3 app:5'],
+  );
+});
+
+test('an object with an owner is said to outlast it', async () => {
+  const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'owner', uid: '1' }];
+  const { warnings } = await new KubernetesCluster().put(
+    object('ConfigMap', 'owned', {}, { ownerReferences }),
+  );
+  assert.match(warnings.join(), /stays when its owner is deleted/);
+});
