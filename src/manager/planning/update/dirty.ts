@@ -12,7 +12,7 @@ import { hasEnded } from '../../../model/task-state.ts';
 import { isPinnedTo } from '../../../model/stack/project.ts';
 import { predatesRestart, taskEndpoint } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
-import { nodeVerdict } from '../orchestrator/global.ts';
+import { nodeVerdict, type NodeVerdict } from '../orchestrator/global.ts';
 import { isOccupied, type Slot, slotsOf } from '../orchestrator/slots.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from '../../../model/routes/task-ports.ts';
 import { isSpared, taskSpecOf } from '../../../model/workload/identity.ts';
@@ -87,10 +87,25 @@ export function updatableSlots(view: StateView, service: Service): Slot[] {
   // Ordered removal keeps the slots above the replica count for a while.
   if (identity !== undefined && mode.kind === 'replicated')
     return slots.filter(({ number }) => number <= mode.replicas);
-  if (mode.kind !== 'global') return slots;
+  return mode.kind === 'global' ? withVerdict(view, service, slots, 'run') : slots;
+}
+
+/** A global service's slots that were changing over when their node stopped taking new tasks. */
+export function interruptedSlots(view: StateView, service: Service): Slot[] {
+  if (service.spec.mode.kind !== 'global') return [];
+  const changing = slotsOf(view, service).filter(({ active }) => active.length > 1);
+  return withVerdict(view, service, changing, 'keep');
+}
+
+function withVerdict(
+  view: StateView,
+  service: Service,
+  slots: readonly Slot[],
+  verdict: NodeVerdict,
+): Slot[] {
   const verdictOf = nodeVerdict(view, service);
   return slots.filter((slot) => {
     const node = view.get('node', slot.nodeId);
-    return node !== undefined && verdictOf(node) === 'run';
+    return node !== undefined && verdictOf(node) === verdict;
   });
 }

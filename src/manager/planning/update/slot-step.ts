@@ -7,7 +7,7 @@
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
-import { hasEnded, isHeldBack, isUp } from '../../../model/task-state.ts';
+import { hasEnded, holdsPlace, isHeldBack, isReleased, isUp } from '../../../model/task-state.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
 import { servesWithoutRuntime } from '../orchestrator/lost-runtime.ts';
@@ -143,4 +143,21 @@ export function clearSlot(
       fields: { service: service.spec.name, task: keep.id, oldTask: old.id, reason: keep.status.error },
     });
   }
+}
+
+/**
+ * Like {@link clearSlot}, on a node that takes no new task of a global service. A successor that was not told to start
+ * there is withdrawn: if it failed after the old task had stopped, nothing would restart it.
+ */
+export function clearClosedSlot(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  slot: Slot,
+  isDirty: (task: Task) => boolean,
+): void {
+  const started = slot.active.filter((task) => isReleased(task) && holdsPlace(task));
+  const active = started.length > 0 ? started : slot.active.slice(0, 1);
+  for (const task of slot.active) if (!active.includes(task)) stopTask(builder, view, task, 'surplus');
+  clearSlot(builder, view, service, { ...slot, active }, isDirty, null);
 }

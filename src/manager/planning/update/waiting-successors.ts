@@ -8,7 +8,8 @@ import { reasonToKeep } from '../orchestrator/handover.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { isAvailable, isCreatedByUpdate, type Slot } from '../orchestrator/slots.ts';
 import type { StateView } from '../../state/view.ts';
-import { clearSlot } from './slot-step.ts';
+import { interruptedSlots } from './dirty.ts';
+import { clearClosedSlot, clearSlot } from './slot-step.ts';
 import { hasLimits } from '../../../model/workload/rollout-limits.ts';
 
 type DirtyCheck = (task: Task) => boolean;
@@ -57,6 +58,7 @@ export function clearSlots(
   isDirty: DirtyCheck,
   order: Parameters<typeof clearSlot>[5],
 ): void {
+  for (const slot of interruptedSlots(view, service)) clearClosedSlot(builder, view, service, slot, isDirty);
   const config = isRollback(service.updateStatus) ? service.spec.rollback : service.spec.update;
   const parallelism = service.spec.rollout?.strategy === 'recreate' ? 0 : config.parallelism;
   // A start-first update that continued past a failed pull leaves a task that still needs the old one's place.

@@ -434,3 +434,48 @@ it('a group does not move a ready member to an image that no node has pulled', (
     ['n2', 'n2'],
   );
 });
+
+/** A global service whose update has created its first task, on n1. */
+function globalUpdate(settings: Partial<ServiceSpec>): FakeCluster {
+  const cluster = currentCluster();
+  cluster.create({ mode: { kind: 'global' }, ...settings });
+  cluster.settle();
+  cluster.fate = ({ spec }) => (spec.container.image === 'new' ? 'hang' : 'run');
+  cluster.updateImage('new');
+  cluster.settle();
+  assert.deepEqual(activeImages(cluster), ['n1 new', 'n1 old', 'n2 old']);
+  cluster.fate = () => 'run';
+  return cluster;
+}
+
+function activeImages(cluster: FakeCluster): string[] {
+  return cluster
+    .active()
+    .map(({ nodeId, spec }) => `${nodeId} ${spec.container.image === 'new' ? 'new' : 'old'}`)
+    .sort();
+}
+
+const closings = {
+  paused: { availability: 'pause' },
+  tainted: { taints: [{ key: 'special', value: '', effect: 'no-schedule' }] },
+} as const;
+
+for (const [closed, spec] of Object.entries(closings)) {
+  for (const kind of ['stop-first', 'limited', 'host port', 'host port, start-first'])
+    it(`a global update (${kind}) passes a node that is ${closed} meanwhile, and returns to it`, () => {
+      const cluster = globalUpdate({ ...kinds[kind], ...needingPlaces[kind] });
+      changeNode(cluster, 'n1', { spec });
+      cluster.advance(60_000);
+      assert.deepEqual(activeImages(cluster), ['n1 old', 'n2 new']);
+      assert.equal(cluster.service().updateStatus?.state, 'completed');
+      changeNode(cluster, 'n1', { spec: { availability: 'active', taints: [] } });
+      finishOneByOne(cluster);
+    });
+
+  it(`a global task that is starting when its node is ${closed} still replaces the old one`, () => {
+    const cluster = globalUpdate({ update: { ...defaultUpdateConfig, order: 'start-first' } });
+    changeNode(cluster, 'n1', { spec });
+    cluster.advance(60_000);
+    assert.deepEqual(activeImages(cluster), ['n1 new', 'n2 new']);
+  });
+}
