@@ -88,6 +88,8 @@ function healthOf({ name, probes, schedulers, hookFailure }: Watched): Container
 export class TaskProbes {
   readonly #dependencies: TaskProbesDependencies;
   readonly #watched = new Map<TaskId, Map<string, Watched>>();
+  /** The last run of each pod's main container that has been ready, by its count of restarts. */
+  readonly #readyRuns = new Map<TaskId, number>();
   readonly #interruptions: Interruptions;
   #stopped = false;
 
@@ -100,6 +102,7 @@ export class TaskProbes {
   apply(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
     if (seen?.members !== undefined && seen.phase === 'running' && seen.needs !== 'stop')
       return this.#applyToMembers(runtime, seen, seen.members);
+    this.#readyRuns.delete(taskId);
     const names =
       seen === null || seen.needs === 'stop'
         ? []
@@ -126,9 +129,10 @@ export class TaskProbes {
       const watched = this.#watched.get(taskId)?.get(name) ?? this.#begin(runtime, taskId, name, member);
       const health = watched && healthOf(watched);
       if (health !== null) containers.push(health);
+      if (name === '' && this.#hasPassed(taskId, member)) this.#readyRuns.set(taskId, restarts);
       const check = seen.unhealthy?.find((one) => one.name === name);
       const checked = check && [UNHEALTHY_ERROR, check.checkOutput ?? []].flat().join(': ');
-      const isExcused = checked !== undefined && name === '' && this.#mayStartSlowly(taskId);
+      const isExcused = checked !== undefined && name === '' && this.#mayStartSlowly(taskId, restarts);
       if (isExcused)
         containers.push({ name, health: 'unready', reason: checked, isStarted: true, hasProbes: false });
       const reason = health?.health === 'unhealthy' ? health.reason : isExcused ? undefined : checked;
@@ -138,9 +142,17 @@ export class TaskProbes {
     return withMemberHealth(seen, containers, this.#dependencies.membersOf?.(taskId));
   }
 
-  #mayStartSlowly(taskId: TaskId): boolean {
+  /** Whether the task's last status shows that this run has been ready. */
+  #hasPassed(taskId: TaskId, member?: MemberStatus): boolean {
+    const { hasStarted, membersOf } = this.#dependencies;
+    if ((member?.restarts ?? 0) === 0 && hasStarted(taskId)) return true;
+    return member !== undefined && wasReady(member, membersOf?.(taskId));
+  }
+
+  /** A container that restarts in place is as slow as it was the first time. */
+  #mayStartSlowly(taskId: TaskId, restarts: number): boolean {
     const task = this.#dependencies.taskOf?.(taskId);
-    const state = this.#dependencies.hasStarted(taskId) ? 'running' : 'starting';
+    const state = this.#readyRuns.get(taskId) === restarts ? 'running' : 'starting';
     return task !== undefined && mayStartSlowly(task, { ...task.status, state });
   }
 
@@ -153,13 +165,11 @@ export class TaskProbes {
   }
 
   #begin(runtime: Runtime, taskId: TaskId, name: string, member?: MemberStatus): Watched | null {
-    const { specOf, hasStarted, membersOf } = this.#dependencies;
+    const { specOf } = this.#dependencies;
     const { restarts = 0 } = member ?? {};
     const spec = this.#stopped ? undefined : specOf(taskId);
     const { probes = {}, moreProbes = [], hooks } = (spec && namedContainers(spec).get(name)) ?? {};
-    const hasPassed =
-      (restarts === 0 && hasStarted(taskId)) || (member && wasReady(member, membersOf?.(taskId)));
-    const hook = hasPassed ? undefined : hooks?.postStart;
+    const hook = this.#hasPassed(taskId, member) ? undefined : hooks?.postStart;
     if (hook === undefined && Object.keys(probes).length === 0) return null;
     const watched: Watched = {
       taskId,

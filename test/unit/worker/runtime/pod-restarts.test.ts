@@ -49,6 +49,7 @@ async function aPod(
   restart: PodOptions['restart'],
   spec: Partial<TaskSpec> = {},
   main: Partial<ContainerSpec> = {},
+  labels: Record<string, string> = {},
 ) {
   const clock = new ManualClock(1_000_000);
   const engine = new Engine({ kind: 'docker', clock });
@@ -58,7 +59,15 @@ async function aPod(
   });
   const members = splitPod(task);
   const idOf = (name: string) => members.find(({ pod }) => pod?.name === name)?.task.id as TaskId;
-  const probes = new TaskProbes({ clock, specOf: () => task.spec, hasStarted: () => false, changed() {} });
+  const probes = new TaskProbes({
+    clock,
+    specOf: () => task.spec,
+    taskOf: () => ({ ...task, serviceAnnotations: { name: 'web', labels } }),
+    hasStarted: () => hasStarted,
+    membersOf: () => reported,
+    changed() {},
+  });
+  let hasStarted = false;
   let runtime = new PodRuntime(engine, clock);
   let reported: Observation['members'] = [];
   const create = async (): Promise<void> => {
@@ -77,6 +86,7 @@ async function aPod(
       await setImmediate();
       const seen = probes.apply(runtime, task.id, await runtime.inspect(task.id, signal)) as Observation;
       if (seen.needs === undefined && seen.phase === 'running') reported = seen.members;
+      hasStarted ||= seen.health === 'healthy';
       if (seen.needs === 'start' || seen.phase === 'created' || seen.mayBeginAnew)
         await runtime.start(task.id, signal);
       else if (seen.needs === 'create') await create();
@@ -242,6 +252,25 @@ test('a failed check stops its container after the stop hook, and counts althoug
   assert.equal((await pod.settle()).health, 'unready', 'its start hook runs again');
   pod.clock.advance(1_000);
   assert.equal((await pod.settle()).health, 'healthy');
+});
+
+test('each run of a slow starter may fail its health check until that has passed', async () => {
+  const pod = await aPod(
+    'always',
+    {},
+    { healthCheck: { test: ['CMD', 'true'] } },
+    { 'swarmd.slow-start': 'true' },
+  );
+  const stopsAfter = async (health: 'healthy' | 'unhealthy'): Promise<number> => {
+    pod.engine.setHealth(pod.idOf(''), health);
+    await pod.settle();
+    return pod.engine.stops.length;
+  };
+  for (const restarts of [0, 1]) {
+    assert.equal(await stopsAfter('unhealthy'), restarts);
+    assert.equal(await stopsAfter('healthy'), restarts);
+    assert.equal(await stopsAfter('unhealthy'), restarts + 1);
+  }
 });
 
 test('a probe that has a grace period stops its container with that', async () => {
