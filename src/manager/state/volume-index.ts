@@ -201,11 +201,14 @@ export function engineSuccessor(view: StateView, id: string): ClusterNode | unde
     );
 }
 
+/** Whether the node's machine seems to have rejoined as `later`, even if the node still counts as up. */
+export function hasLeftFor(node: ClusterNode, later: ClusterNode): boolean {
+  return later.status.address === node.status.address && isSameMachine(node, later);
+}
+
 /** When the node's machine left it; undefined if it has not. It may have rejoined before the leader noticed. */
 export function leftAt(view: StateView, node: ClusterNode): Loss | undefined {
-  const [first] = [...view.all('node')]
-    .filter((other) => other.status.address === node.status.address && isSameMachine(node, other))
-    .sort(compareJoins);
+  const [first] = [...view.all('node')].filter((other) => hasLeftFor(node, other)).sort(compareJoins);
   const loss = isNodeUp(node) ? undefined : nodeLoss(node);
   if (first === undefined || (loss !== undefined && joinedSince(first, loss))) return loss;
   return { lostAt: first.meta.createdAt, ...compact({ lostIndex: first.joinIndex }) };

@@ -40,3 +40,22 @@ for (const isClone of [false, true])
     await rig.pass(10_000);
     assert.equal(rig.volume('spare').nodeId, isClone ? N3 : 'n4');
   });
+
+test('a machine that joins again before its last node is down gets no second managed volume', async () => {
+  const rig = await backedUp();
+  const owners = (): string[] =>
+    rig.view.all('managedVolume').flatMap((one) => (one.name === name ? one.nodeId : []));
+  // No task starts, so the location records stay with n1.
+  rig.cluster.fate = () => 'hang';
+  rig.setState(N1, 'down');
+  for (const id of ['n4', 'n5']) {
+    rig.join(id, N1);
+    rig.changeNode(id, ({ status }) => ({ status: { ...status, address: N1, since: rig.cluster.nowMs } }));
+    await rig.pass(10_000);
+    assert.deepEqual(owners(), ['n4']);
+  }
+  assert.match(rig.refusal({ kind: 'backup', name, node: 'n5' }), /no local volume/);
+  rig.setState('n4', 'down');
+  await rig.pass(10_000);
+  assert.deepEqual(owners(), ['n5']);
+});

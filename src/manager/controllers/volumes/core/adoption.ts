@@ -5,7 +5,7 @@
 import { type Random, randomBase36 } from '../../../../base/random.ts';
 import { newId } from '../../../../model/ids.ts';
 import { NEW_META, STACK_LABEL } from '../../../../model/meta.ts';
-import type { ClusterNode, Task, VolumeLocation } from '../../../../model/objects.ts';
+import { type ClusterNode, stateSince, type Task, type VolumeLocation } from '../../../../model/objects.ts';
 import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { protectsData } from '../../../../model/volumes/policy.ts';
@@ -21,7 +21,7 @@ import {
   servicesWithPolicies,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { currentHolder, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
+import { currentHolder, hasLeftFor, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
 import { put } from './records.ts';
 import { isRecovering, seemsMoved } from '../../../state/volume-doubts.ts';
 
@@ -29,6 +29,8 @@ import { isRecovering, seemsMoved } from '../../../state/volume-doubts.ts';
 const KEY_LENGTH = 50;
 /** Adoptions in one batch. */
 const ADOPTIONS_MAX = 200;
+/** A node that is still up this long after its machine seemed to rejoin is another daemon at the same address. */
+const REJOIN_NOTICE_MS = 120_000;
 
 type Place = Pick<ManagedVolume, 'name' | 'nodeId'>;
 
@@ -139,19 +141,27 @@ export function planAdoptions(view: StateView, nowMs: number, random: Random): A
       const name = volumeName(record);
       const place = { name, nodeId: node.id };
       if (presentVolume(view, place) !== undefined || !isProtected(view, place)) continue;
-      const isOthers = managedVolumesNamed(view, name).some(
-        (one) =>
-          one.formerNodes.includes(node.id) ||
-          openOperationOf(view, one.id)?.toNode === node.id ||
-          rejoinedOwner(view, one) === node,
-      );
-      if (isOthers) continue;
+      if (managedVolumesNamed(view, name).some((one) => accountsFor(view, one, node, nowMs))) continue;
       if (spec.task.runtime === 'docker' && !reportsVolume(node, name) && !runningUser(view, place)) continue;
       actions.set(`${name} ${node.id}`, put('managedVolume', newVolume(view, name, node, nowMs, random)));
       actions.set(node.id, put('node', node));
     }
   }
   return [...actions.values()];
+}
+
+/** Whether what another node has under the volume's name is its former or future data, and so no volume of its own. */
+export function accountsFor(
+  view: StateView,
+  volume: ManagedVolume,
+  node: ClusterNode,
+  nowMs: number,
+): boolean {
+  if (volume.formerNodes.includes(node.id) || openOperationOf(view, volume.id)?.toNode === node.id)
+    return true;
+  if (rejoinedOwner(view, volume)?.id === node.id) return true;
+  const owner = volume.removed === true ? undefined : view.get('node', volume.nodeId);
+  return owner !== undefined && hasLeftFor(owner, node) && nowMs - stateSince(node) < REJOIN_NOTICE_MS;
 }
 
 /** The later nodes of a removed owner's machine, for a volume to which no location record leads. */

@@ -8,10 +8,9 @@ import {
   lastGoodBackup,
   managedVolume,
   managedVolumesNamed,
-  openOperationOf,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { newVolume, nodesWith, presentVolume, recordsAt, rejoinedOwner } from './adoption.ts';
+import { accountsFor, newVolume, nodesWith, presentVolume, recordsAt } from './adoption.ts';
 
 export interface VolumeChoice {
   readonly name: string;
@@ -30,14 +29,9 @@ export function findVolume(
     (one) => managedVolume(view, name, one.nodeId) === one,
   );
   const unmanaged = nodesWith(view, name).filter(
-    ({ id }) =>
-      presentVolume(view, { name, nodeId: id }) === undefined &&
-      !managed.some(
-        (one) =>
-          one.formerNodes.includes(id) ||
-          rejoinedOwner(view, one)?.id === id ||
-          openOperationOf(view, one.id)?.toNode === id,
-      ),
+    (holder) =>
+      presentVolume(view, { name, nodeId: holder.id }) === undefined &&
+      !managed.some((one) => accountsFor(view, one, holder, nowMs)),
   );
   let found = [...managed, ...unmanaged.map((one) => newVolume(view, name, one, nowMs, random))].filter(
     (one) => [undefined, one.nodeId, one.hostname].includes(node),
