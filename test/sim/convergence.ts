@@ -9,6 +9,7 @@ import { isActive, isTerminalState, isUp } from '../../src/model/task-state.ts';
 import { neededRecords } from '../support/fixtures/needed-records.ts';
 import type { ManagerHost } from './world/manager-host.ts';
 import { crashes } from './mix/promises/settled.ts';
+import { startsSlowly } from './world/runtime.ts';
 import type { WorkerHost } from './world/worker-host.ts';
 
 /** Jobs run every minute, and a next time computed by a clock that was slightly ahead is kept. */
@@ -125,6 +126,12 @@ function followsCrash(store: Store, task: Task, nowMs: number): boolean {
   return crashes(store, task) && nowMs - task.meta.updatedAt <= stopTimeMs(task.spec) + REPORT_MS;
 }
 
+/** A program that ends before its slow health check passes is `starting` for as long as it runs. */
+function endsUnready({ desiredState, status, spec: { container } }: Task): boolean {
+  const isStarting = desiredState === 'running' && status.state === 'starting';
+  return isStarting && container.command?.[0] === 'work' && startsSlowly(container);
+}
+
 function workerProblems(store: Store, worker: WorkerHost, nowMs: number): string[] {
   const { name, nodeId, agent, engine } = worker;
   const node = store.get('node', nodeId);
@@ -147,7 +154,8 @@ function workerProblems(store: Store, worker: WorkerHost, nowMs: number): string
     if (desired.has(id)) continue;
     const task = store.get('task', id);
     const isPassing =
-      task !== undefined && (task.spec.container.command?.[0] === 'exit' || followsCrash(store, task, nowMs));
+      task !== undefined &&
+      (task.spec.container.command?.[0] === 'exit' || endsUnready(task) || followsCrash(store, task, nowMs));
     if (!isPassing)
       problems.push(`${name} runs ${task === undefined ? `unknown task ${id}` : describe(task)}`);
   }

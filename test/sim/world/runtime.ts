@@ -91,6 +91,10 @@ export function isUnpullable({ container }: Task['spec']): boolean {
   return container.command?.[0] === 'unpullable';
 }
 
+export function startsSlowly({ healthCheck }: Task['spec']['container']): boolean {
+  return healthCheck?.test.includes('slow') === true;
+}
+
 function restarts({ pod }: Container, hasFailed: boolean): boolean {
   return pod?.shape.restart === 'always' || (pod?.shape.restart === 'on-failure' && hasFailed);
 }
@@ -296,7 +300,7 @@ export class Engine {
     if (owner === taskId && container?.mayRestart !== true) this.#onStart(taskId);
     if (container !== undefined) this.#run(container);
     const sick = this.sickness > 0 && this.#dice.chance(this.sickness);
-    const isSlow = container?.member.spec.container.healthCheck?.test.includes('slow') === true;
+    const isSlow = container !== undefined && startsSlowly(container.member.spec.container);
     if (isSlow && !sick)
       this.#time.after(SLOW_START_MS, null, `health ${taskId.slice(0, 5)}`, () => this.#makeHealthy(taskId));
     this.#time.after(this.#dice.between(50, 1_500), null, `health ${taskId.slice(0, 5)}`, () => {
