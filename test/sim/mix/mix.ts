@@ -25,10 +25,22 @@ import { leftovers } from './promises/leftovers.ts';
 import { goodCopies } from './promises/good-copies.ts';
 import { recoveredData } from './promises/recovered-data.ts';
 import { doubtOf } from '../../../src/manager/state/volume-doubts.ts';
-import type { StoreContents } from '../../../src/manager/state/store.ts';
+import type { Store, StoreContents } from '../../../src/manager/state/store.ts';
 
 /** The events under faults, unless a run says otherwise. */
 export const MIX_EVENTS = 4_000;
+
+/** Whether only a person can end a doubt: the volume may have moved, or a node that will never report is awaited. */
+function awaitsChoice(store: Store, { workers }: Machines): boolean {
+  const reasons = store.all('managedVolume').map((one) => doubtOf(store, one)?.reason);
+  const [cluster] = store.all('cluster');
+  const isGone = (id: string): boolean =>
+    store.get('node', id) !== undefined && workers.every(({ nodeId }) => nodeId !== id);
+  return (
+    reasons.includes('Moved') ||
+    (reasons.includes('Unconfirmed') && cluster?.recovery?.absent?.some(isGone) === true)
+  );
+}
 
 export class Mix {
   readonly ledger: Ledger;
@@ -96,7 +108,7 @@ export class Mix {
     const machines = this.#machines();
     const { state, clock } = machines.leader() ?? {};
     if (!state || !clock) return ['nobody leads'];
-    if (state.store.all('managedVolume').some((one) => doubtOf(state.store, one)?.reason === 'Moved')) {
+    if (awaitsChoice(state.store, machines)) {
       this.operator.chooseOwner();
       return ['data: "volume accept --node" does not end the doubt about an owner'];
     }
