@@ -50,8 +50,9 @@ export function stepWithinLimits(
 ): LimitedProgress {
   const { mode, identity } = service.spec;
   const total = mode.kind === 'replicated' ? mode.replicas : slots.length;
+  const overlaps = (old: Task): boolean => mayOverlap(view, service, old, 'update');
   const maySurge = remaining.every(({ active }) =>
-    active.every((old) => mayOverlap(view, service, old, 'update')),
+    active.filter((old) => isDirty(old) && isAvailable(view, old)).every(overlaps),
   );
   const { surge, unavailable } = updateLimits(
     service.spec,
@@ -71,12 +72,25 @@ export function stepWithinLimits(
   let [isUnplaced, isQueued] = [false, false];
   let waiting = 0;
   const cleared = new Set<Slot>();
+  const stopped = new Set(ending);
   const mayRoundUp = !isZero(config.maxUnavailable) && resting === 0 && isStalled(view, service, ending);
   // New tasks that found no node come first, since they hold the surge.
   for (const slot of remaining) {
     const task = slot.active.find((one) => !isDirty(one));
     const awaited = task && awaitedTask(view, service, slot, task);
     if (task === undefined || (awaited === undefined && !foundNoNode(task))) continue;
+    // It is from a time when no surge was possible. Now its old task may not stop first, so a surge takes its place.
+    if (
+      unavailable === 0 &&
+      awaited &&
+      task.update &&
+      isReady(slot) &&
+      slot.active.filter(isDirty).every(overlaps)
+    ) {
+      stopTask(builder, view, task, 'surplus');
+      stopped.add(task.id);
+      continue;
+    }
     const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
     const kept = awaited === undefined ? null : reasonToKeep(builder, view, service, awaited, task);
     const old = mayStop && kept === null ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
@@ -91,7 +105,9 @@ export function stepWithinLimits(
     }
   }
   // Their old tasks stop as soon as they are prepared, so no other slot may take their share.
-  const outdated = remaining.filter((slot) => isReady(slot) && slot.active.every(isDirty));
+  const outdated = remaining
+    .map((slot) => ({ ...slot, active: slot.active.filter(({ id }) => !stopped.has(id)) }))
+    .filter((slot) => isReady(slot) && slot.active.every(isDirty));
   for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
     if (!hasPlace(waiting)) isQueued = true;
     else if (extra < surge) {

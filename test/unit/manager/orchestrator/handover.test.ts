@@ -479,3 +479,43 @@ for (const [closed, spec] of Object.entries(closings)) {
     assert.deepEqual(activeImages(cluster), ['n1 new', 'n2 new']);
   });
 }
+
+const surging = { mode: replicated(2), update: { ...defaultUpdateConfig, maxSurge: 1 } };
+
+function finishWithoutGap(cluster: FakeCluster, image: string): void {
+  cluster.fate = () => 'run';
+  cluster.afterApply = () => assert.ok(images(cluster).length >= 2);
+  cluster.advance(90_000);
+  assert.deepEqual(images(cluster), [image, image]);
+}
+
+for (const versions of [['new'], ['skipped', 'new']])
+  it(`a project's surge goes on beside a task that has no container yet (${versions.join(', ')})`, () => {
+    const cluster = currentCluster();
+    cluster.create({ ...surging, labels: { 'swarmd.project': 'true' } });
+    cluster.settle();
+    cluster.fate = () => 'hang';
+    for (const image of versions) {
+      cluster.updateImage(image);
+      cluster.settle();
+    }
+    finishWithoutGap(cluster, 'new');
+  });
+
+it('a successor that waits for its old task gives way once the update can surge', () => {
+  const cluster = currentCluster();
+  cluster.create({ ...surging, labels: { 'swarmd.project': 'true' } });
+  cluster.settle();
+  // Only the second slot has an anonymous volume, which rules a surge out.
+  const second = cluster.up().find(({ slot }) => slot === 2) as Task;
+  const spec = makeTaskSpec({
+    container: { mounts: [{ type: 'volume', target: '/data', readOnly: false }] },
+  });
+  cluster.apply([{ kind: 'patch-task', id: second.id, patch: { spec }, expect: null }]);
+  cluster.fate = ({ slot }) => (slot === 1 ? 'hang' : 'run');
+  cluster.updateImage('new');
+  cluster.settle();
+  cluster.report(second, 'failed');
+  cluster.advance(30_000);
+  finishWithoutGap(cluster, 'new');
+});
