@@ -84,13 +84,14 @@ export function stops(ledger: Ledger): PromiseCheck {
     );
     if (cause === 'engine')
       return isBoundToNode(task.spec) ? 'cannot start: its volume is on the failed engine' : null;
+    // The plan may be older than the entry before its own.
+    if (runningAt.get(task.id) === task.meta.version - 1) return null;
     if (cause === 'update') {
       ledger.count('check.updateStop');
       const successors = slot.filter((one) => isWanted(one) && (task.slot > 0 || one.nodeId === task.nodeId));
       const isFutile = ({ spec, desiredState }: Task): boolean =>
         desiredState === 'ready' && isUnpullable(spec);
-      const wasReady = runningAt.get(task.id) !== task.meta.version - 1;
-      if (wasReady && successors.length > 0 && successors.every(isFutile))
+      if (successors.length > 0 && successors.every(isFutile))
         return 'cannot start: the next task cannot be pulled';
       const next = slot.filter(isWanted).map(({ spec }) => startProblem(store, spec));
       const [problem = null] =
@@ -101,8 +102,6 @@ export function stops(ledger: Ledger): PromiseCheck {
     // A sharer stops with a removed provider, on any node.
     if (task.providers?.some((one) => store.byName('service', one.service) === undefined) === true)
       return null;
-    // The plan may be older than the entry before its own.
-    if (runningAt.get(task.id) === task.meta.version - 1) return null;
     ledger.count(`check.budget.${task.providers === undefined ? cause : 'sharer'}`);
     const breach = slot.some(serves) ? null : budgetBreach(store, service, serves);
     return breach && `budget, ${cause}${task.providers === undefined ? '' : ' of a sharer'}: ${breach}`;
