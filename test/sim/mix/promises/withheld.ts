@@ -7,6 +7,8 @@ import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/job-status.ts'
 import { isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
 
 export function withheld(ledger: Ledger): PromiseCheck {
+  /** The true time at which each task's deadline began, since a leader's clock may go back. */
+  const beganMs = new Map<string, number>();
   return {
     started({ record: { task } }) {
       if (task.spec.waitsFor !== undefined)
@@ -20,9 +22,11 @@ export function withheld(ledger: Ledger): PromiseCheck {
           if (!ledger.removedTasks.has(id))
             ledger.world.violation(`task ${id.slice(0, 5)} is removed unasked`);
         }
+        const { nowMs } = ledger.world.time;
+        const elapsedMs = after.activeSince === undefined ? 0 : nowMs - beganMs.getOrInsert(id, nowMs);
         if (after.eviction !== TASK_DEADLINE_ERROR || before?.eviction === TASK_DEADLINE_ERROR) continue;
         ledger.count('check.taskDeadline');
-        const activeMs = after.meta.updatedAt - (after.activeSince ?? Infinity);
+        const activeMs = Math.max(elapsedMs, after.meta.updatedAt - (after.activeSince ?? Infinity));
         const specs = ledger.records.get(id)?.specs;
         if (specs?.every(({ taskDeadlineMs = Infinity }) => activeMs < taskDeadlineMs))
           ledger.world.violation(`task ${id.slice(0, 5)} is stopped as late after ${activeMs} ms`);
