@@ -134,8 +134,9 @@ export class Replica {
    * stale rejection: one of an index acknowledged since, or of any probe but the latest.
    */
   onRejected(index: number, hint: number): boolean {
+    // This also covers a member whose disk has lost that entry: it would reject the same probe again at once.
+    if (index <= this.matchIndex) return false;
     if (this.mode.kind === 'streaming') {
-      if (index <= this.matchIndex) return false;
       this.onStreamBroken();
       return true;
     }

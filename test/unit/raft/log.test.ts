@@ -164,3 +164,11 @@ describe('limits', () => {
     );
   });
 });
+
+test('a probe is not repeated at once for a member that has lost acknowledged entries', () => {
+  const replica = new Replica(2, 1, true);
+  replica.onAccepted(46, 1);
+  assert.equal(replica.onRejected(51, 42), true);
+  assert.equal(replica.nextIndex, 47);
+  assert.equal(replica.onRejected(46, 42), false);
+});
