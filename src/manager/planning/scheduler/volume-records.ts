@@ -25,7 +25,7 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../../model/objects.ts';
-import { isLive } from '../../../model/task-state.ts';
+import { isDesired, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -278,6 +278,11 @@ function recordStart(view: StateView, volume: LocalVolume, task: Task): Action |
   return writeRecord(before, displaced === undefined ? record : { ...record, displaced });
 }
 
+function runsNow(view: StateView, task: Task): boolean {
+  const node = view.get('node', task.nodeId);
+  return isLive(task) && node !== undefined && isNodeUp(node);
+}
+
 /** Whether the start of the task adds to what `known` says. Old tasks stay in the history, and must not undo it. */
 function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: boolean): boolean {
   const ageMs = placedAt(known) - task.meta.createdAt;
@@ -285,10 +290,11 @@ function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: b
   if (known.abandoned === true) {
     // A task with a preset node gets no record when it is placed, and may have ended already.
     if (ageMs < 0 && task.meta.createdAt > known.meta.updatedAt) return true;
-    const node = view.get('node', task.nodeId);
-    return isLive(task) && node !== undefined && isNodeUp(node);
+    return runsNow(view, task);
   }
   if (known.user === undefined) return true;
+  // After a leader's clock went back, a successor looks older than the task that the record names.
+  if (known.unused === true && isDesired(task) && runsNow(view, task)) return true;
   if (known.unused === true || hasFormer) return ageMs < 0 || known.user.taskId === task.id;
   // A renamed service takes over the volumes of its slots.
   return (

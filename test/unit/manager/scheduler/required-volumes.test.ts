@@ -391,3 +391,18 @@ it('keeps a successor from another node while the service whose task just wrote 
   assert.equal(store.get('task', successor.id)?.nodeId, '');
   assert.match(store.get('task', successor.id)?.status.error ?? '', /swarmd volume abandon data/);
 });
+
+it('a volume counts as used when its first task to start was created after the clock went back', () => {
+  const cluster = new FakeCluster();
+  cluster.fate = () => 'hang';
+  cluster.create(specWith({ placement: { volumeAffinity: 'required' } }));
+  cluster.settle();
+  cluster.jump(-10_000);
+  cluster.fate = ({ spec }) => (spec.container.image === 'new' ? 'run' : 'hang');
+  cluster.updateImage('new');
+  cluster.advance(60_000);
+  const [home = ''] = places(cluster);
+  cluster.setNode(home, 'ready', 'drain');
+  cluster.advance(600_000);
+  assert.deepEqual(places(cluster), []);
+});
