@@ -143,8 +143,11 @@ function explanation(
   const isGivenUp = ({ finished, spec: { restart } }: TaskView): boolean =>
     finished === true && (restart.condition !== 'any' || restart.maxAttempts > 0);
   if ([...store.tasksOfService(service.id)].some(isGivenUp)) return 'RestartPolicy';
-  const isLate = ({ finished, eviction, specVersion }: Task): boolean =>
-    finished === true && eviction === TASK_DEADLINE_ERROR && specVersion === service.specVersion;
+  const isLate = (task: Task): boolean => {
+    if (task.finished !== true || task.eviction !== TASK_DEADLINE_ERROR) return false;
+    const record = ledger.records.get(task.id);
+    return mayRun(service.spec, task) || (record !== undefined && isHeld(service.spec, record));
+  };
   if (health?.reason === 'RolledBack' && [...store.tasksOfService(service.id)].some(isLate))
     return 'Deadline';
   // A task that waits for an object says `Unschedulable`, which lasts only as long as its service waits too.
