@@ -13,7 +13,7 @@ const RUN_MS_MAX = 60_000;
 
 /** A copy of what the tests of consensus need. */
 async function copyProject(directory: string): Promise<void> {
-  for (const part of ['src/base', 'src/raft', 'test/raft', 'package.json']) {
+  for (const part of ['src', 'test/raft', 'test/support', 'package.json']) {
     await cp(join(project, part), join(directory, part), { recursive: true });
   }
   await symlink(join(project, 'node_modules'), join(directory, 'node_modules'));
