@@ -1,10 +1,15 @@
 /** The spec that a new task gets where that is not the service's latest. */
+import { deepEqual } from '../../../base/deep-equal.ts';
 import type { Service, Task } from '../../../model/objects.ts';
+import { isUpdating } from '../../../model/status/service-status.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
+import { isUp } from '../../../model/task-state.ts';
 import { keepsTemplate } from '../../../model/workload/identity.ts';
+import { newMemo } from '../../state/memo.ts';
 import { missingReference } from '../../state/missing-references.ts';
 import type { StateView } from '../../state/view.ts';
+import { holdCheck } from './held-rollouts.ts';
 import type { StopCause } from './rules.ts';
 
 /** The service as it applies to the replacement of `task`. A restart is no deletion, so it updates nothing. */
@@ -14,7 +19,21 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
   if (jobRuns.some((run) => run.iteration === iteration && run.endedAt === undefined))
     return asOfRun(view, service, iteration, task);
   const isRestart = cause === 'ended' && spec.rollout?.strategy === 'on-delete';
-  return isRestart || keepsTemplate(spec, task) ? withSpecOf(view, service, task) : service;
+  return isRestart || outlastsHold(view, service, task, cause) || keepsTemplate(spec, task)
+    ? withSpecOf(view, service, task)
+    : service;
+}
+
+const holdChecks = newMemo<(task: Task) => boolean>();
+
+/** Not with an identity: the new task may wait for its turn behind this one, whose settings may fit no other node. */
+function outlastsHold(view: StateView, service: Service, task: Task, cause: StopCause): boolean {
+  const { id, spec, updateStatus } = service;
+  if (cause !== 'node-lost' && cause !== 'drain' && cause !== 'request') return false;
+  if (!isUpdating(updateStatus) || spec.identity !== undefined || spec.mode.kind !== 'replicated')
+    return false;
+  const differs = (one: Task): boolean => !deepEqual(one.spec, spec.task);
+  return holdChecks(view, id, () => holdCheck(view, service, differs, isUp))(task);
 }
 
 /** The service as it applies to one run of a job. A scheduled run keeps the spec of its tasks, of which `task` is one. */

@@ -5,7 +5,7 @@
  * 2. A ready task is stopped first only while fewer than `unavailable` slots lack a ready task, for whatever reason.
  *    A share that rounds down to none still lets one stop if nothing else can move the update on. A plain 0 never does.
  * 3. An outdated slot without a ready task is replaced at once, since that takes nothing away. A bad update therefore
- *    never blocks its own repair.
+ *    never blocks its own repair. Only a held rollout spares it, because it may be ready again and a new task may not.
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
@@ -13,7 +13,8 @@ import { foundNoNode, isActive } from '../../../model/task-state.ts';
 import { isZero, updateLimits } from '../../../model/workload/rollout-limits.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
-import { reasonToKeep } from '../orchestrator/handover.ts';
+import { isPrepared, needsPlace, reasonToKeep } from '../orchestrator/handover.ts';
+import { holdCheck } from '../replacement/held-rollouts.ts';
 import { mayOverlap, stopTask } from '../replacement/replace.ts';
 import type { StateView } from '../../state/view.ts';
 import { hasSettled } from './availability.ts';
@@ -63,7 +64,9 @@ export function stepWithinLimits(
     active.some((task) => isAvailable(view, task) && (isDirty(task) || hasSettled(builder, service, task)));
   let missing =
     total - slots.filter((slot) => isReady(slot) || slot.finished?.status.state === 'complete').length;
-  const broken = remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty));
+  const isHeld = holdCheck(view, service, isDirty, (task) => hasSettled(builder, service, task));
+  const isSpared = (slot: Slot): boolean => !isReady(slot) && slot.active.some(isHeld);
+  const broken = remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty) && !isSpared(slot));
   for (const slot of broken) replaceSlot(builder, view, service, slot, status, 'stop-first');
   const ended = broken.flatMap(({ active }) => active.map(({ id }) => id));
   let extra = extraTasks(view, service, new Set([...ending, ...ended]));
@@ -91,6 +94,7 @@ export function stepWithinLimits(
       stopped.add(task.id);
       continue;
     }
+    if (isSpared(slot) && !isPrepared(builder, task) && !needsPlace(builder, view, task)) continue;
     const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
     const kept = awaited === undefined ? null : reasonToKeep(builder, view, service, awaited, task);
     const old = mayStop && kept === null ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;

@@ -72,6 +72,22 @@ for (const [name, [update, spec, least]] of Object.entries(kinds)) {
       assert.deepEqual([updateStatus?.state, rolloutStatus?.state], ['completed', 'complete']);
     });
 
+  for (const fate of ['unhealthy', 'failed', 'rejected'] as const)
+    test(`${name}: while a new task is ${fate}, old ones outlast a moment without readiness`, () => {
+      const cluster = running({ ...update, delayMs: 1_000 }, {}, spec);
+      cluster.fate = (task) => (imageOf(task) === 'v2' ? fate : 'run');
+      cluster.updateImage('v2');
+      cluster.advance(MINUTE);
+      const old = ready(cluster).filter((task) => imageOf(task) === 'v1');
+      for (const task of old) cluster.report(task, 'running', false);
+      cluster.advance(MINUTE);
+      assert.equal(cluster.active().filter((task) => imageOf(task) === 'v1').length, old.length);
+      // They do not hold up a repair.
+      cluster.updateImage('v3');
+      cluster.advance(MINUTE);
+      assert.deepEqual(live(cluster).map(imageOf), ['v3', 'v3', 'v3']);
+    });
+
   test(`${name}: a rollover replaces a stuck rollout within the same limits`, () => {
     const cluster = running(update, {}, spec);
     keepReady(cluster, least);
@@ -83,6 +99,19 @@ for (const [name, [update, spec, least]] of Object.entries(kinds)) {
     assert.deepEqual(live(cluster).map(imageOf), ['v3', 'v3', 'v3']);
   });
 }
+
+test('while a rollout is held, an old task that loses its node gets a successor like itself', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 });
+  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  const node =
+    cluster.store.get('node', ready(cluster).find(({ slot }) => slot === 3)?.nodeId ?? '') ?? assert.fail();
+  const object = { ...node, status: { ...node.status, state: 'down' as const } };
+  cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  cluster.advance(MINUTE);
+  assert.deepEqual(ready(cluster).map(imageOf), ['v1', 'v1', 'v1']);
+});
 
 test('an old task stays until the new one has been ready for the whole delay', () => {
   const cluster = running({ maxSurge: 1, maxUnavailable: 0, delayMs: 30_000 });
