@@ -10,7 +10,7 @@ import { Packr } from 'msgpackr';
 import { ok, type Result, refuse } from '../base/result.ts';
 import { defaultLimits, messageDepthMax } from './limits.ts';
 
-const packr = new Packr({ useRecords: false, variableMapSize: true });
+const packr = new Packr({ useRecords: false, variableMapSize: true, useToJSON: false });
 
 /** Cached encodings of lists that many messages contain; null until first encoded. */
 const shared = new WeakMap<object, Uint8Array | null>();

@@ -20,7 +20,7 @@ import type { StoreContents } from './store.ts';
 import { TaskRowReader, TaskRowWriter } from './task-rows.ts';
 
 // Records write field names once per entry rather than once per object. Earlier versions wrote maps.
-const packr = new Packr({ useRecords: true });
+const packr = new Packr({ useRecords: true, useToJSON: false });
 const unpackr = new Unpackr({ useRecords: true, mapsAsObjects: true, int64AsType: 'number' });
 
 /** `level` is the cluster's feature level. It does not change whether the result is within {@link BATCH_BYTES_MAX}. */

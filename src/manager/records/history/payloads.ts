@@ -46,7 +46,7 @@ type Difference =
 
 type StoredEntry = readonly [index: number, atMs: number, differences: readonly Difference[]];
 
-const packr = new Packr({ useRecords: true, mapsAsObjects: true, int64AsType: 'number' });
+const packr = new Packr({ useRecords: true, mapsAsObjects: true, int64AsType: 'number', useToJSON: false });
 
 /** On these payloads, Zstandard at this level takes half the time of the fastest deflate, and is smaller. */
 const COMPRESSION = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
