@@ -38,6 +38,7 @@ import {
   statusOf,
   statusResponse,
 } from './responses.ts';
+import { nextDescription } from './core/description.ts';
 import { nextHeartbeat } from './core/heartbeat-period.ts';
 import { neededAmong } from './core/needed-names.ts';
 import { DispatcherCore } from './core/sessions.ts';
@@ -420,10 +421,7 @@ export class DispatcherServer {
       (node) => {
         const status = statusOf(node, 'ready', '', address, this.#dependencies.clock.nowMs());
         const rpcAddress = request.rpcAddress === '' ? node.rpcAddress : request.rpcAddress;
-        // A description without the engine would end the node's containers, only because the engine is slow.
-        const keepsEngine =
-          request.description.isEnginePending === true && node.description.runtimes.includes('docker');
-        const description = keepsEngine ? node.description : request.description;
+        const description = nextDescription(node.description, request.description);
         const reported = [status, description, rpcAddress];
         const { readmission, ...returned } = node;
         const isSame = isDeepStrictEqual([node.status, node.description, node.rpcAddress], reported);

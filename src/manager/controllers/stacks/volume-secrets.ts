@@ -154,7 +154,7 @@ export function secretWarnings(
       return stemOf(before.name) === stemOf(name) && isKnown(earlier) ? [] : place.trim();
     });
     if (changed.length === 0) return [];
-    return `${spec.name} gets another value for ${changed.join(', ')}, but may have the old one in ${shown(storageOf(spec))}; change it there too, or return to it: swarmd stack rollback ${stack}`;
+    return `${spec.name} gets another value for ${changed.join(', ')}, but may have the old one in ${shown(storageOf(spec))}; change it there too, or return to it: swarmd stack rollback ${stack}, or for a release of Helm, set it in the values`;
   });
   return [...own, ...borrowerWarnings(view, restoredObjects(view, request), 'changes')];
 }

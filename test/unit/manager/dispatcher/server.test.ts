@@ -661,6 +661,22 @@ describe('dispatcher server: nodes that go and return', () => {
     assert.deepEqual(await runtimesAfter({}), ['process']);
   });
 
+  it('keeps what pods rely on in the description of a node that awaits its engine', async () => {
+    const it = setUp();
+    const factsAfter = async (change: object): Promise<unknown> => {
+      const stream = new FakeStream();
+      const changed = { ...request, description: { ...description, ...change } };
+      void it.server.session(changed, stream, aContext(aConnection(peerOf('n1'))));
+      await waitFor('the welcome', () => stream.written[0], quick);
+      const { rewritesFiles, engineLabels } = it.log.store.get('node', 'n1')?.description ?? {};
+      return { rewritesFiles, engineLabels };
+    };
+    const facts = { rewritesFiles: 'all', engineLabels: { disk: 'ssd' } };
+    await factsAfter(facts);
+    assert.deepEqual(await factsAfter({ runtimes: ['process'], isEngineAwaited: true }), facts);
+    assert.deepEqual(await factsAfter({}), { rewritesFiles: undefined, engineLabels: {} });
+  });
+
   it('never marks its own node down: without a session it only gets no new tasks', async () => {
     const { log, clock, server } = setUp();
     await server.stop();
