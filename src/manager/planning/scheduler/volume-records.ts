@@ -251,21 +251,27 @@ function hasStarted({ status }: Task): boolean {
   );
 }
 
-/** The newest task of each slot that has started. A global service's tasks never move, so only `required` ones count. */
+/**
+ * The newest task of each slot that has started, after the others that still run: a leader's clock may have gone back.
+ * A global service's tasks never move, so only `required` ones count.
+ */
 function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
   const isPerNode = isGlobal({ spec });
   if (isPerNode && spec.task.placement.volumeAffinity !== 'required') return [];
   if (localVolumeSources(spec.task).length === 0) return [];
   const slots = new Map<number | string, Task>();
+  const running = new Set<Task>();
   for (const task of view.tasksOfService(id)) {
     if (!hasStarted(task) || view.get('node', task.nodeId) === undefined) continue;
+    if (isDesired(task) && runsNow(view, task)) running.add(task);
     const slot = isPerNode ? task.nodeId : task.slot;
     const known = slots.get(slot);
     const order =
       known === undefined ? 1 : task.meta.createdAt - known.meta.createdAt || (task.id < known.id ? -1 : 1);
     if (order > 0) slots.set(slot, task);
   }
-  return slots.values();
+  const newest = new Set(slots.values());
+  return [...running.difference(newest), ...newest];
 }
 
 function recordStart(view: StateView, volume: LocalVolume, task: Task): Action | null {
@@ -283,6 +289,18 @@ function runsNow(view: StateView, task: Task): boolean {
   return isLive(task) && node !== undefined && isNodeUp(node);
 }
 
+/** Whether the task runs, or has run since the record was written for one that is no longer wanted. */
+function hasTakenOver(view: StateView, task: Task, { user, meta }: VolumeLocation): boolean {
+  if (isDesired(task) && runsNow(view, task)) return true;
+  const named = view.get('task', user?.taskId ?? '');
+  return (
+    named !== undefined &&
+    !isDesired(named) &&
+    task.specVersion >= named.specVersion &&
+    task.meta.version > meta.version
+  );
+}
+
 /** Whether the start of the task adds to what `known` says. Old tasks stay in the history, and must not undo it. */
 function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: boolean): boolean {
   const ageMs = placedAt(known) - task.meta.createdAt;
@@ -294,7 +312,7 @@ function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: b
   }
   if (known.user === undefined) return true;
   // After a leader's clock went back, a successor looks older than the task that the record names.
-  if (known.unused === true && isDesired(task) && runsNow(view, task)) return true;
+  if (known.unused === true && hasTakenOver(view, task, known)) return true;
   if (known.unused === true || hasFormer) return ageMs < 0 || known.user.taskId === task.id;
   // A renamed service takes over the volumes of its slots.
   return (

@@ -406,3 +406,26 @@ it('a volume counts as used when its first task to start was created after the c
   cluster.advance(600_000);
   assert.deepEqual(places(cluster), []);
 });
+
+it('that also holds if the task ends at once, or if an earlier one has run without the volume', () => {
+  const placement = { volumeAffinity: 'required' } as const;
+  for (const endsAtOnce of [true, false]) {
+    const cluster = new FakeCluster();
+    cluster.fate = () => 'hang';
+    cluster.create(specWith({ placement }));
+    cluster.settle();
+    const complete = (): void => cluster.report(cluster.active()[0] ?? assert.fail(), 'complete');
+    if (!endsAtOnce) complete();
+    cluster.jump(-10_000);
+    if (endsAtOnce) cluster.updateImage('new');
+    else cluster.update((spec) => ({ ...spec, task: specWith({ placement, source: 'other' }).task }));
+    cluster.settle();
+    if (endsAtOnce) complete();
+    else cluster.fate = () => 'run';
+    cluster.advance(60_000);
+    cluster.fate = () => 'run';
+    cluster.setNode(cluster.active()[0]?.nodeId ?? '', 'ready', 'drain');
+    cluster.advance(600_000);
+    assert.deepEqual(places(cluster), []);
+  }
+});
