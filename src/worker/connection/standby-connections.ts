@@ -23,7 +23,8 @@ export interface StandbyDependencies {
 }
 
 /** Longest wait before the next dial of a manager that is down, or too old for these connections. */
-export const STANDBY_RETRY_CAP_MS = 300_000;
+const STANDBY_RETRY_CAP_MS = 300_000;
+const ROOTS_CHANGED = "the cluster's roots have changed";
 
 export class StandbyConnections {
   readonly #dependencies: StandbyDependencies;
@@ -58,7 +59,7 @@ export class StandbyConnections {
   trust(rootsPem: string): void {
     if (rootsPem === this.#rootsPem) return;
     this.#rootsPem = rootsPem;
-    for (const connection of this.#ready.values()) connection.close("the cluster's roots have changed");
+    for (const connection of this.#ready.values()) connection.close(ROOTS_CHANGED);
   }
 
   /** Hands over the open connections by address, and dials no more. The caller closes them. */
@@ -81,9 +82,11 @@ export class StandbyConnections {
       let connection: RpcConnection | undefined;
       try {
         await sleep(clock, withJitter(backoffMs(attempt, backlogMs, STANDBY_RETRY_CAP_MS), random), signal);
+        const rootsPem = this.#rootsPem;
         connection = await dial(address);
         await connection.call(STANDBY_METHOD, null, { signal, timeoutMs: backlogMs });
         signal.throwIfAborted();
+        if (rootsPem !== this.#rootsPem) throw new Error(ROOTS_CHANGED);
         standBy(connection);
         this.#ready.set(address, connection);
         await connection.closed;
