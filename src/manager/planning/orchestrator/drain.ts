@@ -8,6 +8,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { isHeldBack, isUp } from '../../../model/task-state.ts';
 import { chargedTasks } from '../replacement/budgets.ts';
 import { isHeld, mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { asOfSlot } from '../replacement/template.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { isDue } from './deadline.ts';
@@ -64,7 +65,7 @@ export function drainSlot(
 ): void {
   const others = active.filter((task) => task !== leaving);
   const successor = others.at(-1);
-  const { specVersion } = releasedTemplate(service);
+  const { specVersion } = releasedTemplate(asOfSlot(view, service, leaving, 'drain'));
   // A budget may keep both for good. An outdated successor would take up the surge of the update that could place it.
   const isOutdated =
     others.length === 1 &&

@@ -1,25 +1,26 @@
 /** While a new task that is not ready holds a rollout, the old tasks are all that is known to work (ADR 120). */
-import type { Service, Task } from '../../../model/objects.ts';
-import { isActive } from '../../../model/task-state.ts';
+import { isRollback, type Service, type Task } from '../../../model/objects.ts';
+import { foundNoNode } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
+import { awaitsTurn, slotsOf } from '../orchestrator/slots.ts';
 
 /**
- * Returns whether an outdated task keeps its settings for now, even if it is not ready or loses its node. It must have been
- * ready once, or have succeeded such a task during this update. Only later tasks hold it, so that none blocks a rollback.
+ * Returns whether a task keeps its settings for now, because a later one is not ready. It must have been ready once, or
+ * have succeeded such a task during this update.
  */
 export function holdCheck(
   view: StateView,
-  { id, spec, updateStatus }: Service,
-  isOutdated: (task: Task) => boolean,
-  isReady: (task: Task) => boolean,
+  service: Service,
+  isUnready: (task: Task) => boolean,
 ): (task: Task) => boolean {
-  if (spec.rollout?.strategy !== 'rolling') return () => false;
-  const holding = [...view.tasksOfService(id)].filter(
-    (one) => isActive(one) && !isOutdated(one) && !isReady(one),
+  const { spec, updateStatus } = service;
+  if (spec.rollout?.strategy !== 'rolling' || isRollback(updateStatus)) return () => false;
+  // The task of a new slot may lack its turn, or a node, only because the old ones stay.
+  const holding = slotsOf(view, service).flatMap(({ active }) =>
+    active.filter((one) => isUnready(one) && !awaitsTurn(one) && (active.length > 1 || !foundNoNode(one))),
   );
   const latest = holding.reduce((max, one) => Math.max(max, one.specVersion), 0);
-  return (task) =>
-    task.specVersion < latest &&
-    isOutdated(task) &&
-    (task.status.state === 'running' || task.meta.createdAt > (updateStatus?.startedAt ?? Infinity));
+  return ({ specVersion, status, meta }) =>
+    specVersion < latest &&
+    (status.state === 'running' || meta.createdAt > (updateStatus?.startedAt ?? Infinity));
 }

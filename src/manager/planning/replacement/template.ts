@@ -26,14 +26,14 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
 
 const holdChecks = newMemo<(task: Task) => boolean>();
 
-/** Not with an identity: the new task may wait for its turn behind this one, whose settings may fit no other node. */
+/** As Kubernetes' Deployments do. An outdated placement may lead only to the node that the task has lost. */
 function outlastsHold(view: StateView, service: Service, task: Task, cause: StopCause): boolean {
   const { id, spec, updateStatus } = service;
   if (cause !== 'node-lost' && cause !== 'drain' && cause !== 'request') return false;
   if (!isUpdating(updateStatus) || spec.identity !== undefined || spec.mode.kind !== 'replicated')
     return false;
-  const differs = (one: Task): boolean => !deepEqual(one.spec, spec.task);
-  return holdChecks(view, id, () => holdCheck(view, service, differs, isUp))(task);
+  if (!deepEqual(task.spec.placement, spec.task.placement)) return false;
+  return holdChecks(view, id, () => holdCheck(view, service, (one) => !isUp(one)))(task);
 }
 
 /** The service as it applies to one run of a job. A scheduled run keeps the spec of its tasks, of which `task` is one. */

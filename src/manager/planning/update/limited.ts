@@ -64,8 +64,9 @@ export function stepWithinLimits(
     active.some((task) => isAvailable(view, task) && (isDirty(task) || hasSettled(builder, service, task)));
   let missing =
     total - slots.filter((slot) => isReady(slot) || slot.finished?.status.state === 'complete').length;
-  const isHeld = holdCheck(view, service, isDirty, (task) => hasSettled(builder, service, task));
-  const isSpared = (slot: Slot): boolean => !isReady(slot) && slot.active.some(isHeld);
+  const isHeld = holdCheck(view, service, (task) => !isDirty(task) && !hasSettled(builder, service, task));
+  const isSpared = (slot: Slot): boolean =>
+    !isReady(slot) && slot.active.some((old) => isDirty(old) && isHeld(old));
   const broken = remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty) && !isSpared(slot));
   for (const slot of broken) replaceSlot(builder, view, service, slot, status, 'stop-first');
   const ended = broken.flatMap(({ active }) => active.map(({ id }) => id));
@@ -94,7 +95,7 @@ export function stepWithinLimits(
       stopped.add(task.id);
       continue;
     }
-    if (isSpared(slot) && !isPrepared(builder, task) && !needsPlace(builder, view, task)) continue;
+    if (isSpared(slot) && !couldTakeOver(builder, view, slot, task)) continue;
     const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
     const kept = awaited === undefined ? null : reasonToKeep(builder, view, service, awaited, task);
     const old = mayStop && kept === null ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
@@ -132,6 +133,12 @@ export function stepWithinLimits(
   if (isQueued && missing > 0 && missing >= unavailable) return { isOpen, waitsFor: counts };
   const isLate = remaining.some(({ active }) => active.some(({ id }) => failed.has(id)));
   return { isOpen, waitsFor: isLate ? 'a new task has not become ready beside its old one' : null };
+}
+
+/** Whether the slot's new task lacks nothing but the end of its old one. */
+function couldTakeOver(builder: PlanBuilder, view: StateView, slot: Slot, task: Task): boolean {
+  if (foundNoNode(task)) return blockingTask(builder, view, slot, task) !== undefined;
+  return isPrepared(builder, task) || needsPlace(builder, view, task);
 }
 
 /** Whether no task is starting or stopping, so that none is about to make room. */

@@ -105,12 +105,38 @@ test('while a rollout is held, an old task that loses its node gets a successor 
   cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
   cluster.updateImage('v2');
   cluster.advance(MINUTE);
-  const node =
-    cluster.store.get('node', ready(cluster).find(({ slot }) => slot === 3)?.nodeId ?? '') ?? assert.fail();
-  const object = { ...node, status: { ...node.status, state: 'down' as const } };
-  cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  cluster.setNode('n3', 'down');
   cluster.advance(MINUTE);
   assert.deepEqual(ready(cluster).map(imageOf), ['v1', 'v1', 'v1']);
+});
+
+test('a drain that finds no other node keeps one successor during a held rollout', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { disruptionBudget: { minAvailable: 3 } });
+  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  for (const id of ['n1', 'n2', 'n3']) cluster.setNode(id, 'ready', id === 'n3' ? 'drain' : 'pause');
+  cluster.advance(MINUTE);
+  assert.equal(cluster.tasks().length, 5);
+});
+
+test('new slots that wait for their turn, or for a node, do not hold up the repair of an outage', () => {
+  const onePerNode = {
+    task: makeTaskSpec({ container: { image: 'v1' }, placement: { maxReplicasPerNode: 1 } }),
+  };
+  for (const [spec, count] of [
+    [ordered, 5],
+    [onePerNode, 3],
+  ] as const) {
+    const cluster = running({}, {}, spec);
+    cluster.scale(4);
+    cluster.advance(MINUTE);
+    cluster.fate = (task) => (imageOf(task) === 'v1' ? 'unhealthy' : 'run');
+    for (const task of ready(cluster)) cluster.report(task, 'running', false);
+    cluster.update((one) => ({ ...withImage(one, 'v2'), mode: replicated(5) }));
+    cluster.advance(MINUTE);
+    assert.deepEqual(ready(cluster).map(imageOf), Array(count).fill('v2'));
+  }
 });
 
 test('an old task stays until the new one has been ready for the whole delay', () => {
