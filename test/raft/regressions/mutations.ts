@@ -202,7 +202,7 @@ export const mutations: readonly Mutation[] = [
     '',
   ),
   inConfiguration(
-    'etcd-12359: the refusal',
+    'etcd-12359: a removed member',
     'core/election.ts',
     'if (response.reject) member.log.commitIfTerm(response.commit, response.logTerm);',
     '',
