@@ -140,7 +140,7 @@ export function lostAddresses(addresses: Addresses, host: readonly HostAddress[]
     const cause =
       source.kind === 'interface'
         ? `${source.name} is down or has no IPv${isIP(address)} address`
-        : 'no interface has it any more';
+        : 'no interface that is up has it';
     const [other] = [
       ...candidates(isIP(address) === 6 ? 6 : 4, host),
       ...candidates(4, host),

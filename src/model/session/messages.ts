@@ -219,6 +219,8 @@ export type AssignmentKind = AssignmentItem['kind'];
 export type SessionMessage =
   | {
       readonly kind: 'welcome';
+      /** The leader's node id. Absent before 0.3.0. */
+      readonly leaderId?: string | undefined;
       readonly sessionId: string;
       readonly heartbeatMs: number;
       /** The address from which the leader sees the node. Absent before 0.3.0. */

@@ -41,7 +41,7 @@ export interface Found<Opened> {
   readonly address: string;
   readonly connection: RpcConnection;
   readonly opened: Opened;
-  /** Address of the leader, if the session is relayed to it. */
+  /** Address of the leader, if the manager was asked to relay the session to it. */
   readonly relayTo: string | null;
 }
 

@@ -319,9 +319,12 @@ export class ManagerLink {
   }
 
   /** Runs sessions on the connection until one fails. Returns the leader's address if it is unreachable. */
-  async #hold({ address, connection, opened, relayTo }: Found<OpenedSession>): Promise<string | null> {
+  async #hold({ address, connection, opened, relayTo: asked }: Found<OpenedSession>): Promise<string | null> {
     const { log } = this.#dependencies;
     const held = new AbortController();
+    // The manager that was asked to relay may have won the election meanwhile.
+    const leaderId = opened.first.kind === 'welcome' ? opened.first.leaderId : undefined;
+    const relayTo = leaderId !== undefined && leaderId === connection.peer?.nodeId ? null : asked;
     let unreachable = relayTo;
     if (relayTo !== null) {
       log.warn('the leader is unreachable from this node; another manager relays its session', {

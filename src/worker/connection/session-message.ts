@@ -17,6 +17,7 @@ const backlogMs = z.number().min(0).max(3_600_000).optional().catch(undefined);
 const controlMessage: z.ZodType<SessionMessage> = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('welcome'),
+    leaderId: z.string().optional(),
     managers,
     backlogMs,
     sessionId: z.string(),

@@ -50,6 +50,7 @@ export class FakeManager {
   /** Status reports fail while set. */
   refusesReports = false;
   managers: ManagerPeer[] = [];
+  leaderId: string | undefined;
   /** Sent right after the welcome. */
   onSession: (manager: FakeManager) => void = (manager) => manager.assign('complete', []);
   handlers: RpcHandlers | null = null;
@@ -158,8 +159,8 @@ export class FakeManager {
     } else {
       this.#session = session;
       this.#sequence = 0;
-      const { managers, heartbeatMs } = this;
-      this.send({ kind: 'welcome', sessionId: session.id, heartbeatMs, managers });
+      const { managers, heartbeatMs, leaderId } = this;
+      this.send({ kind: 'welcome', sessionId: session.id, heartbeatMs, managers, leaderId });
       this.onSession(this);
     }
     const destroy = (error?: SwarmdError): void => {

@@ -111,7 +111,7 @@ it('a literal address stays, and is reported once it is gone, unless the machine
     assert.deepEqual(where(kept), ['192.0.2.1', '192.0.2.1']);
     assert.match(
       lostAddresses(kept, after).join(),
-      /no interface has it any more.*--advertise-addr eth0 \(now 192\.0\.2\.9\)/,
+      /no interface that is up has it.*--advertise-addr eth0 \(now 192\.0\.2\.9\)/,
     );
   }
   assert.deepEqual(lostAddresses(first(before, '192.0.2.1'), before), []);

@@ -233,7 +233,7 @@ export class DispatcherServer {
 
   /** Registers the node as ready and opens its session, ending any older one. */
   async #open(nodeId: NodeId, request: SessionRequest, context: RpcContext): Promise<OpenSession> {
-    const { store, random, clock, log } = this.#dependencies;
+    const { store, random, clock, log, ownNode } = this.#dependencies;
     await this.#register(nodeId, request, context);
     // During the write, the term may have ended or the worker may have left. An abandoned request must not replace a
     // session that the worker has opened since.
@@ -265,6 +265,7 @@ export class DispatcherServer {
     if (this.#directions.backlogMs !== undefined) this.#allowSilence(session.connection, 0);
     this.#writer.send(session, {
       kind: 'welcome',
+      ...(ownNode !== undefined && { leaderId: ownNode }),
       sessionId: session.id,
       heartbeatMs: this.#core.heartbeatMs,
       observedAddress: hostOf(session.connection.remoteAddress),

@@ -14,7 +14,11 @@ import { digestsNeeded } from '../../../../src/manager/cluster/dispatcher/respon
 import type { ServiceId } from '../../../../src/model/ids.ts';
 import { ALL_BUCKETS, Inventory } from '../../../../src/model/session/inventory.ts';
 import type { SessionRequest } from '../../../../src/model/session/messages.ts';
-import { ManagerLink, type ManagerLinkDependencies } from '../../../../src/worker/connection/manager-link.ts';
+import {
+  DIRECT_RETRY_MS,
+  ManagerLink,
+  type ManagerLinkDependencies,
+} from '../../../../src/worker/connection/manager-link.ts';
 import { REPORT_DELAY_MS } from '../../../../src/worker/connection/session.ts';
 import { FakeManager } from '../../../support/fakes/manager.ts';
 import { plainDescription } from '../../../support/fixtures/worker.ts';
@@ -118,6 +122,25 @@ test('a follower is retried over the same connection, and asked to relay once it
     [undefined, 'm1'],
   );
   assert.equal(dials, 1);
+});
+
+test('the return of the former leader ends a relayed session, but not one with its successor', async (t) => {
+  for (const leaderId of ['m1', 'm2']) {
+    const former = Object.assign(new FakeManager('m1'), { down: true });
+    const other = Object.assign(new FakeManager('m2'), { leaderId, heartbeatMs: 60_000 });
+    other.notLeader = { leaderAddress: 'm1' };
+    const { clock } = startLink(t, ['m1', 'm2'], (address, ...rest) =>
+      (address === 'm1' ? former : other).connect(rest[0], rest[1]),
+    );
+    await settle();
+    other.notLeader = null;
+    clock.advance(RECONNECT_CAP_MS);
+    await settle();
+    former.down = false;
+    clock.advance(DIRECT_RETRY_MS);
+    await settle();
+    assert.equal(other.hasSession, leaderId === 'm2');
+  }
 });
 
 test('a heartbeat that times out while this process is stalled is retried once before the session is closed', async (t) => {
