@@ -21,6 +21,8 @@ const DATA_SEEDS = [
 const SWEEP_SEEDS = [6, 33, 60, 87];
 /** A session opens after the Kubernetes object of a service that is being removed has gone, or come back. */
 const OWNER_SEEDS = [754, 1279];
+/** These update with the strategy `recreate`. */
+const RECREATE_SEEDS = [13, 312, 450];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',
@@ -89,7 +91,7 @@ const options = { mix: true, events: MIX_EVENTS };
 
 test('the promises hold in mixes of settings, actions and faults', async (t) => {
   const counts = new Map(OCCASIONS.map((name) => [name, 0]));
-  for (const seed of [...SEEDS, ...DATA_SEEDS, ...SWEEP_SEEDS, ...OWNER_SEEDS]) {
+  for (const seed of [...SEEDS, ...DATA_SEEDS, ...SWEEP_SEEDS, ...OWNER_SEEDS, ...RECREATE_SEEDS]) {
     const result = await simulate({ seed, ...options });
     assert.deepEqual(result.problems, [], describeFailure(result, options));
     for (const [name, count] of counts) counts.set(name, count + Number(result.facts[`check.${name}`] ?? 0));
