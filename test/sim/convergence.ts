@@ -4,7 +4,8 @@ import { runsOnce } from '../../src/manager/state/dependency-index.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
 import { stopTimeMs } from '../../src/model/pod.ts';
-import { awaitsDependency } from '../../src/model/status/texts.ts';
+import { isPaused } from '../../src/model/status/service-status.ts';
+import { AWAITS_PLACE_MESSAGE, awaitsDependency } from '../../src/model/status/texts.ts';
 import { isActive, isTerminalState, isUp } from '../../src/model/task-state.ts';
 import { neededRecords } from '../support/fixtures/needed-records.ts';
 import type { ManagerHost } from './world/manager-host.ts';
@@ -83,9 +84,7 @@ function serviceProblems(store: Store, service: Service, nowMs: number): string[
     return [];
   if (mode.kind === 'replicated') {
     const slots = new Set(tasks.map((each) => each.slot));
-    const paused =
-      service.updateStatus?.state === 'paused' || service.updateStatus?.state === 'rollback_paused';
-    if (slots.size !== mode.replicas && !paused)
+    if (slots.size !== mode.replicas && !isPaused(service.updateStatus))
       return [`service ${name} has ${slots.size} of ${mode.replicas} slots`];
   }
   // A spec that cannot run never comes up, nor do the tasks that its failed updates left.
@@ -93,11 +92,21 @@ function serviceProblems(store: Store, service: Service, nowMs: number): string[
   return tasks.flatMap((each) => (isSettled(store, each) ? [] : [`service ${name}: ${describe(each)}`]));
 }
 
+/** A paused update stops no more tasks, so the successor of one that serves waits for a person. */
+function awaitsResume(store: Store, task: Task): boolean {
+  const { serviceId, desiredState, status, delayedStart, specVersion } = task;
+  if (!isPaused(store.get('service', serviceId)?.updateStatus) || desiredState !== 'ready') return false;
+  if (status.state !== 'ready' && status.message !== AWAITS_PLACE_MESSAGE) return false;
+  const old = store.get('task', delayedStart?.afterTask ?? '');
+  return old !== undefined && isActive(old) && isUp(old) && old.specVersion !== specVersion;
+}
+
 function isSettled(store: Store, task: Task): boolean {
   if (isUp(task) && task.desiredState === 'running') return true;
   if (task.spec.container.command?.[0] === 'exit') return true;
   // Releases checks that its dependency is in trouble.
   if (awaitsDependency(task.status)) return true;
+  if (awaitsResume(store, task)) return true;
   // It waits for capacity that will never be freed.
   return task.status.state === 'pending' && (isFull(store) || task.nodeId !== '');
 }
