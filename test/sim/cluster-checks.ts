@@ -10,6 +10,7 @@
 import { containersOf } from '../../src/model/pod.ts';
 import { isOfProject } from '../../src/model/stack/project.ts';
 import { isDeepStrictEqual } from 'node:util';
+import { UPDATE_START_DEADLINE_MS } from '../../src/model/defaults.ts';
 import { mayStartSlowly } from '../../src/model/workload/slow-start.ts';
 import { slotsInChange } from '../support/fakes/cluster.ts';
 import type { TaskId } from '../../src/model/ids.ts';
@@ -277,10 +278,12 @@ export class ClusterChecks {
     );
     // Canaries replace no task, and all start at once.
     const replacing = created.filter((task) => !isCanary(service, task));
-    // An unhealthy slow starter counts as a failure, which the update may tolerate, and yet runs on.
-    const down = slotsInChange(
-      replacing.filter((task) => task.update?.failedAt === undefined || !mayStartSlowly(task, task.status)),
-    );
+    // An unhealthy slow starter, or a task past its deadline, is a failure that the update may tolerate, and yet stays.
+    const isTolerated = (task: Task): boolean =>
+      task.update?.failedAt !== undefined &&
+      (mayStartSlowly(task, task.status) ||
+        task.update.failedAt - task.meta.createdAt >= UPDATE_START_DEADLINE_MS);
+    const down = slotsInChange(replacing.filter((task) => !isTolerated(task)));
     if (parallelism > 0 && state === 'updating' && down > parallelism)
       this.#violation(`service ${service.spec.name}: ${down} slots in change, parallelism is ${parallelism}`);
   }
