@@ -297,9 +297,12 @@ function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | n
       : [];
   };
   const last = lastUser(view, task);
+  const ranOn = view.get('node', last?.nodeId ?? '');
+  // Its machine may have rejoined since.
+  const lastId = ranOn === undefined ? '' : currentHolder(view, ranOn, anonymousPrefix(task)).id;
   const reported = anonymousHolders(view, task).flatMap(({ id }) => copiesOn(id));
   if (reported.length > 0) {
-    const latest = reported.filter(({ info }) => info.node.id === last?.nodeId);
+    const latest = reported.filter(({ info }) => info.node.id === lastId);
     const binding = bindToCopies({ ...search, isRequired }, latest.length > 0 ? latest : reported, true);
     if (binding === null || !isRequired || binding.holders.some(({ takesTasks }) => takesTasks))
       return binding;
@@ -314,7 +317,7 @@ function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | n
     ['failed', 'complete'].includes(last.status.state) ||
     !isOfProject(last.serviceAnnotations) ||
     last.specVersion !== task.specVersion;
-  return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(last.nodeId), false) : null;
+  return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(lastId), false) : null;
 }
 
 /** A slot that has changed nodes has anonymous volumes on each, and only its earlier tasks tell which are current. */

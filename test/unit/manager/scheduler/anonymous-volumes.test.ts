@@ -167,3 +167,17 @@ test('a start-first update starts no task beside one whose image is still unknow
     ['app:2'],
   );
 });
+
+test('it follows them to their rejoined machine, although another node has an older copy', () => {
+  const cluster = database(options);
+  const names = [`${anonymousPrefix(current(cluster))}-ab`];
+  report(cluster, 'n1', listing(names, 'other'));
+  report(cluster, 'n3', listing(names, 'engine'));
+  cluster.setNode('n3', 'down');
+  cluster.advance(60_000);
+  const former = cluster.node('n3');
+  const object = { ...former, id: 'n4', status: { ...former.status, state: 'ready' } } as typeof former;
+  cluster.apply([{ kind: 'create', table: 'node', object }]);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n4']);
+});
