@@ -163,7 +163,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;
     if (
       origin?.kind === 'ended' &&
-      origin.state === 'failed' &&
+      (origin.state === 'failed' || origin.state === 'rejected') &&
       (origin.failures?.count ?? 0) >= REPEATED_FAILURES
     )
       evidence.repeatedErrors.push(origin.error);
