@@ -109,12 +109,17 @@ export function stepWithinLimits(
       missing += Number(isReady(slot));
     }
   }
+  // A new task that has lost its old one keeps its share of the surge, or a held rollout would spread with each loss.
+  const alone = slots.filter(
+    (slot) => !isReady(slot) && slot.active.some((task) => !foundNoNode(task)) && !slot.active.some(isDirty),
+  );
+  const lost = remaining.some(({ active }) => active.some(isHeld)) ? alone.length - unavailable : 0;
   // Their old tasks stop as soon as they are prepared, so no other slot may take their share.
   const outdated = remaining
     .map((slot) => ({ ...slot, active: slot.active.filter(({ id }) => !stopped.has(id)) }))
     .filter((slot) => isReady(slot) && slot.active.every(isDirty));
   for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
-    if (!hasPlace(waiting)) isQueued = true;
+    if (!hasPlace(waiting) || (lost > 0 && extra + lost >= surge)) isQueued = true;
     else if (extra < surge) {
       replaceSlot(builder, view, service, slot, status, 'start-first');
       extra++;

@@ -110,6 +110,22 @@ test('while a rollout is held, an old task that loses its node gets a successor 
   assert.deepEqual(ready(cluster).map(imageOf), ['v1', 'v1', 'v1']);
 });
 
+test('a held rollout takes no further slot when the old task beside its new one is lost', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 });
+  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  for (const id of ['n1', 'n2', 'n3', 'n1', 'n2', 'n3'])
+    for (const availability of ['drain', 'active'] as const) {
+      cluster.setNode(id, 'ready', availability);
+      cluster.advance(MINUTE);
+    }
+  assert.deepEqual(cluster.active().map(imageOf).toSorted(), ['v1', 'v1', 'v2']);
+  cluster.updateImage('v3');
+  cluster.advance(MINUTE);
+  assert.deepEqual(images(cluster), ['v3', 'v3', 'v3']);
+});
+
 test('a drain that finds no other node keeps one successor during a held rollout', () => {
   const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { disruptionBudget: { minAvailable: 3 } });
   cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
