@@ -19,8 +19,8 @@ const DATA_SEEDS = [
 ];
 /** Their leaders plan in turns. */
 const SWEEP_SEEDS = [6, 33, 60, 87];
-/** A session opens after the Kubernetes object of a service that is being removed has gone, or come back. */
-const OWNER_SEEDS = [754, 1279];
+/** A session opens after the Kubernetes object of a service that is being removed has gone, or come back; or after a service has left its project. */
+const OWNER_SEEDS = [754, 1279, 25, 84];
 /** These update with the strategy `recreate`. */
 const RECREATE_SEEDS = [13, 312, 450];
 const OCCASIONS = [

@@ -7,6 +7,7 @@ import type { Change } from '../../../state/actions.ts';
 import type { Follower, StateView } from '../../../state/view.ts';
 import { isOfProject } from '../../../../model/stack/project.ts';
 import { isServing } from '../../../../model/task-state.ts';
+import { reverseIndex } from '../../../state/reverse-index.ts';
 import { selectorsOfTask } from '../../../state/selector-index.ts';
 import { unpublishedPorts } from '../../../../model/routes/task-ports.ts';
 
@@ -46,6 +47,7 @@ class ReadyTasks implements Follower {
 }
 
 const readyTasks = (view: StateView): ReadyTasks => new ReadyTasks(view);
+const candidates = reverseIndex('task', (task) => (isCandidate(task) ? [task.serviceId] : []));
 
 export function servesWhileStarting(view: StateView, task: Task): boolean {
   return (
@@ -63,10 +65,8 @@ export function startingSiblings(view: StateView, changes: readonly Change[]): T
     const [task, both] = [before, after].filter((one) => one !== null && isServing(one));
     if (task && both === undefined) services.add(task.serviceId);
   }
-  return [...services].flatMap((id) => {
-    const service = view.get('service', id);
-    return service !== undefined && isOfProject(service.spec)
-      ? [...view.tasksOfService(id)].filter(isCandidate)
-      : [];
-  });
+  // The service may have left the project that these tasks still belong to.
+  return [...services]
+    .flatMap((id) => [...view.derived(candidates).ids.get(id)])
+    .flatMap((id) => view.get('task', id) ?? []);
 }
