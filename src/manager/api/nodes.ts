@@ -128,14 +128,16 @@ export async function removeNode(
   const copies = copiesGivenUp(view, node.id, params.force);
   if (!copies.ok) throw failedPrecondition(copies.reason);
   const warnings = [...removalWarnings(view, node), ...copies.value];
+  const removal = (): ReturnType<typeof nodeRemoval> => {
+    // It would stay a member of Raft, and could count towards the quorum.
+    if ((view.get('node', node.id)?.manager?.raftId ?? raftId) !== raftId)
+      throw failedPrecondition(`node ${name} has just been promoted, and was not removed; try again`);
+    return nodeRemoval(view, node.id, context.nowMs());
+  };
   await context.leaving.during(raftId, async () => {
     if (node.manager !== undefined) await context.removeMember(raftId, signal);
     // Not cancellable: the member would be added back although its node is gone.
-    await commitLatest(
-      context,
-      () => nodeRemoval(view, node.id, context.nowMs()),
-      new AbortController().signal,
-    );
+    await commitLatest(context, removal, new AbortController().signal);
   });
   return warnings.length === 0 ? left : { volumes: [], ...left, warnings };
 }

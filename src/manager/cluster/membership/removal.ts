@@ -15,7 +15,13 @@ export function nodeRemoval(view: StateView, id: NodeId, nowMs: number): Action[
   const [cluster] = view.all('cluster');
   if (current === undefined || cluster === undefined) return [];
   return [
-    { kind: 'delete', table: 'node', id, expect: null },
+    // A worker may be promoted meanwhile.
+    {
+      kind: 'delete',
+      table: 'node',
+      id,
+      expect: current.manager === undefined ? current.meta.version : null,
+    },
     ...removeNodeVolumes(view, current).actions,
     blockNode(cluster, current, nowMs),
   ];
