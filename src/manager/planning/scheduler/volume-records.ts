@@ -245,9 +245,13 @@ function mountedRecords(view: StateView, { spec, pendingDelete }: Service): Volu
   );
 }
 
-function hasStarted({ status }: Task): boolean {
+/** A container writes before it is healthy, and leaves no exit code if another program removes it. */
+function hasStarted({ status: { state, container } }: Task): boolean {
   return (
-    status.state === 'running' || status.state === 'complete' || status.container?.exitCode !== undefined
+    state === 'running' ||
+    state === 'complete' ||
+    container?.exitCode !== undefined ||
+    (container?.pid ?? 0) > 0
   );
 }
 

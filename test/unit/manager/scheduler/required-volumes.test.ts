@@ -429,3 +429,17 @@ it('that also holds if the task ends at once, or if an earlier one has run witho
     assert.deepEqual(places(cluster), []);
   }
 });
+
+it('a volume counts as used by a container that was removed before it became healthy', () => {
+  const cluster = new FakeCluster();
+  cluster.fate = () => 'hang';
+  cluster.create(specWith({ placement: { volumeAffinity: 'required' } }));
+  cluster.settle();
+  const { id, nodeId, status } = cluster.active()[0] ?? assert.fail();
+  const container = { containerId: 'c', pid: 7 };
+  cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'failed', container } }]);
+  cluster.setNode(nodeId, 'ready', 'drain');
+  cluster.fate = () => 'run';
+  cluster.advance(600_000);
+  assert.deepEqual(places(cluster), []);
+});
