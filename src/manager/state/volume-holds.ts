@@ -1,7 +1,12 @@
 /** What volume operations mean for tasks: where a volume may not be mounted, and who stays on a drained node. */
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
-import { localVolumes, localVolumeSources, volumeName } from '../../model/placement/local-volumes.ts';
+import {
+  localVolumes,
+  localVolumeSources,
+  volumeName,
+  volumeNamesOn,
+} from '../../model/placement/local-volumes.ts';
 import { anonymousPrefix, isOfProject, parseAnonymous } from '../../model/stack/project.ts';
 import { isTemplate } from '../../model/task-template.ts';
 import type { ManagedVolume, VolumeOperation } from '../../model/volumes/objects.ts';
@@ -81,8 +86,9 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
     if (record !== undefined && seemsMoved(view, record)) return doubtText(pendingDoubt(name));
   }
   // Also that of a removed volume, which would be set aside later, with what the task wrote.
-  const named =
-    view.count('managedVolume') === 0 ? [] : mountKeys(task).flatMap((key) => volumesByKey(view, key));
+  const node = view.count('managedVolume') === 0 ? undefined : view.get('node', nodeId);
+  const keys = node === undefined ? [] : [...mountKeys(task), ...volumeNamesOn(task, node)];
+  const named = keys.flatMap((key) => volumesByKey(view, key));
   const outdated = named.find((one) => one.nodeId !== nodeId && isOutdatedOn(view, one, nodeId));
   if (outdated !== undefined) {
     const { name, failures } = outdated;

@@ -6,7 +6,7 @@
  */
 import { parseConstraints } from './constraint.ts';
 import type { VolumeId } from '../ids.ts';
-import type { Task, VolumeLocation } from '../objects.ts';
+import type { ClusterNode, Task, VolumeLocation } from '../objects.ts';
 import { containersOf, isPod } from '../pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
@@ -111,6 +111,17 @@ export function localVolumes(task: Task): readonly LocalVolume[] {
     volumes.set(name, { name, id, isPerSlot });
   }
   return [...volumes.values()];
+}
+
+/** The volumes that the task would mount on the node, also those that are named after it and so draw no task there. */
+export function volumeNamesOn(task: Task, { id, description }: ClusterNode): string[] {
+  const data = taskTemplateData({ ...task, nodeId: id }, description);
+  const budget = { left: SETTINGS_BUDGET };
+  return mountsOf(task.spec).flatMap(({ type, source = '', volume }) => {
+    if (type !== 'volume' || volume?.scope === 'task') return [];
+    const expanded = expandTemplate(source, data, {}, budget);
+    return expanded.ok ? expanded.value : [];
+  });
 }
 
 /** The id of the record for a slot's copy of a volume with a fixed name. */
