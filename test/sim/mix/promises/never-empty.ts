@@ -1,4 +1,5 @@
 /** A `required` local volume that has had data starts empty only after the operator has abandoned or removed it. */
+import { managedVolumesNamed } from '../../../../src/manager/state/managed-volumes.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
@@ -50,7 +51,18 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   return {
     outlastsLoss: true,
     // A restore or failover goes back in time. From then on, its data stands for the last writer's.
-    committed(_store, changes) {
+    committed(store, changes) {
+      // `volume accept --node` says that it sets aside the namesakes of which the recovered state has no record.
+      for (const { table, before, after } of changes) {
+        if (table !== 'volumeOperation' || before !== null || after?.isInPlace !== true) continue;
+        for (const { name } of after.volumes) {
+          const owners = managedVolumesNamed(store, name).map(
+            ({ nodeId }) => ledger.machineOf(nodeId)?.engineId,
+          );
+          for (const machine of ledger.machines)
+            if (!owners.includes(machine.engineId)) forget(machine, name);
+        }
+      }
       for (const operation of endedOperations(changes)) {
         const { kind, phase, volumes, fromNode, toNode } = operation;
         const [from, machine] = [ledger.machineOf(fromNode), ledger.machineOf(toNode)];
