@@ -233,7 +233,7 @@ async function measure(system: System, directory: string, parts: ReadonlySet<str
 const directory = await mkdtemp(join(tmpdir(), 'swarmd-bench-raft-'));
 try {
   const parts = new Set(flags.parts.split(','));
-  const hasEtcd = spawnSync('etcd', ['--version']).status === 0;
+  const hasEtcd = ['etcd', 'etcdctl'].every((name) => spawnSync(name, ['--help']).error === undefined);
   if (!hasEtcd) console.log('etcd is not here (apt-get install etcd-server etcd-client): no comparison');
   console.log(CLIENT_NOTE);
   const chosen = systems.filter(
