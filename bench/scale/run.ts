@@ -34,16 +34,21 @@ function wholeNumber(flag: string, text: string, min: number): number {
 const perTask = ({ costs, tasks }: Outcome): number =>
   costs.deploy?.isFinished === true ? costs.deploy.leaderSeconds / tasks : Number.NaN;
 
-const peakOf = ({ costs }: Outcome): number => Math.max(...Object.values(costs).map(({ peakBytes }) => peakBytes));
+const peakOf = ({ costs }: Outcome): number =>
+  Math.max(...Object.values(costs).map(({ peakBytes }) => peakBytes));
 
 function chartOf(outcomes: readonly Outcome[]): string {
   const panels: Record<string, (outcome: Outcome) => number> = {
     "the leader's CPU time per task, µs": (one) => perTask(one) * 1e6,
     "the leader's peak memory, MiB": (one) => peakOf(one) / 2 ** 20,
-    'failover, s': ({ costs: { failover } }) => (failover?.isFinished === true ? failover.seconds : Number.NaN),
+    'failover, s': ({ costs: { failover } }) =>
+      failover?.isFinished === true ? failover.seconds : Number.NaN,
   };
   return growthChart(
-    Object.entries(panels).map(([title, costOf]) => ({ title, points: outcomes.map((one) => [one.nodes, costOf(one)]) })),
+    Object.entries(panels).map(([title, costOf]) => ({
+      title,
+      points: outcomes.map((one) => [one.nodes, costOf(one)]),
+    })),
   );
 }
 

@@ -24,5 +24,7 @@ const outcome = (): Promise<string> =>
     (error: { code: string }) => error.code,
   );
 const stalled = await outcome();
-execFileSync('nft', ['add table ip cut { chain inbound { type filter hook input priority 0; policy drop; }; }']);
+execFileSync('nft', [
+  'add table ip cut { chain inbound { type filter hook input priority 0; policy drop; }; }',
+]);
 process.stdout.write(JSON.stringify({ stalled, cut: await outcome() }), () => process.exit(0));

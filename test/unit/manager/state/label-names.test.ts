@@ -12,10 +12,7 @@ test('the log, the history and messages keep them', () => {
   const service = aService('web');
   const object = { ...service, spec: { ...service.spec, labels } };
   const batch = { at: 1, actions: [{ kind: 'create', table: 'service', object }] };
-  for (const copy of [
-    decodeValue(encodeValue(object)),
-    decodeBatch(encodeBatch(batch, LEVEL_0_3)),
-  ])
+  for (const copy of [decodeValue(encodeValue(object)), decodeBatch(encodeBatch(batch, LEVEL_0_3))])
     assert.ok(JSON.stringify(copy).includes(JSON.stringify(labels)), JSON.stringify(copy));
   assert.doesNotThrow(() => encodeObjects('service', [object], LEVEL_0_3));
 });
