@@ -77,7 +77,8 @@ test('files change in place, and a new user and fsGroup can write the old data',
     '..data/password 1000 440 tmpfs',
   );
   await cluster.swarmd('stack', 'rollback', 'shop');
-  await shows('one old run');
+  // A rollback removes no Secret, so the optional volume has it.
+  await shows('one old run hunter2');
   assert.deepEqual((await cluster.manager.tasks('shop_web')).map(containerOf), [containerOf(task)]);
 
   await deploy({ run: script('one') }, null, 2000);
