@@ -120,11 +120,11 @@ describe('one daemon', () => {
   });
 
   test('a task that exits is replaced after the delay', async () => {
-    const [first] = await manager.waitForRunning('web', 2);
+    const former = new Set((await manager.waitForRunning('web', 2)).map(({ id }) => id));
     await ask(port, '/exit/7').catch(() => {});
     await manager.waitForTasks(
       'web',
-      (tasks) => tasks.length === 2 && tasks.some((task) => task.id !== first?.id),
+      (tasks) => tasks.length === 2 && tasks.some(({ id }) => !former.has(id)),
     );
     const ps = await manager.run('service', 'ps', 'web');
     assert.match(ps, /\\_ web\.\d .*Failed .*exit.*7/i);
