@@ -181,3 +181,19 @@ test('it follows them to their rejoined machine, although another node has an ol
   cluster.advance(60_000);
   assert.deepEqual(places(cluster), ['n4']);
 });
+
+test('it takes no older copy when the former node of their rejoined machine is removed', () => {
+  const cluster = database(options);
+  const names = [`${anonymousPrefix(current(cluster))}-ab`];
+  report(cluster, 'n1', listing(names, 'other'));
+  report(cluster, 'n3', listing(names, 'engine'));
+  cluster.setNode('n3', 'down');
+  cluster.advance(60_000);
+  const former = cluster.node('n3');
+  const object = { ...former, id: 'n4', status: { ...former.status, state: 'ready' } } as typeof former;
+  cluster.apply([{ kind: 'create', table: 'node', object }]);
+  cluster.removeNode('n3');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), []);
+  assert.match(current(cluster).status.error, /each have a version/);
+});
