@@ -5,10 +5,11 @@
  */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
+import { isUpToDate } from '../../../model/task-currency.ts';
 import { isHeldBack, isUp } from '../../../model/task-state.ts';
 import { chargedTasks } from '../replacement/budgets.ts';
-import { isHeld, mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
-import { asOfSlot } from '../replacement/template.ts';
+import { isHeld, mayOverlap, replaceTasks, startsAfter, stopTask } from '../replacement/replace.ts';
+import { asOfSlot, outlastsHold, withSpecOf } from '../replacement/template.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { isDue } from './deadline.ts';
@@ -25,10 +26,32 @@ export function superviseOrDrain(
   active: readonly Task[],
 ): void {
   if (active.every((task) => restartCause(view, task) === null)) return;
-  const leaving =
-    drainingTask(view, service, active) ?? active.find((task) => movesAhead(builder, view, task));
-  if (leaving === undefined) superviseSlot(builder, view, service, active);
-  else drainSlot(builder, view, service, active, leaving);
+  for (const [template, tasks] of generationsOf(view, service, active)) {
+    const leaving =
+      drainingTask(view, template, tasks) ?? tasks.find((task) => movesAhead(builder, view, task));
+    if (leaving === undefined) superviseSlot(builder, view, template, tasks);
+    else drainSlot(builder, view, template, tasks, leaving);
+  }
+}
+
+/** A surge's task that holds a rollout is no successor of the old one beside it, so each is supervised with its own spec. */
+function generationsOf(
+  view: StateView,
+  service: Service,
+  active: readonly Task[],
+): readonly (readonly [Service, readonly Task[]])[] {
+  const whole = [[service, active]] as const;
+  if (active.length < 2) return whole;
+  const { old, surge } = Object.groupBy(active, (task) => (isUpToDate(service, task) ? 'surge' : 'old'));
+  if (old === undefined || surge === undefined || surge.some(isUp)) return whole;
+  const stays = (task: Task): boolean =>
+    outlastsHold(view, service, task) && !surge.some((one) => startsAfter(view, service, one, task));
+  const former = withSpecOf(view, service, old.at(-1) as Task);
+  if (former === service || !old.every(stays)) return whole;
+  return [
+    [former, old],
+    [service, surge],
+  ];
 }
 
 /** Whether a budget holds the ready task on a drained node, but all that goes with it can start elsewhere first. */
@@ -70,7 +93,7 @@ export function drainSlot(
   const isOutdated =
     others.length === 1 &&
     successor?.nodeId === '' &&
-    successor.specVersion !== specVersion &&
+    successor.specVersion < specVersion &&
     isHeld(builder, view, leaving, 'drain');
   if (isOutdated) stopTask(builder, view, successor, 'surplus');
   if (successor === undefined || isOutdated) {

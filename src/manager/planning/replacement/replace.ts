@@ -7,7 +7,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { localVolumeSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
-import { compareTaskStates, hasEnded, isDesired } from '../../../model/task-state.ts';
+import { compareTaskStates, hasEnded, isDesired, isHeldBack } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isFailedOneShot } from '../../../model/workload/one-shot.ts';
 import { startsFirst } from '../../../model/workload/rollout-limits.ts';
@@ -68,6 +68,13 @@ export function mayOverlap(view: StateView, { spec }: Service, task: Task, cause
   if (localVolumeSources(task.spec).length > 0) return false;
   const hasPeers = spec.mode.kind === 'replicated' && spec.mode.replicas > 1;
   return writtenVolumes(task).every(({ isPerSlot }) => hasPeers && !isPerSlot);
+}
+
+/** Whether `old` has to stop before an update's `task` can start. */
+export function startsAfter(view: StateView, service: Service, task: Task, old: Task): boolean {
+  return (
+    isHeldBack(task) && (task.delayedStart?.afterTask === old.id || !mayOverlap(view, service, old, 'update'))
+  );
 }
 
 export interface Replacement {

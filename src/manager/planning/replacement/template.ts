@@ -19,7 +19,8 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
   if (jobRuns.some((run) => run.iteration === iteration && run.endedAt === undefined))
     return asOfRun(view, service, iteration, task);
   const isRestart = cause === 'ended' && spec.rollout?.strategy === 'on-delete';
-  return isRestart || outlastsHold(view, service, task, cause) || keepsTemplate(spec, task)
+  const isLoss = cause === 'node-lost' || cause === 'drain' || cause === 'request';
+  return isRestart || (isLoss && outlastsHold(view, service, task)) || keepsTemplate(spec, task)
     ? withSpecOf(view, service, task)
     : service;
 }
@@ -27,9 +28,8 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
 const holdChecks = newMemo<(task: Task) => boolean>();
 
 /** As Kubernetes' Deployments do. An outdated placement may lead only to the node that the task has lost. */
-function outlastsHold(view: StateView, service: Service, task: Task, cause: StopCause): boolean {
+export function outlastsHold(view: StateView, service: Service, task: Task): boolean {
   const { id, spec, updateStatus } = service;
-  if (cause !== 'node-lost' && cause !== 'drain' && cause !== 'request') return false;
   if (!isUpdating(updateStatus) || spec.identity !== undefined || spec.mode.kind !== 'replicated')
     return false;
   if (!deepEqual(task.spec.placement, spec.task.placement)) return false;

@@ -13,7 +13,7 @@ import { drainingTask } from '../orchestrator/drain.ts';
 import { servesWithoutRuntime } from '../orchestrator/lost-runtime.ts';
 import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
 import { awaitedPuller, needsPlace, reasonToKeep, requestPrepull } from '../orchestrator/handover.ts';
-import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { mayOverlap, replaceTasks, startsAfter, stopTask } from '../replacement/replace.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../../state/view.ts';
 import { hasSettled } from './availability.ts';
@@ -43,12 +43,7 @@ export function replaceSlot(
 
 /** The slot's older task that has to stop before `task` can start. */
 export function awaitedTask(view: StateView, service: Service, slot: Slot, task: Task): Task | undefined {
-  return slot.active.find(
-    (old) =>
-      old !== task &&
-      isHeldBack(task) &&
-      (task.delayedStart?.afterTask === old.id || !mayOverlap(view, service, old, 'update')),
-  );
+  return slot.active.find((old) => old !== task && startsAfter(view, service, task, old));
 }
 
 /** Requests the images of the slot's new task, if that cannot be assigned beside the old one. */

@@ -100,26 +100,62 @@ for (const [name, [update, spec, least]] of Object.entries(kinds)) {
   });
 }
 
-test('while a rollout is held, an old task that loses its node gets a successor like itself', () => {
-  const cluster = running({ maxSurge: 1, maxUnavailable: 0 });
-  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
+const losses: Record<string, (cluster: FakeCluster, task: Task) => void> = {
+  'loses its node': (cluster, { nodeId }) => cluster.setNode(nodeId, 'down'),
+  'is drained': (cluster, { nodeId }) => cluster.setNode(nodeId, 'ready', 'drain'),
+  'is removed': remove,
+};
+
+for (const [name, lose] of Object.entries(losses))
+  for (const fate of ['unhealthy', 'failed', 'rejected'] as const)
+    for (const replicas of [1, 3])
+      test(`while a new task is ${fate}, each of ${replicas} old ones that ${name} gets a successor like itself`, () => {
+        const cluster = running({ maxSurge: 1, maxUnavailable: 0, delayMs: 1_000 });
+        cluster.scale(replicas);
+        cluster.advance(MINUTE);
+        cluster.fate = (task) => (imageOf(task) === 'v2' ? fate : 'run');
+        cluster.updateImage('v2');
+        cluster.advance(MINUTE);
+        if (name === 'is drained') keepReady(cluster, replicas);
+        for (const { slot } of [...ready(cluster), ...ready(cluster)]) {
+          const task = ready(cluster).find((one) => one.slot === slot) as Task;
+          lose(cluster, task);
+          cluster.advance(MINUTE);
+          assert.ok(!cluster.active().some(({ id }) => id === task.id));
+          assert.deepEqual(ready(cluster).map(imageOf), Array(replicas).fill('v1'));
+          assert.equal(cluster.active().length, replicas + 1);
+          cluster.setNode(task.nodeId, 'ready', 'active');
+        }
+        cluster.updateImage('v3');
+        cluster.advance(MINUTE);
+        assert.deepEqual(live(cluster).map(imageOf), Array(replicas).fill('v3'));
+      });
+
+test('an old successor that cannot start beside a held task is retried with the restart delay', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { disruptionBudget: { minAvailable: 3 } });
+  const tried = new Set<string>();
+  cluster.fate = (task) => {
+    if (imageOf(task) === 'v2') return 'unhealthy';
+    if (isUp(task)) return 'run';
+    tried.add(task.id);
+    return 'rejected';
+  };
   cluster.updateImage('v2');
   cluster.advance(MINUTE);
-  cluster.setNode('n3', 'down');
+  keepReady(cluster, 3);
+  cluster.setNode('n1', 'ready', 'drain');
   cluster.advance(MINUTE);
-  assert.deepEqual(ready(cluster).map(imageOf), ['v1', 'v1', 'v1']);
+  assert.ok(tried.size > 1 && tried.size < 20, `${tried.size} attempts`);
+  assert.equal(cluster.active().filter((task) => imageOf(task) === 'v2').length, 1);
 });
 
-test('a held rollout takes no further slot when the old task beside its new one is lost', () => {
+test('a held rollout takes no further slot when the old task beside its new one fails', () => {
   const cluster = running({ maxSurge: 1, maxUnavailable: 0 });
   cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
   cluster.updateImage('v2');
   cluster.advance(MINUTE);
-  for (const id of ['n1', 'n2', 'n3', 'n1', 'n2', 'n3'])
-    for (const availability of ['drain', 'active'] as const) {
-      cluster.setNode(id, 'ready', availability);
-      cluster.advance(MINUTE);
-    }
+  cluster.report(ready(cluster).find(({ slot }) => slot === 1) as Task, 'failed');
+  cluster.advance(MINUTE);
   assert.deepEqual(cluster.active().map(imageOf).toSorted(), ['v1', 'v1', 'v2']);
   cluster.updateImage('v3');
   cluster.advance(MINUTE);
@@ -134,6 +170,24 @@ test('a drain that finds no other node keeps one successor during a held rollout
   for (const id of ['n1', 'n2', 'n3']) cluster.setNode(id, 'ready', id === 'n3' ? 'drain' : 'pause');
   cluster.advance(MINUTE);
   assert.equal(cluster.tasks().length, 5);
+});
+
+test('a drain that finds no other node keeps the successor that an update has given it', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { disruptionBudget: { minAvailable: 1 } });
+  cluster.scale(1);
+  cluster.advance(MINUTE);
+  const { nodeId } = ready(cluster)[0] as Task;
+  for (const id of ['n1', 'n2', 'n3']) cluster.setNode(id, 'ready', id === nodeId ? 'drain' : 'pause');
+  cluster.advance(MINUTE);
+  keepReady(cluster, 1);
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  const waiting = cluster.active();
+  cluster.advance(MINUTE);
+  assert.deepEqual(cluster.active(), waiting);
+  for (const id of ['n1', 'n2', 'n3']) if (id !== nodeId) cluster.setNode(id, 'ready', 'active');
+  cluster.advance(MINUTE);
+  assert.deepEqual(live(cluster).map(imageOf), ['v2']);
 });
 
 test('new slots that wait for their turn, or for a node, do not hold up the repair of an outage', () => {
