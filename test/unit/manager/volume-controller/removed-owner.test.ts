@@ -1,7 +1,8 @@
 /** Volumes whose node was removed from the cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
+import { mountOf, N1, N2, N3, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
 import { removeNode } from '../../../support/fixtures/volumes.ts';
 
 const name = 'data';
@@ -58,4 +59,20 @@ test('a machine that joins again before its last node is down gets no second man
   rig.setState('n4', 'down');
   await rig.pass(10_000);
   assert.deepEqual(owners(), ['n5']);
+});
+
+test('nor does it get one as the partner of another volume', async () => {
+  const rig = await backedUp();
+  rig.join('n4', N1);
+  rig.changeNode('n4', ({ status }) => ({ status: { ...status, address: N1, since: rig.cluster.nowMs } }));
+  rig.nodes.disk(N1).volumes.set('logs', 'one');
+  await rig.pass(3_000);
+  const task = makeTaskSpec({
+    container: { mounts: ['logs', name].map(mountOf) },
+    placement: { constraints: ['node.id==n4'] },
+  });
+  rig.cluster.create({ name: 'each', mode: { kind: 'global' }, task }, 'each');
+  await rig.pass(3_000);
+  const request = { kind: 'backup', target: 'offsite', name: 'logs', node: 'n4' } as const;
+  assert.match(rig.refusal(request), /has just rejoined with volume data/);
 });

@@ -159,6 +159,16 @@ export function accountsFor(
 ): boolean {
   if (volume.formerNodes.includes(node.id) || openOperationOf(view, volume.id)?.toNode === node.id)
     return true;
+  return followsMachine(view, volume, node, nowMs);
+}
+
+/** Whether the owner's machine has rejoined as `node`, which is about to become the owner. */
+export function followsMachine(
+  view: StateView,
+  volume: ManagedVolume,
+  node: ClusterNode,
+  nowMs: number,
+): boolean {
   if (rejoinedOwner(view, volume)?.id === node.id) return true;
   const owner = volume.removed === true ? undefined : view.get('node', volume.nodeId);
   return owner !== undefined && hasLeftFor(owner, node) && nowMs - stateSince(node) < REJOIN_NOTICE_MS;

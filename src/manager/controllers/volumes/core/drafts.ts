@@ -6,6 +6,7 @@ import { failedPrecondition, SwarmdError } from '../../../../base/errors.ts';
 import type { Random } from '../../../../base/random.ts';
 import { utcText } from '../../../../model/cron.ts';
 import type { NodeId } from '../../../../model/ids.ts';
+import type { ClusterNode } from '../../../../model/objects.ts';
 import { formatDuration } from '../../../../model/quantities.ts';
 import { anonymousPrefix, parseAnonymous } from '../../../../model/stack/project.ts';
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
@@ -24,7 +25,15 @@ import type { StateView } from '../../../state/view.ts';
 import { copiesOf, recoveryOf, usableCopies } from '../../../state/volume-conditions.ts';
 import { isContested } from '../../../state/volume-doubts.ts';
 import { reportsVolume } from '../../../state/volume-index.ts';
-import { isSuperseded, newVolume, nodesWith, presentVolume, recordsAt, runningUser } from './adoption.ts';
+import {
+  followsMachine,
+  isSuperseded,
+  newVolume,
+  nodesWith,
+  presentVolume,
+  recordsAt,
+  runningUser,
+} from './adoption.ts';
 import { refillNotes } from './content.ts';
 import { skippedHookNote } from './hooks.ts';
 import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
@@ -71,9 +80,16 @@ function namesOfGroup({ view, volume }: Drafting): readonly string[] {
   return volumeGroup(view, [volume.name], volume.nodeId).names;
 }
 
+/** Leaving out a partner that is managed under the machine's former node would split the capture, so this refuses. */
+function adoptPartner({ view, nowMs, random }: Drafting, name: string, node: ClusterNode): ManagedVolume {
+  if (managedVolumesNamed(view, name).some((one) => followsMachine(view, one, node, nowMs)))
+    reject(`node ${node.description.hostname} has just rejoined with volume ${name}; try again shortly`);
+  return newVolume(view, name, node, nowMs, random);
+}
+
 /** The volume and those that its tasks use with it, as far as they exist. */
 export function groupOf(drafting: Drafting): ManagedVolume[] {
-  const { view, volume, nowMs, random } = drafting;
+  const { view, volume } = drafting;
   const node = view.get('node', volume.nodeId);
   return namesOfGroup(drafting).flatMap((name) => {
     if (name === volume.name) return volume;
@@ -83,7 +99,7 @@ export function groupOf(drafting: Drafting): ManagedVolume[] {
     return (
       presentVolume(view, place) ??
       (exists
-        ? newVolume(view, name, node, nowMs, random)
+        ? adoptPartner(drafting, name, node)
         : volume.removed && managedVolume(view, name, volume.nodeId)) ??
       []
     );
