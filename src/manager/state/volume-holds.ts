@@ -4,8 +4,8 @@ import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import {
   localVolumes,
   localVolumeSources,
+  nodeBoundVolumes,
   volumeName,
-  volumeNamesOn,
 } from '../../model/placement/local-volumes.ts';
 import { anonymousPrefix, isOfProject, parseAnonymous } from '../../model/stack/project.ts';
 import { isTemplate } from '../../model/task-template.ts';
@@ -23,6 +23,12 @@ import { hostnameOf } from './hostname.ts';
 export function mountKeys(task: Task): string[] {
   const names = localVolumes(task).map(({ name }) => name);
   return isOfProject(task.serviceAnnotations) ? [...names, anonymousPrefix(task)] : names;
+}
+
+/** {@link mountKeys} on a given node, which adds the volumes that are named after it. */
+export function mountKeysOn(view: StateView, task: Task, nodeId: string): string[] {
+  const node = view.get('node', nodeId);
+  return node === undefined ? mountKeys(task) : [...mountKeys(task), ...nodeBoundVolumes(task, node)];
 }
 
 export function mountKey(name: string): string {
@@ -62,7 +68,8 @@ export function isInDoubt(view: StateView, operation: VolumeOperation): boolean 
 
 /** What the task must wait for before it is assigned to the node; null if nothing. */
 export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string | null {
-  for (const volume of managedFor(view, task)) {
+  const keys = view.count('managedVolume') === 0 ? [] : mountKeysOn(view, task, nodeId);
+  for (const volume of keys.flatMap((key) => liveVolumes(view, key))) {
     const operation = openOperationOf(view, volume.id);
     // On every node, since the owner's machine may have a new id.
     if (operation !== undefined && isInDoubt(view, operation))
@@ -86,8 +93,6 @@ export function volumeHold(view: StateView, task: Task, nodeId: NodeId): string 
     if (record !== undefined && seemsMoved(view, record)) return doubtText(pendingDoubt(name));
   }
   // Also that of a removed volume, which would be set aside later, with what the task wrote.
-  const node = view.count('managedVolume') === 0 ? undefined : view.get('node', nodeId);
-  const keys = node === undefined ? [] : [...mountKeys(task), ...volumeNamesOn(task, node)];
   const named = keys.flatMap((key) => volumesByKey(view, key));
   const outdated = named.find((one) => one.nodeId !== nodeId && isOutdatedOn(view, one, nodeId));
   if (outdated !== undefined) {

@@ -113,14 +113,15 @@ export function localVolumes(task: Task): readonly LocalVolume[] {
   return [...volumes.values()];
 }
 
-/** The volumes that the task would mount on the node, also those that are named after it and so draw no task there. */
-export function volumeNamesOn(task: Task, { id, description }: ClusterNode): string[] {
+/** The task's other local volumes on a node. They are named after it or the task, so no task follows them elsewhere. */
+export function nodeBoundVolumes(task: Task, { id, description }: ClusterNode): string[] {
   const data = taskTemplateData({ ...task, nodeId: id }, description);
   const budget = { left: SETTINGS_BUDGET };
-  return mountsOf(task.spec).flatMap(({ type, source = '', volume }) => {
-    if (type !== 'volume' || volume?.scope === 'task') return [];
+  const followed = new Set(localVolumes(task).map(({ name }) => name));
+  return mountsOf(task.spec).flatMap(({ type, source = '', volume = {} }) => {
+    if (type !== 'volume' || source === '' || volume.scope === 'task' || !isLocalStorage(volume)) return [];
     const expanded = expandTemplate(source, data, {}, budget);
-    return expanded.ok ? expanded.value : [];
+    return expanded.ok && !followed.has(expanded.value) ? expanded.value : [];
   });
 }
 

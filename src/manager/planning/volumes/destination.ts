@@ -4,14 +4,14 @@ import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
-import { volumeName } from '../../../model/placement/local-volumes.ts';
+import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 import { isOfProject, withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
-import { managedFor, mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { managedFor, mountKey, mountKeysOn } from '../../state/volume-holds.ts';
 import { isRejoined } from '../../state/volume-index.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { eligibilityFilters } from '../scheduler/filters.ts';
@@ -28,11 +28,16 @@ import { recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
 const QUOTED_MAX = 3;
 
 /** Why the group cannot go to any other node; null if it can. Nothing ties it to a node that was removed. */
-function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
+function tieOf(view: StateView, { nodeId, names, users }: VolumeGroup): string | null {
   const source = view.get('node', nodeId);
   if (source === undefined) return null;
   const { hostname } = source.description;
   if (!isLost(source) && reportedLevel(source) < LEVEL_0_3) return tooOld(source);
+  for (const task of isLost(source) ? [] : [...view.tasksOfNode(nodeId)].filter(isLive)) {
+    const bound = nodeBoundVolumes(task, source).find((name) => names.includes(name));
+    if (bound !== undefined)
+      return `${task.serviceAnnotations.name} names volume ${bound} after its node or task, and would not follow it: give the mount a fixed source first`;
+  }
   for (const { service } of users) {
     const { spec } = service;
     const path = immovablePath(spec);
@@ -61,7 +66,7 @@ function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: Cluste
     ...[...recordsOn(view, node.id), ...awaited].flatMap((one) =>
       one.nodeId !== nodeId && locatesData(view, one) ? volumeName(one) : [],
     ),
-    ...[...view.tasksOfNode(node.id)].filter(holdsPlace).flatMap(mountKeys),
+    ...[...view.tasksOfNode(node.id)].filter(holdsPlace).flatMap((task) => mountKeysOn(view, task, node.id)),
     ...(node.description.volumes?.other ?? []),
   ]);
   return names.find(

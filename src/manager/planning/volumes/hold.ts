@@ -16,7 +16,7 @@ import { runsOnce } from '../../state/dependency-index.ts';
 import { openOperations } from '../../state/managed-volumes.ts';
 import type { Plan, PlanContext, PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { isHoldInForce, mountKey, mountKeys } from '../../state/volume-holds.ts';
+import { isHoldInForce, mountKey, mountKeys, mountKeysOn } from '../../state/volume-holds.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import {
   type BudgetLedger,
@@ -40,7 +40,9 @@ function keysOf({ volumes }: VolumeOperation): string[] {
 function usersOf(view: StateView, operation: VolumeOperation): Task[] {
   const keys = keysOf(operation);
   const tasks = [...view.tasksOfNode(operation.fromNode)].sort((a, b) => (a.id < b.id ? -1 : 1));
-  const users = new Set(tasks.filter((task) => mountKeys(task).some((key) => keys.includes(key))));
+  const users = new Set(
+    tasks.filter((task) => mountKeysOn(view, task, task.nodeId).some((key) => keys.includes(key))),
+  );
   const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
   const leaves = ({ serviceId }: Task): boolean => {
     const service = view.get('service', serviceId);

@@ -4,6 +4,7 @@ import { newVolume } from '../../../../src/manager/controllers/volumes/core/adop
 import { volumeHold } from '../../../../src/manager/state/volume-holds.ts';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { currentCluster } from '../../../support/fixtures/rollout.ts';
+import { N1, N2, VolumeRig } from '../../../support/fixtures/volume-controller.ts';
 import { current, specWith } from '../../../support/fixtures/volumes.ts';
 
 test('no task starts on an outdated volume that is named after its node', () => {
@@ -17,4 +18,24 @@ test('no task starts on an outdated volume that is named after its node', () => 
   ]);
   assert.match(volumeHold(cluster.store, current(cluster), former.id) ?? '', /outdated data-n1/);
   assert.equal(volumeHold(cluster.store, current(cluster), owner.id), null);
+});
+
+test('a restore stops the writer of such a volume, and a move is refused', async () => {
+  const [rig, name] = [new VolumeRig(), 'data-n1'];
+  rig.join(N1);
+  rig.deploy('svc', ['data-{{.Node.ID}}']);
+  rig.nodes.disk(N1).volumes.set(name, 'one');
+  await rig.pass(3_000);
+  await rig.run({ kind: 'backup', name, target: 'offsite' });
+  rig.nodes.disk(N1).volumes.set(name, 'two');
+  const writers = new Set<number>();
+  const id = rig.request({ kind: 'restore', name });
+  rig.beforeWrite = () => {
+    if (rig.operation(id).phase === 'switching') writers.add(rig.cluster.up().length);
+  };
+  assert.equal((await rig.run(id)).phase, 'done');
+  assert.deepEqual([[...writers], rig.nodes.disk(N1).volumes.get(name), rig.seen()], [[0], 'one', 'n1']);
+  rig.join(N2);
+  await rig.pass(3_000);
+  assert.match(rig.refusal({ kind: 'move', name, to: N2 }), /svc names volume data-n1 after its node/);
 });

@@ -6,7 +6,7 @@ import { isOneOff } from '../../../../model/stack/one-off.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import { backupsOf, lastPreparedBackup } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
-import { mountKey, mountKeys } from '../../../state/volume-holds.ts';
+import { mountKey, mountKeysOn } from '../../../state/volume-holds.ts';
 
 /** Each service with the hook needs one `prepared` task. Without any service, the last backup shows whether there was a hook. */
 export function hookOutcome(
@@ -15,7 +15,7 @@ export function hookOutcome(
   prepared: readonly Task[],
 ): HookOutcome | undefined {
   const mounts = (task: Task): boolean =>
-    !isOneOff(task.serviceAnnotations) && mountKeys(task).includes(mountKey(name));
+    !isOneOff(task.serviceAnnotations) && mountKeysOn(view, task, nodeId).includes(mountKey(name));
   const users = [...volumeGroup(view, [name], nodeId).users.map(({ task }) => task), ...prepared].filter(
     mounts,
   );
