@@ -315,6 +315,9 @@ function applyDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>):
   const local = draft.tasks.get(event.taskId);
   if (local === undefined || local.busy !== event.operation) return [];
   draft.sequence += 1;
+  // The inspect after a failed create, stop, remove or new beginning of a pod must not reset its failure count.
+  const isRetrying =
+    local.status.state === 'preparing' || local.stuck !== null || event.observed?.mayBeginAnew;
   draft.tasks.set(local.id, {
     ...withEvidence({ ...local, rebuild: rebuildAfter(local, event.operation) }, event.observed),
     busy: null,
@@ -326,10 +329,7 @@ function applyDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>):
     ...(event.operation === 'listen'
       ? { listenRounds: local.listenRounds + 1, closedPorts: event.observed?.closedPorts ?? [] }
       : {}),
-    // The inspect after a failed stop, remove or new beginning of a pod must not reset its failure count.
-    ...((local.stuck !== null || event.observed?.mayBeginAnew) && event.operation === 'inspect'
-      ? {}
-      : { stuck: null, attempts: 0 }),
+    ...(isRetrying && event.operation === 'inspect' ? {} : { stuck: null, attempts: 0 }),
     outages: 0,
     // Keep a value that was set while the operation was in flight.
     retryAt: local.retryAt,

@@ -199,21 +199,23 @@ test('a fatal error rejects a task before STARTING, and fails it afterwards', ()
   }
 });
 
-test('a failing pull is retried with backoff, then rejected', () => {
-  const bench = new Bench();
-  const task = makeTask();
-  bench.assign(task);
-  const waits: number[] = [];
-  for (let i = 0; i < 20 && bench.last(task.id)?.state !== 'rejected'; i++) {
-    bench.failWith(task.id, { code: 'UNAVAILABLE', message: 'registry away', waits: false }, false);
-    if (bench.wakeAt === null) break;
-    waits.push(bench.wakeAt - bench.nowMs);
-    bench.nowMs = bench.wakeAt;
-    bench.feed({ kind: 'wake' });
-  }
-  assert.equal(bench.last(task.id)?.state, 'rejected');
-  assert.deepEqual(waits, [500, 1_000, 2_000, 4_000, 8_000]);
-});
+for (const operation of ['pull', 'create'])
+  test(`a failing ${operation} is retried with backoff, then rejected`, () => {
+    const bench = new Bench();
+    const task = makeTask();
+    bench.assign(task);
+    const waits: number[] = [];
+    for (let i = 0; i < 20 && bench.last(task.id)?.state !== 'rejected'; i++) {
+      if (operation === 'create') done(bench, task.id, i === 0 ? 'prepare' : 'inspect');
+      bench.failWith(task.id, { code: 'UNAVAILABLE', message: 'away', waits: false }, false);
+      if (bench.wakeAt === null) break;
+      waits.push(bench.wakeAt - bench.nowMs);
+      bench.nowMs = bench.wakeAt;
+      bench.feed({ kind: 'wake' });
+    }
+    assert.equal(bench.last(task.id)?.state, 'rejected');
+    assert.deepEqual(waits, [500, 1_000, 2_000, 4_000, 8_000]);
+  });
 
 test('an outage is retried without limit, and work resumes as soon as it ends', () => {
   const bench = new Bench();
