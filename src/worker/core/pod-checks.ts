@@ -73,7 +73,9 @@ export function withMemberHealth(
   const unready = containers.filter(
     ({ name, health }) =>
       health !== 'healthy' &&
-      !(health === 'starting' && members.some((one) => one.name === name && wasReady(one, reported))),
+      !(
+        health === 'starting' && members.some((one) => one.name === name && reportOf(one, reported)?.isReady)
+      ),
   );
   const starting =
     seen.main === 'created' && needs === 'start' && !seen.isRestartDue
@@ -85,16 +87,26 @@ export function withMemberHealth(
   const reason = worst && (worst.name === '' ? worst.reason : `sidecar ${worst.name}: ${worst.reason}`);
   return {
     ...rest,
-    members: members.map((one) =>
-      unready.some(({ name }) => name === one.name) ? { ...one, isReady: false } : one,
-    ),
+    members: members.map((one) => {
+      if (one.isReady && !unready.some(({ name }) => name === one.name)) return one;
+      const hasLapsed = one.state === 'running' && hasBeenReady(one, reported);
+      return { ...one, isReady: false, ...(hasLapsed && { hasLapsed }) };
+    }),
     ...(starting === undefined ? needs && { needs } : { waitsFor: `sidecar ${starting.name}` }),
     ...(health && { health }),
     ...(reason && !members.some(({ state }) => state === 'backoff') && { reason }),
   };
 }
 
-/** Whether this very run of a container has been reported as ready. */
-export function wasReady({ name, restarts }: MemberStatus, reported: readonly MemberStatus[] = []): boolean {
-  return reported.some((one) => one.name === name && one.restarts === restarts && one.isReady);
+function reportOf(
+  { name, restarts }: MemberStatus,
+  reported: readonly MemberStatus[],
+): MemberStatus | undefined {
+  return reported.find((one) => one.name === name && one.restarts === restarts);
+}
+
+/** Whether this very run of a container has ever been reported as ready. */
+export function hasBeenReady(member: MemberStatus, reported: readonly MemberStatus[] = []): boolean {
+  const last = reportOf(member, reported);
+  return last !== undefined && (last.isReady || last.hasLapsed === true);
 }

@@ -17,7 +17,7 @@ import {
   type ContainerHealth,
   namedContainers,
   runningNames,
-  wasReady,
+  hasBeenReady,
   withHealth,
   withMemberHealth,
   worstOf,
@@ -88,8 +88,6 @@ function healthOf({ name, probes, schedulers, hookFailure }: Watched): Container
 export class TaskProbes {
   readonly #dependencies: TaskProbesDependencies;
   readonly #watched = new Map<TaskId, Map<string, Watched>>();
-  /** The last run of each pod's main container that has been ready, by its count of restarts. */
-  readonly #readyRuns = new Map<TaskId, number>();
   readonly #interruptions: Interruptions;
   #stopped = false;
 
@@ -102,7 +100,6 @@ export class TaskProbes {
   apply(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
     if (seen?.members !== undefined && seen.phase === 'running' && seen.needs !== 'stop')
       return this.#applyToMembers(runtime, seen, seen.members);
-    this.#readyRuns.delete(taskId);
     const names =
       seen === null || seen.needs === 'stop'
         ? []
@@ -129,10 +126,9 @@ export class TaskProbes {
       const watched = this.#watched.get(taskId)?.get(name) ?? this.#begin(runtime, taskId, name, member);
       const health = watched && healthOf(watched);
       if (health !== null) containers.push(health);
-      if (name === '' && this.#hasPassed(taskId, member)) this.#readyRuns.set(taskId, restarts);
       const check = seen.unhealthy?.find((one) => one.name === name);
       const checked = check && [UNHEALTHY_ERROR, check.checkOutput ?? []].flat().join(': ');
-      const isExcused = checked !== undefined && name === '' && this.#mayStartSlowly(taskId, restarts);
+      const isExcused = checked !== undefined && name === '' && this.#mayStartSlowly(taskId, member);
       if (isExcused)
         containers.push({ name, health: 'unready', reason: checked, isStarted: true, hasProbes: false });
       const reason = health?.health === 'unhealthy' ? health.reason : isExcused ? undefined : checked;
@@ -146,13 +142,13 @@ export class TaskProbes {
   #hasPassed(taskId: TaskId, member?: MemberStatus): boolean {
     const { hasStarted, membersOf } = this.#dependencies;
     if ((member?.restarts ?? 0) === 0 && hasStarted(taskId)) return true;
-    return member !== undefined && wasReady(member, membersOf?.(taskId));
+    return member !== undefined && hasBeenReady(member, membersOf?.(taskId));
   }
 
   /** A container that restarts in place is as slow as it was the first time. */
-  #mayStartSlowly(taskId: TaskId, restarts: number): boolean {
+  #mayStartSlowly(taskId: TaskId, member: MemberStatus): boolean {
     const task = this.#dependencies.taskOf?.(taskId);
-    const state = this.#readyRuns.get(taskId) === restarts ? 'running' : 'starting';
+    const state = this.#hasPassed(taskId, member) ? 'running' : 'starting';
     return task !== undefined && mayStartSlowly(task, { ...task.status, state });
   }
 

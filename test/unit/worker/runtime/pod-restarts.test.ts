@@ -59,14 +59,16 @@ async function aPod(
   });
   const members = splitPod(task);
   const idOf = (name: string) => members.find(({ pod }) => pod?.name === name)?.task.id as TaskId;
-  const probes = new TaskProbes({
-    clock,
-    specOf: () => task.spec,
-    taskOf: () => ({ ...task, serviceAnnotations: { name: 'web', labels } }),
-    hasStarted: () => hasStarted,
-    membersOf: () => reported,
-    changed() {},
-  });
+  const newProbes = () =>
+    new TaskProbes({
+      clock,
+      specOf: () => task.spec,
+      taskOf: () => ({ ...task, serviceAnnotations: { name: 'web', labels } }),
+      hasStarted: () => hasStarted,
+      membersOf: () => reported,
+      changed() {},
+    });
+  let probes = newProbes();
   let hasStarted = false;
   let runtime = new PodRuntime(engine, clock);
   let reported: Observation['members'] = [];
@@ -106,7 +108,10 @@ async function aPod(
       return settle();
     },
     starts: (...names: string[]) => names.map((name) => engine.starts(idOf(name))),
-    restartDaemon: () => void (runtime = new PodRuntime(engine, clock)),
+    restartDaemon: () => {
+      probes.stop();
+      [runtime, probes] = [new PodRuntime(engine, clock), newProbes()];
+    },
     onEvent: (listener: () => void) => runtime.onEvent(listener),
   };
 }
@@ -271,6 +276,18 @@ test('each run of a slow starter may fail its health check until that has passed
     assert.equal(await stopsAfter('healthy'), restarts);
     assert.equal(await stopsAfter('unhealthy'), restarts + 1);
   }
+});
+
+test('a run that has been ready is no slow start after a restart of the daemon either', async () => {
+  const main = { healthCheck: { test: ['CMD', 'true'] } };
+  const pod = await aPod('always', {}, main, { 'swarmd.slow-start': 'true' });
+  await pod.exit('', 1);
+  for (const health of ['healthy', 'starting', 'unhealthy'] as const) {
+    pod.restartDaemon();
+    pod.engine.setHealth(pod.idOf(''), health);
+    await pod.settle();
+  }
+  assert.equal(pod.engine.stops.length, 1);
 });
 
 test('a probe that has a grace period stops its container with that', async () => {
