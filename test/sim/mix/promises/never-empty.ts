@@ -1,5 +1,6 @@
 /** A `required` local volume that has had data starts empty only after the operator has abandoned or removed it. */
 import { managedVolumesNamed } from '../../../../src/manager/state/managed-volumes.ts';
+import { volumeIndex } from '../../../../src/manager/state/volume-index.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
@@ -54,10 +55,11 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     committed(store, changes) {
       // `volume accept --node` says that it sets aside the namesakes of which the recovered state has no record.
       for (const { table, before, after } of changes) {
-        if (table !== 'volumeOperation' || before !== null || after?.isInPlace !== true) continue;
-        for (const { name } of after.volumes) {
-          const owners = managedVolumesNamed(store, name).map(
-            ({ nodeId }) => ledger.machineOf(nodeId)?.engineId,
+        if (table !== 'volumeOperation' || before?.phase === 'done' || after?.phase !== 'done') continue;
+        for (const { name } of after.isInPlace ? after.volumes : []) {
+          const known = [...managedVolumesNamed(store, name), ...store.derived(volumeIndex).records(name)];
+          const owners = [after.fromNode, ...known.map(({ nodeId }) => nodeId)].map(
+            (id) => ledger.machineOf(id)?.engineId,
           );
           for (const machine of ledger.machines)
             if (!owners.includes(machine.engineId)) forget(machine, name);
