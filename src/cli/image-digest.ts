@@ -4,7 +4,7 @@
  * Docker CLI.
  */
 import type { ResolveMode } from '../model/image-origin.ts';
-import { exactImage } from '../model/images/resolve.ts';
+import { exactImage, imagesOfServices } from '../model/images/resolve.ts';
 import type { Service } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { isOfProject } from '../model/stack/project.ts';
@@ -32,7 +32,7 @@ export async function resolveImage(
   image: string,
   registryAuth?: string,
 ): Promise<ResolvedImage> {
-  const pushed = image === '' ? [] : await listPushed(api);
+  const pushed = image === '' ? [] : await listPushed(api, [image]);
   const found = exactImage(pushed, image) ?? (await queryRegistry(cli, command, api, image, registryAuth));
   if (found !== null) return found;
   printError(
@@ -78,7 +78,7 @@ export async function pinStack(
     );
     return { image };
   };
-  const pushed = await listPushed(api);
+  const pushed = await listPushed(api, imagesOfServices(services));
   const pinned = await pinServices(mode, services, { existing, pushed }, query);
   // Only an admin may learn which nodes have an image.
   if (unresolved.length > 0 && services.some(isOfProject) && !(await mayCall(api, 'engine.read')))

@@ -5,6 +5,7 @@ import type { HistoryEvent } from '../../model/history/event.ts';
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { ImageView } from '../../model/images/objects.ts';
+import { clusterReference, imageName } from '../../model/images/reference.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
 import { containersOf } from '../../model/pod.ts';
@@ -183,6 +184,22 @@ export function shownImage(scope: CallerScope, image: ImageView): ImageView | nu
       : scope.owns(service);
   });
   return usedBy.length > 0 || image.usedBy.length === 0 ? { ...image, usedBy } : null;
+}
+
+/** A name means the same image in every stack, so a deployer learns what it stands for, but not who else uses it. */
+export function shownImages(
+  scope: CallerScope,
+  images: readonly ImageView[],
+  include: readonly string[],
+): ImageView[] {
+  const asked = new Set(scope.seesValues ? include.map(imageName) : []);
+  return images.flatMap((image) => {
+    const shown = shownImage(scope, image);
+    const names = image.names.filter((name) => asked.has(name));
+    const [pushedAs] = names;
+    if (shown !== null || pushedAs === undefined) return shown ?? [];
+    return { ...image, names, pushedAs, reference: clusterReference(pushedAs, image.id), usedBy: [] };
+  });
 }
 
 export function shownEvent(scope: CallerScope, event: HistoryEvent): HistoryEvent {

@@ -1,5 +1,5 @@
 /** The API methods of cluster images. */
-import { shownImage } from '../access/shown.ts';
+import { shownImage, shownImages } from '../access/shown.ts';
 import { lookUpForCaller } from '../controllers/follow/image-lookup.ts';
 import { inspectImage, listImages } from '../controllers/images/records.ts';
 import { shareImage } from '../controllers/images/share.ts';
@@ -9,7 +9,7 @@ import type { Handlers } from './handler.ts';
 export const imageHandlers = {
   'image.list': {
     run: ({ view }) => listImages(view),
-    visibility: { result: (scope, images) => images.flatMap((image) => shownImage(scope, image) ?? []) },
+    visibility: { result: (scope, images, { include = [] }) => shownImages(scope, images, include) },
   },
   'image.inspect': {
     run: ({ view }, { ref }) => inspectImage(view, ref),

@@ -99,7 +99,8 @@ export const resourceContracts = {
       audit: 'before',
       level: [LEVEL_0_3, "sharing a node's image"],
     }),
-    'image.list': onManager<Record<never, never>, ImageView[]>('viewer', 'read'),
+    /** A deployer also gets those that `include` names, since it may run them. */
+    'image.list': onManager<{ include?: readonly string[] }, ImageView[]>('viewer', 'read'),
     /** `ref` is a name, a reference, or a digest or its prefix. */
     'image.inspect': onManager<{ ref: string }, ImageView>('viewer', 'read'),
     /** Returns the image with its digest, or unchanged if no registry applies or the lookup fails with `problem`. */

@@ -8,6 +8,11 @@ import { clusterDigest, clusterReference, imageName } from './reference.ts';
 /** What resolving needs to know of an image. */
 export type NamedImage = Pick<ClusterImage, 'id' | 'names' | 'platform'>;
 
+/** The images of the services' containers. */
+export function imagesOfServices(services: readonly ServiceSpec[]): string[] {
+  return [...new Set(services.flatMap(({ task }) => containersOf(task).map(({ image }) => image)))];
+}
+
 /** The image that has this name. A reference with a digest is no name. */
 export function imageNamed<T extends NamedImage>(images: Iterable<T>, image: string): T | undefined {
   if (image.includes('@') || imageReferenceProblem(image) !== null) return undefined;

@@ -405,7 +405,15 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: "Makes an image of any node's engine available to all nodes, by its exact reference only.",
     parameters: { image: string('Its name on the engine.'), node: string('Host name or id of the node.') },
   },
-  'image.list': { summary: 'Lists cluster images.', parameters: {} },
+  'image.list': {
+    summary: 'Lists cluster images.',
+    parameters: {
+      include: z
+        .array(z.string())
+        .describe('Names that a deployer gets although only other stacks use their images.')
+        .optional(),
+    },
+  },
   'image.inspect': { summary: 'Returns a cluster image.', parameters: { ref } },
   'image.lookup': {
     summary: "Asks an image's registry for its digest and platforms, through a node's engine.",

@@ -186,6 +186,9 @@ describe('reads', () => {
         ['fresh-app:1', []],
       ],
     );
+    // Or its deployment would take a registry's image of that name.
+    const asked = await deployer('image.list', { include: [`docker.io/library/${NEIGHBOUR}-app:1`, ''] });
+    assert.deepEqual(asked.find(({ names }) => names.includes(`${NEIGHBOUR}-app:1`))?.usedBy, []);
     await assert.rejects(deployer('image.inspect', { ref: `${NEIGHBOUR}-app:1` }), {
       code: 'PERMISSION_DENIED',
     });

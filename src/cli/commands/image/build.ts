@@ -124,7 +124,7 @@ async function previewBuilds(cli: CliEnv, api: ApiConnection, plan: StackPlan): 
     `would build ${names.join(', ')}; an image that comes out different also updates its services`,
   );
   const unbuilt = { id: `sha256:${'0'.repeat(64)}`, names, platform: { os: '', architecture: '' } };
-  const images = [...(await listPushed(api)), unbuilt];
+  const images = [...(await listPushed(api, names)), unbuilt];
   return { ...plan, services: plan.services.map((spec) => withExactImages(spec, images)) };
 }
 
@@ -184,7 +184,10 @@ export function withSkippedBuilds(plan: StackPlan): StackPlan {
 export async function keepBuiltImages(api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
   const builds = plan.builds.filter(({ hasImage }) => !hasImage);
   if (builds.length === 0) return plan;
-  const images = await listPushed(api);
+  const images = await listPushed(
+    api,
+    builds.map(({ image }) => image),
+  );
   const deployed = await api.call('service.list', { stack: plan.name });
   const kept = builds.map((build) => {
     const name = imageName(build.image);

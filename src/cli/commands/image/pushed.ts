@@ -3,12 +3,16 @@ import type { ImageView } from '../../../model/images/objects.ts';
 import { unsupportedPart } from '../../../model/unsupported.ts';
 import type { ApiConnection } from '../../context.ts';
 
-/** The cluster's images; none on a daemon that predates them. */
-export async function listPushed(api: ApiConnection): Promise<readonly ImageView[]> {
+/** The cluster's images that the caller sees or `include` names; none on a daemon that predates them. */
+export async function listPushed(
+  api: ApiConnection,
+  include: readonly string[],
+): Promise<readonly ImageView[]> {
   try {
-    return await api.call('image.list', {});
+    return await api.call('image.list', { include });
   } catch (error) {
     if (unsupportedPart(error) === 'method') return [];
+    if (unsupportedPart(error) === 'parameter') return await api.call('image.list', {});
     throw error;
   }
 }

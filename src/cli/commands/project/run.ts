@@ -175,7 +175,8 @@ async function prepare(
 
 async function missingBuilds(api: ApiConnection, { builds }: StackPlan): Promise<StackPlan['builds']> {
   if (builds.length === 0) return [];
-  const pushed = (await listPushed(api)).flatMap(({ names }) => names);
+  const images = builds.map(({ image }) => image);
+  const pushed = (await listPushed(api, images)).flatMap(({ names }) => names);
   const mayBuild = await mayCall(api, 'image.push');
   return builds.filter(
     ({ image, hasImage }) => (mayBuild || !hasImage) && !pushed.includes(imageName(image)),

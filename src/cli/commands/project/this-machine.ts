@@ -1,7 +1,7 @@
 /** Fits a Compose project, which is written for one machine, to what the nodes hold. */
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { withExactImages } from '../../../model/images/resolve.ts';
+import { imagesOfServices, withExactImages } from '../../../model/images/resolve.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
@@ -48,7 +48,7 @@ export async function keepWithData(
     api.call('service.list', { stack }),
     api.call('task.list', { service: null, node: null, stack }),
     api.call('network.list', { stack }),
-    listPushed(api),
+    listPushed(api, imagesOfServices(loaded.services)),
     takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }, level),
   ]);
   const { plan, lines, roots } = replaceBinds(loaded, {

@@ -4,6 +4,7 @@ import type { StackExport } from '../../../../stacks/compose/export/export-stack
 import { clusterFacts } from '../../../../stacks/formats/cluster-facts.ts';
 import type { ClusterFacts } from '../../../../stacks/formats/stack-builder.ts';
 import type { ResolveMode } from '../../../../model/image-origin.ts';
+import { imagesOfServices } from '../../../../model/images/resolve.ts';
 import type { StackDefinition } from '../../../../model/stack/definition.ts';
 import { pinServices } from '../../../../registry/pin-images.ts';
 import { call } from '../../api/client.ts';
@@ -39,7 +40,7 @@ export async function withImages(
 ): Promise<{ readonly definition: StackDefinition; readonly warnings: readonly string[] }> {
   const [existing, pushed] = await Promise.all([
     call('service.list', { stack: definition.name }),
-    call('image.list', {}),
+    call('image.list', { include: imagesOfServices(definition.services) }),
   ]);
   const warnings: string[] = [];
   const services = await pinServices(mode, definition.services, { existing, pushed }, async (image) => {
