@@ -30,7 +30,7 @@ export function superviseOrDrain(
     const leaving =
       drainingTask(view, template, tasks) ?? tasks.find((task) => movesAhead(builder, view, task));
     if (leaving === undefined) superviseSlot(builder, view, template, tasks);
-    else drainSlot(builder, view, template, tasks, leaving);
+    else drainSlot(builder, view, template, tasks, leaving, active.at(-1));
   }
 }
 
@@ -41,7 +41,8 @@ function generationsOf(
   active: readonly Task[],
 ): readonly (readonly [Service, readonly Task[]])[] {
   const whole = [[service, active]] as const;
-  if (active.length < 2) return whole;
+  // A sharing group places only a slot's newest task.
+  if (active.length < 2 || active.some((task) => view.derived(sharerIndex).mayLink(task))) return whole;
   const { old, surge } = Object.groupBy(active, (task) => (isUpToDate(service, task) ? 'surge' : 'old'));
   if (old === undefined || surge === undefined || surge.some(isUp)) return whole;
   const stays = (task: Task): boolean =>
@@ -78,36 +79,40 @@ export function drainingTask(view: StateView, service: Service, active: readonly
   );
 }
 
-/** Supervises a slot of a replicated service in which `leaving` is the {@link drainingTask}. */
+/**
+ * Supervises a slot of a replicated service in which `leaving` is the {@link drainingTask}.
+ * @param newest may be of another generation than `active`, and is awaited too.
+ */
 export function drainSlot(
   builder: PlanBuilder,
   view: StateView,
   service: Service,
   active: readonly Task[],
   leaving: Task,
+  newest?: Task,
 ): void {
-  const others = active.filter((task) => task !== leaving);
-  const successor = others.at(-1);
   const { specVersion } = releasedTemplate(asOfSlot(view, service, leaving, 'drain'));
   // A budget may keep both for good. An outdated successor would take up the surge of the update that could place it.
-  const isOutdated =
-    others.length === 1 &&
-    successor?.nodeId === '' &&
-    successor.specVersion < specVersion &&
+  const isOutdated = (task: Task): boolean =>
+    task.specVersion !== specVersion &&
+    task.specVersion < releasedTemplate(service).specVersion &&
+    (task.nodeId === '' || (!isUp(task) && !isUpToDate(service, task))) &&
     isHeld(builder, view, leaving, 'drain');
-  if (isOutdated) stopTask(builder, view, successor, 'surplus');
-  if (successor === undefined || isOutdated) {
+  const outdated = active.filter(isOutdated);
+  for (const task of outdated) stopTask(builder, view, task, 'surplus');
+  const others = active.filter((task) => task !== leaving && !outdated.includes(task));
+  const successor = others.at(-1);
+  if (successor === undefined) {
     const reason = { kind: 'node-drained' } as const;
     replaceTasks(builder, view, service, [leaving], { cause: 'drain', reason, order: 'start-first' });
     return;
   }
-  const { createdAt } = successor.meta;
-  const isAwaited =
-    !others.some(isUp) &&
-    isStarting(view, successor) &&
-    !isDue(createdAt, UPDATE_START_DEADLINE_MS, builder.context.nowMs);
-  if (isAwaited) wakeBy(builder, createdAt + UPDATE_START_DEADLINE_MS);
-  else stopTask(builder, view, leaving, 'drain');
+  const awaited = [successor, newest ?? successor].find(
+    (task) =>
+      isStarting(view, task) && !isDue(task.meta.createdAt, UPDATE_START_DEADLINE_MS, builder.context.nowMs),
+  );
+  if (awaited === undefined || others.some(isUp)) stopTask(builder, view, leaving, 'drain');
+  else wakeBy(builder, awaited.meta.createdAt + UPDATE_START_DEADLINE_MS);
   superviseSlot(builder, view, service, others);
 }
 

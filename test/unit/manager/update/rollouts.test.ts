@@ -7,7 +7,7 @@ import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';
 import { rolloutStall } from '../../../../src/model/status/rollout-status.ts';
 import { isUp } from '../../../../src/model/task-state.ts';
 import type { RolloutConfig } from '../../../../src/model/workload/rollout.ts';
-import { type FakeCluster, withImage } from '../../../support/fakes/cluster.ts';
+import { type FakeCluster, type TaskFate, withImage } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { currentCluster, images, live, ready, replicated } from '../../../support/fixtures/rollout.ts';
 
@@ -189,6 +189,41 @@ test('a drain that finds no other node keeps the successor that an update has gi
   cluster.advance(MINUTE);
   assert.deepEqual(live(cluster).map(imageOf), ['v2']);
 });
+
+/** One replica is drained while its new task, with this fate, has the only other place. */
+function drainedWithoutRoom(fate: TaskFate, spec: Partial<ServiceSpec> = {}): FakeCluster {
+  const task = makeTaskSpec({ container: { image: 'v1' }, placement: { maxReplicasPerNode: 1 } });
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { task, ...spec });
+  cluster.scale(1);
+  cluster.setNode('n3', 'ready', 'drain');
+  cluster.advance(MINUTE);
+  keepReady(cluster, 1);
+  cluster.fate = (one) => (imageOf(one) === 'v2' ? fate : 'run');
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  cluster.setNode((ready(cluster)[0] as Task).nodeId, 'ready', 'drain');
+  cluster.advance(MINUTE);
+  return cluster;
+}
+
+test('a drain without room for an old successor waits for the new task that is starting', () => {
+  const cluster = drainedWithoutRoom('hang');
+  cluster.fate = () => 'run';
+  cluster.advance(MINUTE);
+  assert.deepEqual(cluster.active().map(imageOf), ['v2']);
+});
+
+for (const image of ['v1', 'v3'])
+  test(`an update to ${image} takes the place of a broken task beside one that a budget holds`, () => {
+    const cluster = drainedWithoutRoom('unhealthy', { disruptionBudget: { minAvailable: 1 } });
+    const { nodeId } = ready(cluster)[0] as Task;
+    cluster.updateImage(image);
+    cluster.advance(MINUTE);
+    assert.notEqual(ready(cluster)[0]?.nodeId, nodeId);
+    cluster.setNode(nodeId, 'ready', 'active');
+    cluster.advance(MINUTE);
+    assert.deepEqual(cluster.active().map(imageOf), [image]);
+  });
 
 test('new slots that wait for their turn, or for a node, do not hold up the repair of an outage', () => {
   const onePerNode = {
