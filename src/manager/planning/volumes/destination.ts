@@ -22,7 +22,7 @@ import { clusterUsage } from '../scheduler/usage.ts';
 import { holderOf, locatesData } from '../scheduler/volume-data.ts';
 import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
 import { Groups } from '../replacement/groups.ts';
-import { recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
+import { possibleTasks, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
 
 /** The most nodes whose refusals an error quotes. */
 const QUOTED_MAX = 3;
@@ -33,7 +33,7 @@ function tieOf(view: StateView, { nodeId, names, users }: VolumeGroup): string |
   if (source === undefined) return null;
   const { hostname } = source.description;
   if (!isLost(source) && reportedLevel(source) < LEVEL_0_3) return tooOld(source);
-  for (const task of isLost(source) ? [] : [...view.tasksOfNode(nodeId)].filter(isLive)) {
+  for (const task of isLost(source) ? [] : possibleTasks(view, nodeId)) {
     const bound = nodeBoundVolumes(task, source).find((name) => names.includes(name));
     if (bound !== undefined)
       return `${task.serviceAnnotations.name} names volume ${bound} after its node or task, and would not follow it: give the mount a fixed source first`;

@@ -97,6 +97,12 @@ function isScaledToZero({ spec: { mode } }: Service): boolean {
   return mode.kind === 'replicated' && mode.replicas === 0;
 }
 
+/** The node's tasks, and one for each stopped service, which may start there again. */
+export function possibleTasks(view: StateView, nodeId: NodeId): Task[] {
+  const stopped = [...view.all('service')].filter(isScaledToZero);
+  return [...[...view.tasksOfNode(nodeId)].filter(isLive), ...stopped.map((one) => draftOf(view, one, 1))];
+}
+
 /** For each slot of a removed service, the volumes that it has left on the node. */
 export function formerMounts(view: StateView, nodeId: NodeId): string[][] {
   const records = recordsOn(view, nodeId).filter(

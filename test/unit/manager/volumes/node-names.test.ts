@@ -36,6 +36,9 @@ test('a restore stops the writer of such a volume, and a move is refused', async
   assert.equal((await rig.run(id)).phase, 'done');
   assert.deepEqual([[...writers], rig.nodes.disk(N1).volumes.get(name), rig.seen()], [[0], 'one', 'n1']);
   rig.join(N2);
-  await rig.pass(3_000);
-  assert.match(rig.refusal({ kind: 'move', name, to: N2 }), /svc names volume data-n1 after its node/);
+  for (const replicas of [1, 0]) {
+    rig.cluster.scale(replicas);
+    await rig.pass(3_000);
+    assert.match(rig.refusal({ kind: 'move', name, to: N2 }), /svc names volume data-n1 after its node/);
+  }
 });

@@ -6,7 +6,7 @@ import { type Random, randomBase36 } from '../../../../base/random.ts';
 import { newId } from '../../../../model/ids.ts';
 import { NEW_META, STACK_LABEL } from '../../../../model/meta.ts';
 import { type ClusterNode, stateSince, type Task, type VolumeLocation } from '../../../../model/objects.ts';
-import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
+import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { protectsData } from '../../../../model/volumes/policy.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
@@ -21,6 +21,7 @@ import {
   servicesWithPolicies,
 } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
+import { mountKeysOn } from '../../../state/volume-holds.ts';
 import { currentHolder, hasLeftFor, reportsVolume, volumeIndex } from '../../../state/volume-index.ts';
 import { put } from './records.ts';
 import { isRecovering, seemsMoved } from '../../../state/volume-doubts.ts';
@@ -45,7 +46,7 @@ export function recordsAt(view: StateView, { name, nodeId }: Place): VolumeLocat
 export function runningUser(view: StateView, { name, nodeId }: Place): Task | undefined {
   if (isLost(view.get('node', nodeId))) return undefined;
   return [...view.tasksOfNode(nodeId)].find(
-    (task) => task.status.state === 'running' && localVolumes(task).some((one) => one.name === name),
+    (task) => task.status.state === 'running' && mountKeysOn(view, task, nodeId).includes(name),
   );
 }
 
