@@ -80,8 +80,8 @@ export interface MemberStatus {
   /** `backoff`: it has ended, and waits to start again. */
   readonly state: 'waiting' | 'running' | 'backoff' | 'ended';
   readonly isReady: boolean;
-  /** This run has been ready, and no longer is. */
-  readonly hasLapsed?: true;
+  /** How far a run that is not ready has come: past its start hook, or to readiness. */
+  readonly reached?: 'probing' | 'ready';
   readonly restarts: number;
   /** Exits that led to a restart, or will, without a run of 10 minutes between them. Absent: none. */
   readonly exitsInRow?: number;

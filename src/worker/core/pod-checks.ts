@@ -17,6 +17,8 @@ export interface ContainerHealth extends ProbeHealth {
   /** Its start hook and its startup probe have passed. */
   readonly isStarted: boolean;
   readonly hasProbes: boolean;
+  /** Its start hook has passed. */
+  readonly isProbing?: true;
 }
 
 /** The containers of a task by name. The main one's is ''. */
@@ -89,8 +91,9 @@ export function withMemberHealth(
     ...rest,
     members: members.map((one) => {
       if (one.isReady && !unready.some(({ name }) => name === one.name)) return one;
-      const hasLapsed = one.state === 'running' && hasBeenReady(one, reported);
-      return { ...one, isReady: false, ...(hasLapsed && { hasLapsed }) };
+      const isProbing = containers.some((other) => other.name === one.name && other.isProbing);
+      const reached = one.state === 'running' && (reachedBy(one, reported) ?? (isProbing && 'probing'));
+      return { ...one, isReady: false, ...(reached && { reached }) };
     }),
     ...(starting === undefined ? needs && { needs } : { waitsFor: `sidecar ${starting.name}` }),
     ...(health && { health }),
@@ -105,8 +108,11 @@ function reportOf(
   return reported.find((one) => one.name === name && one.restarts === restarts);
 }
 
-/** Whether this very run of a container has ever been reported as ready. */
-export function hasBeenReady(member: MemberStatus, reported: readonly MemberStatus[] = []): boolean {
+/** How far this very run of a container has come, by its last report. */
+export function reachedBy(
+  member: MemberStatus,
+  reported: readonly MemberStatus[] = [],
+): MemberStatus['reached'] {
   const last = reportOf(member, reported);
-  return last !== undefined && (last.isReady || last.hasLapsed === true);
+  return last?.isReady ? 'ready' : last?.reached;
 }

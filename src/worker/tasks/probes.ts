@@ -17,7 +17,7 @@ import {
   type ContainerHealth,
   namedContainers,
   runningNames,
-  hasBeenReady,
+  reachedBy,
   withHealth,
   withMemberHealth,
   worstOf,
@@ -74,7 +74,8 @@ function healthOf({ name, probes, schedulers, hookFailure }: Watched): Container
   const base = { name, hasProbes: probes.some((set) => Object.keys(set).length > 0) };
   const [first, ...more] = schedulers.map(({ state }) => probeHealth(state));
   const isStarted = schedulers.every(({ state }) => state.states.startup === undefined);
-  if (first !== undefined) return { ...base, ...(worstOf([first, ...more]) ?? first), isStarted };
+  if (first !== undefined)
+    return { ...base, ...(worstOf([first, ...more]) ?? first), isStarted, isProbing: true };
   if (hookFailure === '') return { ...base, health: 'starting', reason: '', isStarted: false };
   return {
     ...base,
@@ -138,17 +139,17 @@ export class TaskProbes {
     return withMemberHealth(seen, containers, this.#dependencies.membersOf?.(taskId));
   }
 
-  /** Whether the task's last status shows that this run has been ready. */
-  #hasPassed(taskId: TaskId, member?: MemberStatus): boolean {
+  /** How far this run has come, by the task's last status. */
+  #reached(taskId: TaskId, member?: MemberStatus): MemberStatus['reached'] {
     const { hasStarted, membersOf } = this.#dependencies;
-    if ((member?.restarts ?? 0) === 0 && hasStarted(taskId)) return true;
-    return member !== undefined && hasBeenReady(member, membersOf?.(taskId));
+    if ((member?.restarts ?? 0) === 0 && hasStarted(taskId)) return 'ready';
+    return member && reachedBy(member, membersOf?.(taskId));
   }
 
   /** A container that restarts in place is as slow as it was the first time. */
   #mayStartSlowly(taskId: TaskId, member: MemberStatus): boolean {
     const task = this.#dependencies.taskOf?.(taskId);
-    const state = this.#hasPassed(taskId, member) ? 'running' : 'starting';
+    const state = this.#reached(taskId, member) === 'ready' ? 'running' : 'starting';
     return task !== undefined && mayStartSlowly(task, { ...task.status, state });
   }
 
@@ -165,7 +166,7 @@ export class TaskProbes {
     const { restarts = 0 } = member ?? {};
     const spec = this.#stopped ? undefined : specOf(taskId);
     const { probes = {}, moreProbes = [], hooks } = (spec && namedContainers(spec).get(name)) ?? {};
-    const hook = this.#hasPassed(taskId, member) ? undefined : hooks?.postStart;
+    const hook = this.#reached(taskId, member) ? undefined : hooks?.postStart;
     if (hook === undefined && Object.keys(probes).length === 0) return null;
     const watched: Watched = {
       taskId,

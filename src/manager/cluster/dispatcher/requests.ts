@@ -180,7 +180,7 @@ const memberStatus = openObject<MemberStatus>({
   name: text,
   state: z.enum(['waiting', 'running', 'backoff', 'ended']),
   isReady: z.boolean(),
-  hasLapsed: ifValid(z.literal(true)),
+  reached: ifValid(z.enum(['probing', 'ready'])),
   restarts: amount,
   exitsInRow: ifValid(z.int()),
   run: ifValid(memberRun),

@@ -290,6 +290,17 @@ test('a run that has been ready is no slow start after a restart of the daemon e
   assert.equal(pod.engine.stops.length, 1);
 });
 
+test('the start hook of a run that is not ready yet is not repeated after a restart of the daemon', async (t) => {
+  const hooks = { postStart: { kind: 'exec', command: ['true'] } } as const;
+  const pod = await aPod('always', {}, { hooks, healthCheck: { test: ['CMD', 'true'] } });
+  const { mock } = t.mock.method(pod.engine, 'open');
+  assert.equal((await pod.exit('', 1)).members?.[0]?.isReady, false);
+  assert.equal(mock.callCount(), 1);
+  pod.restartDaemon();
+  await pod.settle();
+  assert.equal(mock.callCount(), 1);
+});
+
 test('a probe that has a grace period stops its container with that', async () => {
   const liveness = {
     action: { kind: 'exec', command: ['true'] },
