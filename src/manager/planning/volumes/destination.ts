@@ -4,7 +4,7 @@ import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
-import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
+import { volumeName } from '../../../model/placement/local-volumes.ts';
 import { isOfProject, withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
@@ -22,7 +22,7 @@ import { clusterUsage } from '../scheduler/usage.ts';
 import { holderOf, locatesData } from '../scheduler/volume-data.ts';
 import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
 import { Groups } from '../replacement/groups.ts';
-import { possibleTasks, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
+import { namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';
 
 /** The most nodes whose refusals an error quotes. */
 const QUOTED_MAX = 3;
@@ -33,10 +33,10 @@ function tieOf(view: StateView, { nodeId, names, users }: VolumeGroup): string |
   if (source === undefined) return null;
   const { hostname } = source.description;
   if (!isLost(source) && reportedLevel(source) < LEVEL_0_3) return tooOld(source);
-  for (const task of isLost(source) ? [] : possibleTasks(view, nodeId)) {
-    const bound = nodeBoundVolumes(task, source).find((name) => names.includes(name));
-    if (bound !== undefined)
-      return `${task.serviceAnnotations.name} names volume ${bound} after its node or task, and would not follow it: give the mount a fixed source first`;
+  for (const name of isLost(source) ? [] : names) {
+    const user = namedAfter(view, source).get(name);
+    if (user !== undefined)
+      return `${user} names volume ${name} after its node, and would not follow it: give the mount a fixed source first`;
   }
   for (const { service } of users) {
     const { spec } = service;

@@ -15,13 +15,14 @@ import type { StateView } from '../../state/view.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { locatesData } from '../scheduler/volume-data.ts';
 import { chooseDestination } from './destination.ts';
-import { recordsOn, volumeGroup, volumesOn } from './group.ts';
+import { namedAfter, recordsOn, volumeGroup, volumesOn } from './group.ts';
 
 /** The groups that services have or had on the node. Volumes that no task ever used are not swarmd's to move. */
 export function* drainedGroups(view: StateView, node: ClusterNode): Generator<DrainedGroup> {
   const managed = managedVolumesOn(view, node.id).filter(({ removed }) => removed !== true);
   const known = new Set([
     ...managed.map(({ name }) => name),
+    ...namedAfter(view, node).keys(),
     ...recordsOn(view, node.id).flatMap((record) => (locatesData(view, record) ? volumeName(record) : [])),
   ]);
   const left = new Set(

@@ -1,7 +1,9 @@
 /** Finds the volumes of a node that can only go to another one together, and the slots that go with them. */
 import type { NodeId } from '../../../model/ids.ts';
-import type { Service, Task, VolumeLocation } from '../../../model/objects.ts';
-import { volumeName } from '../../../model/placement/local-volumes.ts';
+import type { ClusterNode, Service, Task, VolumeLocation } from '../../../model/objects.ts';
+import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
+import { containersOf } from '../../../model/pod.ts';
+import { isTemplate } from '../../../model/task-template.ts';
 import { isOfProject, isPinnedTo, parseAnonymous } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
@@ -97,10 +99,23 @@ function isScaledToZero({ spec: { mode } }: Service): boolean {
   return mode.kind === 'replicated' && mode.replicas === 0;
 }
 
-/** The node's tasks, and one for each stopped service, which may start there again. */
-export function possibleTasks(view: StateView, nodeId: NodeId): Task[] {
-  const stopped = [...view.all('service')].filter(isScaledToZero);
-  return [...[...view.tasksOfNode(nodeId)].filter(isLive), ...stopped.map((one) => draftOf(view, one, 1))];
+const boundNames = newMemo<ReadonlyMap<string, string>>();
+
+/** The volumes that services name after the node, each with a service's name. No task needs to be there now. */
+export function namedAfter(view: StateView, node: ClusterNode): ReadonlyMap<string, string> {
+  return boundNames(view, node.id, () => {
+    const drafts = [...view.all('service')].flatMap((service) => {
+      const mounts = containersOf(service.spec.task).flatMap((one) => one.mounts);
+      if (!mounts.some(({ source = '' }) => isTemplate(source))) return [];
+      const slots = new Set(Array.from(view.tasksOfService(service.id), ({ slot }) => slot));
+      return Array.from(slots.add(isGlobal(service) ? 0 : 1), (slot) => draftOf(view, service, slot));
+    });
+    return new Map(
+      drafts.flatMap((task) =>
+        nodeBoundVolumes(task, node).map((name) => [name, task.serviceAnnotations.name] as const),
+      ),
+    );
+  });
 }
 
 /** For each slot of a removed service, the volumes that it has left on the node. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newVolume } from '../../../../src/manager/controllers/volumes/core/adoption.ts';
+import { drainedGroups } from '../../../../src/manager/planning/volumes/drain.ts';
 import { volumeHold } from '../../../../src/manager/state/volume-holds.ts';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { currentCluster } from '../../../support/fixtures/rollout.ts';
@@ -42,3 +43,18 @@ test('a restore stops the writer of such a volume, and a move is refused', async
     assert.match(rig.refusal({ kind: 'move', name, to: N2 }), /svc names volume data-n1 after its node/);
   }
 });
+
+for (const isBackedUp of [false, true])
+  test(`a drain leaves it in place and says so; backed up: ${isBackedUp}`, async () => {
+    const [rig, name] = [new VolumeRig(), 'data-n1'];
+    rig.join(N1);
+    rig.deploy('svc', ['data-{{.Node.ID}}']);
+    rig.nodes.disk(N1).volumes.set(name, 'one');
+    await rig.pass(3_000);
+    if (isBackedUp) await rig.run({ kind: 'backup', name, target: 'offsite' });
+    rig.join(N2);
+    rig.changeNode(N1, ({ spec }) => ({ spec: { ...spec, availability: 'drain', moveVolumes: true } }));
+    await rig.pass(60_000);
+    const [group] = drainedGroups(rig.view, rig.cluster.node(N1));
+    assert.deepEqual([group?.names, group?.state, rig.disk(N1)], [[name], 'stuck', 'data-n1=one']);
+  });
