@@ -7,7 +7,7 @@
 import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
-import { isActive } from '../../../model/task-state.ts';
+import { isActive, isUp } from '../../../model/task-state.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { canarySlotsOf, type Slot } from './slots.ts';
@@ -56,10 +56,16 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
     return isPacked ? fullestFirst(view, groups) : roundRobin([...groups.values()]);
   };
   const placed = entries.filter((entry): entry is Placed => entry.node !== undefined);
-  const keys = spreadKeysOf(placement);
-  return [...order(placed, keys), ...entries.filter(({ node }) => node === undefined)].map(
-    ({ slot }) => slot,
+  // Under a rollout, tasks may stay unready for good. They go first, as in Kubernetes.
+  const { ready = [], unready = [] } = Object.groupBy(placed, ({ slot }) =>
+    service.spec.rollout === undefined || slot.active.some(isUp) ? 'ready' : 'unready',
   );
+  const keys = spreadKeysOf(placement);
+  return [
+    ...order(ready, keys),
+    ...order(unready, keys),
+    ...entries.filter(({ node }) => node === undefined),
+  ].map(({ slot }) => slot);
 }
 
 /** Round-robin over the groups, so that the largest groups lose slots first. */

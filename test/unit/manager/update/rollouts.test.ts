@@ -225,6 +225,21 @@ for (const image of ['v1', 'v3'])
     assert.deepEqual(cluster.active().map(imageOf), [image]);
   });
 
+test('scaling a held rollout down keeps the ready tasks, even if they share a node', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 });
+  for (const availability of ['drain', 'active'] as const) {
+    for (const id of ['n2', 'n3']) cluster.setNode(id, 'ready', availability);
+    cluster.advance(MINUTE);
+  }
+  const old = ready(cluster);
+  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
+  for (const change of [() => cluster.updateImage('v2'), () => cluster.scale(6), () => cluster.scale(3)]) {
+    change();
+    cluster.advance(MINUTE);
+  }
+  assert.deepEqual(ready(cluster), old);
+});
+
 test('new slots that wait for their turn, or for a node, do not hold up the repair of an outage', () => {
   const onePerNode = {
     task: makeTaskSpec({ container: { image: 'v1' }, placement: { maxReplicasPerNode: 1 } }),
