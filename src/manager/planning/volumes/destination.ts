@@ -28,16 +28,11 @@ import { namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './grou
 const QUOTED_MAX = 3;
 
 /** Why the group cannot go to any other node; null if it can. Nothing ties it to a node that was removed. */
-function tieOf(view: StateView, { nodeId, names, users }: VolumeGroup): string | null {
+function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
   const source = view.get('node', nodeId);
   if (source === undefined) return null;
   const { hostname } = source.description;
   if (!isLost(source) && reportedLevel(source) < LEVEL_0_3) return tooOld(source);
-  for (const name of isLost(source) ? [] : names) {
-    const user = namedAfter(view, source).get(name);
-    if (user !== undefined)
-      return `${user} names volume ${name} after its node, and would not follow it: give the mount a fixed source first`;
-  }
   for (const { service } of users) {
     const { spec } = service;
     const path = immovablePath(spec);
@@ -48,6 +43,17 @@ function tieOf(view: StateView, { nodeId, names, users }: VolumeGroup): string |
     if (isGlobal(service)) return `${spec.name} is a global service, which has its own volumes on each node`;
     if (service.launch !== undefined && service.launch.outcome === undefined)
       return `${spec.name} is a framework's task, which cannot change its node`;
+  }
+  return null;
+}
+
+/** No task follows a volume that is named after its node, and one that returned there would start empty. */
+function nameTieOf(view: StateView, { nodeId, names }: VolumeGroup, to: ClusterNode): string | null {
+  const source = view.get('node', nodeId);
+  for (const name of names) {
+    const user = source && namedAfter(view, source).get(name);
+    if (user !== undefined && !namedAfter(view, to).has(name))
+      return `${user} names volume ${name} after its node, and would not follow it: give the mount a fixed source first, or restore a backup with --as`;
   }
   return null;
 }
@@ -143,7 +149,7 @@ export function destinationRefusal(
   const { node } = info;
   const subject = `node ${node.description.hostname}`;
   if (nodeId === group.nodeId) return `it is on ${subject} already`;
-  const tie = tieOf(view, group);
+  const tie = tieOf(view, group) ?? (isInPlace ? null : nameTieOf(view, group, node));
   if (tie !== null) return tie;
   if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
   if (!info.takesTasks && !isInPlace) return `${subject} has the availability ${node.spec.availability}`;

@@ -42,6 +42,9 @@ test('a restore stops the writer of such a volume, and a move is refused', async
     await rig.pass(3_000);
     assert.match(rig.refusal({ kind: 'move', name, to: N2 }), /svc names volume data-n1 after its node/);
   }
+  rig.setState(N1, 'down');
+  assert.match(rig.refusal({ kind: 'restore', name }), /after its node/);
+  assert.equal(rig.refusal({ kind: 'restore', name, as: 'data-n2', to: N2 }), '');
 });
 
 for (const isBackedUp of [false, true])
