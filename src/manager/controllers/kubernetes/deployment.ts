@@ -47,7 +47,8 @@ import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
 import { pullCredentials, pullSecretsOf } from './pull-secrets.ts';
-import { podSpecOf, sharedObjects, surroundingsOf } from './surroundings.ts';
+import { runningBuilds } from './pushed-images.ts';
+import { podSpecOf, sharedObjects, surroundingsOf, templateOf } from './surroundings.ts';
 
 export interface ObjectDeployment extends Deployment {
   /** Of the written objects, with their images as they name them. */
@@ -167,7 +168,7 @@ function prepareChange(
       const kept = withFormerTasks(
         view,
         object,
-        specToWrite(change, object, spec, running),
+        specToWrite(change, object, spec, running, isWritten && Boolean(request.manifests)),
         running,
         contents,
       );
@@ -270,10 +271,16 @@ function specToWrite(
   object: KubernetesObject,
   derived: ServiceSpec,
   running: Service | undefined,
+  isDeployed: boolean,
 ): ServiceSpec {
-  const spec =
-    view.count('image') === 0 ? derived : withExactImages(derived, [...view.all('image')], running?.spec);
   const before = view.get('kubernetesObject', object.id);
+  let spec = derived;
+  if (view.count('image') > 0) {
+    // Scaling is no rollout: only files, or a new template, take up a newer build.
+    const keepsBuild = !isDeployed && running && before && deepEqual(templateOf(before), templateOf(object));
+    const kept = keepsBuild ? runningBuilds(view, derived, running.spec) : [];
+    spec = withExactImages(derived, [...kept, ...view.all('image')], running?.spec);
+  }
   if (running === undefined || before === undefined) return spec;
   const hasLost = spec.task.waitsFor !== undefined && running.spec.task.waitsFor === undefined;
   const keepsTask = hasLost && deepEqual(podSpecOf(before), podSpecOf(object));

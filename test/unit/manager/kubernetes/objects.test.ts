@@ -1,6 +1,7 @@
 /** Stored objects of Kubernetes, and the services that the leader derives from them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { registration } from '../../../../src/manager/controllers/images/records.ts';
 import { MASK } from '../../../../src/model/access/masks.ts';
 import { documentOf } from '../../../../src/model/kubernetes/objects.ts';
 import { object, podSpec, workload } from '../../../support/fixtures/kubernetes.ts';
@@ -317,4 +318,29 @@ test("the audit log has no Secret's value, and Helm's records make no revision",
   assert.match(records, /Secret shop\/login/);
   assert.doesNotMatch(records, /(first|second)-value/);
   assert.equal((await cluster.history()).length, 2);
+});
+
+test('a newer build of a pushed image comes with a new template or with files, not with scaling', async () => {
+  const cluster = new KubernetesCluster();
+  const [node = assert.fail()] = cluster.store.all('node');
+  const push = (digit: string) => {
+    const build = { digest: `sha256:${digit.repeat(64)}`, name: 'app:1', sizeBytes: 1 };
+    cluster.log.apply(
+      registration(cluster.store, node.id, { ...build, platform: node.description.platform }, 0),
+    );
+  };
+  const task = () => cluster.store.byName('service', 'shop_web')?.spec.task;
+  push('a');
+  await cluster.put(web());
+  const first = task();
+  push('b');
+  await cluster.put(web({}, {}, { replicas: 2 }));
+  assert.deepEqual(task(), first);
+  await cluster.put(web({ args: ['x'] }));
+  assert.match(task()?.container.image ?? '', /:b{64}$/);
+  push('c');
+  await cluster.deployFiles('shop', [
+    { ...web({ args: ['x'] }), metadata: { name: 'web', namespace: 'shop' } },
+  ]);
+  assert.match(task()?.container.image ?? '', /:c{64}$/);
 });
