@@ -57,7 +57,7 @@ export async function followDrain(
     if (!waits || tasks.length + groups.length === 0) return;
     if (groups.length > 0 && groups.every(({ state }) => state === 'stuck') && tasks.every(isDesired))
       throw failedPrecondition(
-        `node ${node.description.hostname} still has ${groups.flatMap(({ names }) => names).join(', ')}, and the tasks that need them stay there; remove the cause and repeat this command`,
+        `node ${node.description.hostname} still has ${groups.flatMap(({ names }) => names).join(', ')}, and the tasks that would move with them stay there; remove the cause and repeat this command`,
       );
     await sleep(cli.clock, POLL_MS, cli.interrupt);
     node = await api.call('node.inspect', { ref: node.id });

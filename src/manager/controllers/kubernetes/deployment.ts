@@ -276,7 +276,7 @@ function specToWrite(
   const before = view.get('kubernetesObject', object.id);
   let spec = derived;
   if (view.count('image') > 0) {
-    // Scaling is no rollout: only files, or a new template, take up a newer build.
+    // Scaling is no rollout: only files, or a new template, take up a newer build. A name's first image counts.
     const keepsBuild = !isDeployed && running && before && deepEqual(templateOf(before), templateOf(object));
     const kept = keepsBuild ? runningBuilds(view, derived, running.spec) : [];
     spec = withExactImages(derived, [...kept, ...view.all('image')], running?.spec);

@@ -4,7 +4,7 @@ import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
-import { volumeName } from '../../../model/placement/local-volumes.ts';
+import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 import { isOfProject, withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
@@ -47,13 +47,17 @@ function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
   return null;
 }
 
-/** No task follows a volume that is named after its node, and one that returned there would start empty. */
+/** No task follows a volume that is named after its node or task, and one that returned there would start empty. */
 function nameTieOf(view: StateView, { nodeId, names }: VolumeGroup, to: ClusterNode): string | null {
   const source = view.get('node', nodeId);
+  if (source === undefined) return null;
+  const tasks = [...view.tasksOfNode(nodeId)].filter(isLive);
   for (const name of names) {
-    const user = source && namedAfter(view, source).get(name);
+    const user =
+      namedAfter(view, source).get(name) ??
+      tasks.find((task) => nodeBoundVolumes(task, source).includes(name))?.serviceAnnotations.name;
     if (user !== undefined && !namedAfter(view, to).has(name))
-      return `${user} names volume ${name} after its node, and would not follow it: give the mount a fixed source first, or restore a backup with --as`;
+      return `${user} names volume ${name} after its node or task, and would not follow it: give the mount a fixed source first, or restore a backup with --as`;
   }
   return null;
 }

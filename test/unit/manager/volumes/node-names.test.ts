@@ -61,3 +61,15 @@ for (const isBackedUp of [false, true])
     const [group] = drainedGroups(rig.view, rig.cluster.node(N1));
     assert.deepEqual([group?.names, group?.state, rig.disk(N1)], [[name], 'stuck', 'data-n1=one']);
   });
+
+test('a volume that is named after its running task does not move either', async () => {
+  const rig = new VolumeRig();
+  rig.join(N1);
+  rig.deploy('svc', ['data-{{.Task.ID}}']);
+  rig.cluster.settle();
+  const name = `data-${current(rig.cluster).id}`;
+  rig.nodes.disk(N1).volumes.set(name, 'one');
+  rig.join(N2);
+  await rig.pass(3_000);
+  assert.match(rig.refusal({ kind: 'move', name, to: N2 }), /after its node or task/);
+});
