@@ -42,6 +42,7 @@ import { type SenderDependencies, WebhookSender } from './controllers/webhooks/s
 import { VolumeAlerter } from './controllers/volumes/alerter.ts';
 import { CanaryAnalyzer } from './controllers/canary/analyzer.ts';
 import { VolumeController } from './controllers/volumes/controller.ts';
+import type { LogClock } from './state/log-clock.ts';
 import type { PlanTime } from './state/planner.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
 
@@ -64,7 +65,7 @@ export interface LeadershipDependencies extends Omit<DispatcherDependencies, 'st
   /** Whether a member's removal is in progress. */
   isLeaving(raftId: number): boolean;
   /** @see ControlLoopDependencies */
-  readonly lastClockOffsetMs: number | null;
+  readonly logClock: LogClock | null;
   /** @see ControlLoopDependencies */
   readonly tasksPerIteration?: number | undefined;
   readonly repositories?: Repositories;

@@ -47,6 +47,7 @@ import { clusterLevel } from './state/feature-levels.ts';
 import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
 import { openSamples, type Samples } from './records/samples/samples.ts';
 import { SessionRelay } from './cluster/dispatcher/session-relay.ts';
+import { type LogClock, withReading } from './state/log-clock.ts';
 import { StoreStateMachine, takeCheckpoint } from './state/state-machine.ts';
 import { Watches } from './records/summary/watches.ts';
 import { TaskAccess } from './api/streams/task-access.ts';
@@ -88,8 +89,7 @@ export class Manager {
   readonly #alerts: AlertBacklog;
   readonly #leaving = new PendingRemovals();
   readonly #writes = new KeyedLock();
-  /** The leader's wall clock minus the local monotonic clock, as of its last entry. */
-  #leaderClockMs: number | null = null;
+  #logClock: LogClock | null = null;
 
   private constructor(options: ManagerOptions, dependencies: ManagerDependencies) {
     this.#options = options;
@@ -183,9 +183,10 @@ export class Manager {
     this.#opened = true;
     const { onBlocked } = this.#dependencies;
     if (onBlocked !== undefined) this.stateMachine.subscribe(this.#blocked.notifier(onBlocked));
-    this.stateMachine.subscribe(() => {
-      const { lastEntryAt } = this.stateMachine;
-      if (lastEntryAt !== null) this.#leaderClockMs = lastEntryAt - clock.monotonicMs();
+    this.stateMachine.subscribe((changes) => {
+      // A snapshot does not show how the clock ran during its entries.
+      const at = changes && this.stateMachine.lastEntryAt;
+      this.#logClock = at === null ? null : withReading(this.#logClock, at, clock.monotonicMs());
     });
     this.#announcer = this.#startAnnouncer();
     this.#onStatus();
@@ -420,7 +421,7 @@ export class Manager {
       isLeaving: (raftId) => this.#leaving.has(raftId),
       withLocks: (claims, run) => this.#writes.run(claims, run),
       alerts: this.#alerts,
-      lastClockOffsetMs: this.#leaderClockMs,
+      logClock: this.#logClock,
     });
     this.samples?.collect(this.#leadership.dispatcher, this.#leadership.ended);
     this.#calls.notify();

@@ -75,7 +75,7 @@ export class FrameworkBed {
       planners,
       clock,
       log,
-      lastClockOffsetMs: null,
+      logClock: null,
       onPlanned,
     });
     this.log.onApplied = (changes) => {

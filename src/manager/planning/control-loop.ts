@@ -13,6 +13,7 @@ import type { Proposer } from '../state/actions.ts';
 import type { NamedPlanner } from './forecast/planner-chain.ts';
 import { type DirtySet, dirtySetOf } from '../state/dirty-set.ts';
 import { byNode, gangsLast } from '../state/action-order.ts';
+import { hasJumped, type LogClock, withReading } from '../state/log-clock.ts';
 import type { PlanTime } from '../state/planner.ts';
 import { proposeAll } from '../state/propose-all.ts';
 import type { Step, Store } from '../state/store.ts';
@@ -24,8 +25,8 @@ export interface ControlLoopDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** The previous leader's wall clock minus the local monotonic clock; null if unknown. */
-  readonly lastClockOffsetMs: number | null;
+  /** As of the previous leaders' entries; null if this manager has seen none. */
+  readonly logClock: LogClock | null;
   /** Called once the whole plan for the state at `index` has been applied, but not during a sweep. */
   readonly onPlanned?: (index: number) => void;
   /** Overrides how many tasks an iteration examines. */
@@ -36,8 +37,6 @@ export interface ControlLoopDependencies {
 const RETRY_MS = 100;
 /** Consecutive rejected plans before a delay, so that a plan that is always rejected cannot fill the log. */
 const REJECTIONS_MAX = 10;
-/** Drift between the wall clock and the monotonic clock, between two iterations, that counts as a jump. */
-const JUMP_MS = 1_000;
 /** Longest sleep. It bounds how late a deadline fires if the wall clock is set or the machine suspends. */
 const SLEEP_MAX_MS = 60_000;
 /** Delay after a bug: a planner threw, or a plan is too large or rejected repeatedly. */
@@ -50,9 +49,9 @@ export class ControlLoop {
   #wakeTimer: Timer | null = null;
   #dirty = true;
   #rejections = 0;
-  /** Wall clock minus monotonic clock at the last iteration, which may have been the previous leader's. */
-  #clockOffsetMs: number | null;
-  #steadySinceMs = Number.NEGATIVE_INFINITY;
+  /** As of the last iteration. */
+  #logClock: LogClock;
+  #steadySinceMs: number;
   #wake: (() => void) | null = null;
   #running: Promise<void> | null = null;
   #iteration: Promise<unknown> | null = null;
@@ -60,7 +59,10 @@ export class ControlLoop {
 
   constructor(dependencies: ControlLoopDependencies) {
     this.#dependencies = dependencies;
-    this.#clockOffsetMs = dependencies.lastClockOffsetMs;
+    const { logClock, clock } = dependencies;
+    const [nowMs, monotonicMs] = [clock.nowMs(), clock.monotonicMs()];
+    this.#logClock = withReading(logClock, nowMs, monotonicMs);
+    this.#steadySinceMs = nowMs - Math.floor(monotonicMs - this.#logClock.sinceMonotonicMs);
   }
 
   start(): void {
@@ -133,7 +135,7 @@ export class ControlLoop {
     const leftMs = Math.max(1, wakeAt - clock.nowMs());
     this.#wakeTimer?.cancel();
     this.#wakeTimer = clock.setTimer(Math.min(leftMs, SLEEP_MAX_MS), () => {
-      if (leftMs <= SLEEP_MAX_MS || this.#movedBy(clock.nowMs()) > JUMP_MS) this.wake();
+      if (leftMs <= SLEEP_MAX_MS || this.#hasJumped(clock.nowMs())) this.wake();
       else this.#wakeAt(wakeAt);
     });
   }
@@ -148,6 +150,7 @@ export class ControlLoop {
       dirtySet.markAll();
       this.#steadySinceMs = nowMs;
     }
+    this.#logClock = withReading(this.#logClock, nowMs, clock.monotonicMs());
     const actions = store.tentatively(nowMs, (apply, conclude) =>
       this.#plan(nowMs, dirtySet, apply, conclude),
     );
@@ -191,22 +194,14 @@ export class ControlLoop {
   /** The time as planners get it, for deadlines outside the loop. */
   time(): PlanTime {
     const nowMs = this.#dependencies.clock.nowMs();
-    if (this.#movedBy(nowMs) <= JUMP_MS) return { nowMs, steadySinceMs: this.#steadySinceMs };
+    if (!this.#hasJumped(nowMs)) return { nowMs, steadySinceMs: this.#steadySinceMs };
     this.wake();
     return { nowMs, steadySinceMs: nowMs };
   }
 
   /** Whether the wall clock was set, or the machine was suspended, since the last iteration. */
   #hasJumped(nowMs: number): boolean {
-    const offMs = this.#movedBy(nowMs);
-    this.#clockOffsetMs = nowMs - this.#dependencies.clock.monotonicMs();
-    return offMs > JUMP_MS;
-  }
-
-  /** How far the wall clock has drifted from the monotonic clock since the last iteration. */
-  #movedBy(nowMs: number): number {
-    const offset = nowMs - this.#dependencies.clock.monotonicMs();
-    return this.#clockOffsetMs === null ? 0 : Math.abs(offset - this.#clockOffsetMs);
+    return hasJumped(this.#logClock, nowMs, this.#dependencies.clock.monotonicMs());
   }
 
   /** Runs the planners in order, each on the tentative result of those before it. */

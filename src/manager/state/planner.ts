@@ -9,7 +9,7 @@ import type { StateView } from './view.ts';
 export interface PlanContext {
   /** Wall-clock milliseconds. */
   readonly nowMs: number;
-  /** When the wall clock last jumped under this leader; absent if it never has. */
+  /** Since when the clock is known not to have jumped, also under earlier leaders. Absent in a forecast. */
   readonly steadySinceMs?: number;
   readonly random: Random;
   /** Objects of a higher version were written by this iteration, and are not committed yet. Absent in a forecast. */

@@ -7,6 +7,7 @@ import { ControlLoop } from '../../../src/manager/planning/control-loop.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';
 import type { NamedPlanner } from '../../../src/manager/planning/forecast/planner-chain.ts';
 import { type Action, BATCH_ACTIONS_MAX } from '../../../src/manager/state/actions.ts';
+import type { LogClock } from '../../../src/manager/state/log-clock.ts';
 import { emptyPlan, type Plan, type Planner } from '../../../src/manager/state/planner.ts';
 import { aNode, aTask } from '../../support/fixtures/builders.ts';
 import { type LogLine, MemoryLog, recordingLogger } from '../../support/fixtures/manager.ts';
@@ -37,7 +38,7 @@ function setUp<C extends Clock = ManualClock>(
   planners: readonly Planner[],
   log = new MemoryLog(),
   clock: C = new ManualClock() as Clock as C,
-  lastClockOffsetMs: number | null = null,
+  logClock: LogClock | null = null,
 ) {
   const lines: LogLine[] = [];
   const named: NamedPlanner[] = planners.map((plan, i) => ({ name: `p${i + 1}`, plan }));
@@ -48,7 +49,7 @@ function setUp<C extends Clock = ManualClock>(
     clock,
     random: seededRandom(1),
     log: recordingLogger(lines),
-    lastClockOffsetMs,
+    logClock,
   });
   return { loop, log, clock, lines };
 }
@@ -119,7 +120,7 @@ describe('control loop', () => {
       clock,
       random: seededRandom(1),
       log: recordingLogger([]),
-      lastClockOffsetMs: null,
+      logClock: null,
       tasksPerIteration: 1,
       onPlanned: () => events.push('planned'),
     });
@@ -267,10 +268,13 @@ describe('control loop', () => {
         seen.push(steadySinceMs);
         return emptyPlan;
       };
-      const { loop } = setUp([plan], undefined, clock, clock.nowMs() - clock.monotonicMs() - offMs);
+      const { loop } = setUp([plan], undefined, clock, {
+        offsetMs: clock.nowMs() - clock.monotonicMs() - offMs,
+        sinceMonotonicMs: clock.monotonicMs() - DAY_MS,
+      });
       loop.start();
       await settle();
-      assert.deepEqual(seen, [isSteady ? Number.NEGATIVE_INFINITY : clock.nowMs()]);
+      assert.deepEqual(seen, [clock.nowMs() - (isSteady ? DAY_MS : 0)]);
       await loop.stop();
     }
   });

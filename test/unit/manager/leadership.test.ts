@@ -353,7 +353,7 @@ describe('leadership: Raft membership', () => {
     const start = () =>
       new Leadership(3, {
         alerts: followAlerts(stateMachine),
-        lastClockOffsetMs: null,
+        logClock: null,
         withLocks: (_claims, run) => run(),
         stateMachine,
         proposer: log,

@@ -21,7 +21,7 @@ import { runSameTasks } from '../../../model/task-currency.ts';
 import { hasFailed, isActive, isUp, hasEnded } from '../../../model/task-state.ts';
 import { readinessOf } from '../../planning/dependencies/readiness.ts';
 import { owesRestart } from '../../planning/dependencies/restarts.ts';
-import { isDue } from '../../planning/orchestrator/deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { nodeVerdict } from '../../planning/orchestrator/global.ts';
 import { byCreation, slotKey, slotsOf } from '../../planning/orchestrator/slots.ts';
 import { runsOnce } from '../../state/dependency-index.ts';

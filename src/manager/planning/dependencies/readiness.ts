@@ -8,7 +8,7 @@ import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
 import { isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
-import { isDue } from '../orchestrator/deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
 import { byCreation, slotKey } from '../orchestrator/slots.ts';

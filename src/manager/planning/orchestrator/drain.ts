@@ -12,7 +12,7 @@ import { isHeld, mayOverlap, replaceTasks, startsAfter, stopTask } from '../repl
 import { asOfSlot, outlastsHold, withSpecOf } from '../replacement/template.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { isDue } from './deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { restartCause, superviseSlot } from './restart.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';

@@ -11,7 +11,7 @@ import { stopTimeMs } from '../../../model/pod.ts';
 import { LEASE_PERIODS_MAX, leasePeriodMs, RESTART_PERIODS_MAX } from '../../../model/session/lease.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { surelyDueAt } from './deadline.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 
 /** Whether the node ends this fenced task in time even without its daemon and its engine. */
 export function enforcesFence(node: ClusterNode, task: Task): boolean {

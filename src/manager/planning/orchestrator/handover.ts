@@ -20,7 +20,7 @@ import {
   isReleased,
   isUp,
 } from '../../../model/task-state.ts';
-import { isDue } from './deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { patchTask, type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { isAvailable } from './slots.ts';
 import { fitsNow } from '../scheduler/replaced.ts';

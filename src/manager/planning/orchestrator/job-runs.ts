@@ -15,7 +15,7 @@ import type { ReplicatedJob } from '../../../model/workload/jobs.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { asOfRun } from '../replacement/template.ts';
 import type { StateView } from '../../state/view.ts';
-import { surelyDueAt } from './deadline.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 import { type PlanBuilder, updateService, wakeBy } from './plan-builder.ts';
 import { removeAllTasks } from './replicated.ts';
 import { isRunning, withRunEnded } from './schedules.ts';

@@ -3,7 +3,7 @@ import type { Service } from '../../../model/objects.ts';
 import { isOneOff, ONE_OFF_CLIENT_WAIT_MS, ONE_OFF_START_WAIT_MS } from '../../../model/stack/one-off.ts';
 import { hasEnded, holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
-import { surelyDueAt } from './deadline.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 import { type PlanBuilder, updateService, wakeBy } from './plan-builder.ts';
 
 export function reapOneOff(builder: PlanBuilder, view: StateView, service: Service): void {

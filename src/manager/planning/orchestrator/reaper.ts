@@ -25,7 +25,7 @@ import { runsOnce } from '../../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { surelyDueAt } from './deadline.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 import { isLost } from './node-fit.ts';
 import { reapOneOff } from './one-offs.ts';
 import { finishPlan, newPlanBuilder, patchTask, wakeBy, type PlanBuilder } from './plan-builder.ts';

@@ -25,7 +25,7 @@ import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
 import { hasHome } from '../scheduler/volume-affinity.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { isDue } from './deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { eachService, finishPlan, newPlanBuilder, wakeBy, type PlanBuilder } from './plan-builder.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';

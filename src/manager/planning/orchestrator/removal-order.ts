@@ -6,7 +6,7 @@ import type { Service } from '../../../model/objects.ts';
 import { REMOVAL_WAIT_MS } from '../../../model/stack/dependencies.ts';
 import { dependencyIndex } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
-import { isDue } from './deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
 import { stopTimeoutOf } from '../../../model/stack/stop-timeout.ts';

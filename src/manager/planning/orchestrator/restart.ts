@@ -14,7 +14,7 @@ import { mayRestart } from '../replacement/restart-policy.ts';
 import type { StopCause } from '../replacement/rules.ts';
 import { isNodeGone } from '../replacement/successor.ts';
 import type { StateView } from '../../state/view.ts';
-import { isDue } from './deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';

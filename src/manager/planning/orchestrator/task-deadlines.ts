@@ -5,7 +5,7 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import { replaceTasks, stopTask } from '../replacement/replace.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { surelyDueAt } from './deadline.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 import { eachService, finishPlan, newPlanBuilder, patchTask, wakeBy } from './plan-builder.ts';
 
 export function planTaskDeadlines(view: StateView, context: PlanContext): Plan {

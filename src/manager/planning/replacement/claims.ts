@@ -11,7 +11,7 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
 import { holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
-import { surelyDueAt } from '../orchestrator/deadline.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 import { fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { slotKey } from '../orchestrator/slots.ts';

@@ -10,7 +10,7 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import type { TaskCondition } from '../../../model/status/conditions.ts';
 import { compareTaskStates, isReleased, isDesired } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
-import { surelyDueAt } from '../orchestrator/deadline.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 import { enforcesFence, fenceMs } from '../orchestrator/fencing.ts';
 import { finishPlan, newPlanBuilder, type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { emptyPlan, type Plan, type PlanContext, type PlanTime } from '../../state/planner.ts';

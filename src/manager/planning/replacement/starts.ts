@@ -10,7 +10,7 @@ import { drainingOf, taskDraining } from '../../../model/routes/task-ports.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { isDesired, isHeldBack, isReleased, mayHaveStarted } from '../../../model/task-state.ts';
 import { hasLimits } from '../../../model/workload/rollout-limits.ts';
-import { isDue } from '../orchestrator/deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { slotInTurn } from '../orchestrator/identity.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import {

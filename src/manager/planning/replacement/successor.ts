@@ -5,7 +5,7 @@ import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
 import { isLive, isUp } from '../../../model/task-state.ts';
 import { restartDelayMs } from '../../../model/workload/rollout-limits.ts';
-import { isDue } from '../orchestrator/deadline.ts';
+import { isDue } from '../../state/deadline.ts';
 import { isDrained, isLost } from '../orchestrator/node-fit.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn } from '../orchestrator/slots.ts';

@@ -21,6 +21,7 @@ import {
 import { isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
 import { holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts';
 import { claimIndex, claimKeys } from '../../state/claim-index.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { anonymousPrefix, isOfProject } from '../../../model/stack/project.ts';
@@ -222,7 +223,12 @@ function lossOf({ view, task, time }: Search, record: VolumeLocation): string | 
 function bindPreferred(search: Search, { info, record }: Home, homes: readonly Home[]): VolumeBinding | null {
   const { view, task, time } = search;
   const names = homes.filter((home) => home.info === info).map(({ volume }) => volume.name);
-  const binding = { names, holders: [info], nodes: new Set([info]), untilMs: deadline(task, time) };
+  const binding = {
+    names,
+    holders: [info],
+    nodes: new Set([info]),
+    untilMs: surelyDueAt(task.meta.createdAt, VOLUME_WAIT_MS, time),
+  };
   // A new constraint that excludes the node is a request to move. A node that lost a label is not.
   const added = task.spec.placement.constraints.filter((one) => !record.user?.constraints.includes(one));
   if (!constraintsHold(constraintsOf(added), info.node)) return null;
@@ -356,7 +362,7 @@ function bindToCopies(
   const { task, time, isRequired } = search;
   const nodes = new Set(copies.map(({ info }) => info));
   const holders = [...nodes];
-  const untilMs = isRequired ? null : deadline(task, time);
+  const untilMs = isRequired ? null : surelyDueAt(task.meta.createdAt, VOLUME_WAIT_MS, time);
   const isAway = holders.every(({ takesTasks }) => !takesTasks);
   const waits = mayWait && (untilMs === null || (isAway && time.nowMs < untilMs));
   if (!waits && !canTake(search, holders)) return null;
@@ -366,12 +372,6 @@ function bindToCopies(
 function canTake({ view, task }: Search, nodes: readonly NodeInfo[]): boolean {
   const pipeline = preparePipeline(task, view.derived(clusterUsage));
   return nodes.some((info) => pipeline.accepts(info));
-}
-
-/** A jump of the leader's clock restarts the wait: ending it early would lose data. */
-function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: PlanTime): number {
-  const isAhead = meta.createdAt > nowMs + VOLUME_WAIT_MS && steadySinceMs > -Infinity;
-  return VOLUME_WAIT_MS + (isAhead ? steadySinceMs : Math.max(meta.createdAt, steadySinceMs));
 }
 
 /** A stopping task, of the slot or with a claim, that may still write to the task's volumes on this node. */

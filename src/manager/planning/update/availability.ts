@@ -6,7 +6,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { isRollback, type RolloutStatus, type Service, type Task } from '../../../model/objects.ts';
 import { currentRollout } from '../../../model/status/rollout-status.ts';
 import { isUp } from '../../../model/task-state.ts';
-import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
+import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import {
   eachService,
   finishPlan,

@@ -15,7 +15,7 @@ import {
 } from '../../../model/canary/status.ts';
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import { isActive, isUp } from '../../../model/task-state.ts';
-import { isDue, laterThan } from '../orchestrator/deadline.ts';
+import { isDue, laterThan } from '../../state/deadline.ts';
 import { drainingTask, drainSlot } from '../orchestrator/drain.ts';
 import {
   eachService,

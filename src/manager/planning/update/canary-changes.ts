@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { isSameProgram, taskEndpoint } from '../../../model/task-currency.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
-import { laterThan } from '../orchestrator/deadline.ts';
+import { laterThan } from '../../state/deadline.ts';
 import { withProvenVersions } from './proven-versions.ts';
 
 export const STARTING_MESSAGE = 'starting canaries';

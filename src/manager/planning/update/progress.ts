@@ -11,7 +11,7 @@ import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import type { Service, Task, TaskUpdateMark, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
 import { hasEnded, hasFailed, isActive, isUp, taskStateRank } from '../../../model/task-state.ts';
-import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
+import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, isCreatedByUpdate, slotKey } from '../orchestrator/slots.ts';

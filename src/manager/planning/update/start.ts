@@ -16,7 +16,7 @@ import { keepInProject } from '../../../model/stack/project.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
-import { laterThan } from '../orchestrator/deadline.ts';
+import { laterThan } from '../../state/deadline.ts';
 import { abandoned, startingStatus, withCanaries } from './canary-changes.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { rejectionText, updateFailureText } from '../../../model/status/texts.ts';

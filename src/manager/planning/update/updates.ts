@@ -19,7 +19,7 @@ import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { GRACE_PERIOD_MS } from '../../../model/status/service-conditions.ts';
 import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
-import { isDue, laterThan } from '../orchestrator/deadline.ts';
+import { isDue, laterThan } from '../../state/deadline.ts';
 import {
   eachService,
   finishPlan,

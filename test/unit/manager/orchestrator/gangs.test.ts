@@ -253,7 +253,7 @@ test('the control loop assigns the largest gang in one entry', async () => {
     clock: new ManualClock(),
     random: seededRandom(1),
     log: recordingLogger([]),
-    lastClockOffsetMs: null,
+    logClock: null,
   });
   loop.start();
   try {

@@ -4,7 +4,7 @@ import { stateSince } from '../../../../model/objects.ts';
 import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume, OperationKind } from '../../../../model/volumes/objects.ts';
 import type { BackupPolicy, CopiesPolicy } from '../../../../model/volumes/policy.ts';
-import { isDue, surelyDueAt } from '../../../planning/orchestrator/deadline.ts';
+import { isDue, surelyDueAt } from '../../../state/deadline.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import { recordsOn, volumeGroup } from '../../../planning/volumes/group.ts';
 import { lastGoodBackup, openOperations, policyOf } from '../../../state/managed-volumes.ts';

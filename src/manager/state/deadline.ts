@@ -3,7 +3,7 @@
  * Invariant: a timestamp from a leader whose clock was ahead delays a deadline by at most one extra period. One that is
  * further in the future counts as long past, so nothing ever waits for a clock to catch up.
  */
-import type { PlanTime } from '../../state/planner.ts';
+import type { PlanTime } from './planner.ts';
 
 /** Whether `periodMs` has passed since `stampMs`, which may come from a different clock. */
 export function isDue(stampMs: number, periodMs: number, nowMs: number): boolean {
@@ -20,7 +20,7 @@ export function surelyDueAt(
   periodMs: number,
   { nowMs, steadySinceMs = Number.NEGATIVE_INFINITY }: PlanTime,
 ): number {
-  const isAhead = stampMs > nowMs + periodMs;
+  const isAhead = stampMs > nowMs + periodMs && steadySinceMs > Number.NEGATIVE_INFINITY;
   return periodMs + (isAhead ? steadySinceMs : Math.max(stampMs, steadySinceMs));
 }
 
