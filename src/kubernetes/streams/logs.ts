@@ -1,5 +1,5 @@
 /** A container's log as plain text. */
-import { SwarmdError } from '../../base/errors.ts';
+import { hasCode, SwarmdError } from '../../base/errors.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { LogRecord } from '../../model/task-io.ts';
 
@@ -52,6 +52,8 @@ async function* recordsOf({
 }: LogOptions): AsyncGenerator<readonly LogRecord[]> {
   const after: Record<string, string> = {};
   const startMs = Date.now();
+  /** Whether the node could not be read, and has sent no line since. */
+  let isCutOff = false;
   if (params.follow) {
     const stop = new AbortController();
     const either = AbortSignal.any([signal, stop.signal]);
@@ -62,6 +64,7 @@ async function* recordsOf({
     void outcome.then(() => stop.abort());
     try {
       for await (const batch of read(params, either)) {
+        isCutOff = isAboutNode(batch);
         if (batch.kind !== 'lines') continue;
         after[batch.taskId] = batch.position;
         yield batch.records;
@@ -79,12 +82,16 @@ async function* recordsOf({
   const newOnly = params.follow && params.tail === 0 && { tail: null, sinceMs: startMs };
   try {
     for await (const batch of read({ ...params, ...newOnly, follow: false, after }, signal)) {
-      if (batch.kind === 'notice') throw new SwarmdError('RUNTIME', batch.message);
-      yield batch.records;
+      if (batch.kind === 'lines') yield batch.records;
+      else if (!params.follow || isAboutNode(batch)) throw new SwarmdError('RUNTIME', batch.message);
     }
   } catch (error) {
-    // The log of a pod that is deleted goes with it.
-    if (!params.follow) throw error;
+    // The log of a pod that is deleted goes with it. Any other end must not look like that of the log.
+    if (!params.follow || isCutOff || !hasCode(error, 'NOT_FOUND')) throw error;
   }
   signal.throwIfAborted();
+}
+
+function isAboutNode({ kind, taskId }: ServiceLogBatch): boolean {
+  return kind === 'notice' && taskId === '';
 }

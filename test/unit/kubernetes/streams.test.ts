@@ -6,6 +6,7 @@ import { type Duplex, duplexPair } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { constants, deflateSync } from 'node:zlib';
+import { SwarmdError } from '../../../src/base/errors.ts';
 import { warningHeaders } from '../../../src/kubernetes/server/replies.ts';
 import { logText } from '../../../src/kubernetes/streams/logs.ts';
 import { serveSpdy, type SpdyStream } from '../../../src/kubernetes/streams/spdy.ts';
@@ -79,6 +80,31 @@ test('a followed log has the lines that came after the exit was seen, up to its 
     return (await buffer(chunks)).toString();
   };
   assert.deepEqual([await read(Infinity), await read(8)], ['first\nlast\n', 'first\nla']);
+});
+
+test('a followed log ends well if its pod is deleted, and with an error if its node cannot be read', async () => {
+  const notice = (taskId: string): ServiceLogBatch =>
+    ({ kind: 'notice', taskId, nodeId: 'n', hostname: 'h', message: 'unreadable' }) as ServiceLogBatch;
+  const gone = new SwarmdError('NOT_FOUND', 'no such task');
+  const read = (during: ServiceLogBatch[], last: ServiceLogBatch | Error): Promise<Buffer> =>
+    buffer(
+      logText({
+        params: { ref: 't', follow: true, tail: null, sinceMs: null },
+        hasTimestamps: false,
+        limitBytes: Infinity,
+        signal: new AbortController().signal,
+        exited: () => Promise.resolve(),
+        async *read({ follow }) {
+          if (follow) yield* during;
+          else if (last instanceof Error) throw last;
+          else yield last;
+        },
+      }),
+    );
+  for (const last of [gone, notice('t')]) assert.equal((await read([], last)).length, 0);
+  await assert.rejects(read([], notice('')), /unreadable/);
+  await assert.rejects(read([notice('')], gone), /no such task/);
+  await assert.rejects(read([], new SwarmdError('UNAVAILABLE', 'no leader')), /no leader/);
 });
 
 test('a warning stays one quoted line of UTF-8, and many are counted', () => {
