@@ -346,6 +346,8 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly job?: JobConfig;
   /** A task fails once it has been on its node for this long. Only a job replaces it. */
   readonly taskDeadlineMs?: number;
+  /** How long a started task stays on a node that is down before it is replaced. Absent: not at all. */
+  readonly unreachableGraceMs?: number;
 }
 
 export type NodeRole = 'manager' | 'worker';

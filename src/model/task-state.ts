@@ -69,6 +69,7 @@ interface Desired {
 
 interface Observed {
   readonly status: { readonly state: TaskState; readonly healthy?: boolean; readonly error?: string };
+  readonly outage?: string;
 }
 
 /** Whether the task is meant to run, now or later. */
@@ -98,9 +99,14 @@ export function hasFailed({
   return state === 'failed' || (state === 'rejected' && eviction === undefined);
 }
 
-/** Whether the task is running and not unhealthy. */
-export function isUp({ status }: Observed): boolean {
-  return status.state === 'running' && status.healthy !== false;
+/** Whether the task was kept on a node that went down, so that its status may be outdated. */
+export function isUnreachable({ outage }: Observed): boolean {
+  return outage !== undefined && outage !== 'over';
+}
+
+/** Whether the task is running, and neither unhealthy nor unreachable. */
+export function isUp(task: Observed): boolean {
+  return task.status.state === 'running' && task.status.healthy !== false && !isUnreachable(task);
 }
 
 export function foundNoNode({ status }: Observed): boolean {

@@ -11,9 +11,9 @@ import {
   jobProgress,
 } from '../../model/status/rollout-verdict.ts';
 import { isUpdating } from '../../model/status/service-status.ts';
-import { splitUpdateWait } from '../../model/status/texts.ts';
+import { AWAITS_NODE_MESSAGE, splitUpdateWait } from '../../model/status/texts.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
-import { hasEnded, isActive, isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { hasEnded, isActive, isTerminalState, isUnreachable, taskStateRank } from '../../model/task-state.ts';
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
 import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import { taskWarnings } from './rows.ts';
@@ -104,7 +104,9 @@ function slotsView(
   const done = slots.filter(
     ({ current }) => current !== undefined && fillsSlot(service, current) && isUpToDate(service, current),
   ).length;
-  const released = tasks.filter((task) => task.desiredState === 'running' && !hasEnded(task)).length;
+  const released = tasks.filter(
+    (task) => task.desiredState === 'running' && !hasEnded(task) && !isUnreachable(task),
+  ).length;
   const verdict = rolloutVerdict(service, { done, desired, hasSurplus: released > desired });
   const overall = `overall progress: ${done} out of ${desired} ${hasCanaries ? 'canaries' : 'tasks'}`;
   const lines = service.spec.selector === undefined ? [overall] : [];
@@ -152,7 +154,9 @@ function replicatedSlots(tasks: readonly Task[], replicas: number): Slot[] {
 }
 
 function globalSlots(tasks: readonly Task[], nodes: readonly ClusterNode[], runsOnce: boolean): Slot[] {
-  const kept = tasks.filter((task) => task.nodeId !== '' && task.desiredState !== 'remove');
+  const kept = tasks.filter(
+    (task) => task.nodeId !== '' && task.desiredState !== 'remove' && !isUnreachable(task),
+  );
   return [...Map.groupBy(kept, (task) => task.nodeId)]
     .filter(([, own]) => own.some((task) => isActive(task) || (runsOnce && task.finished === true)))
     .map(([nodeId, own]) => {
@@ -182,6 +186,7 @@ function slotErrors(service: ServiceView, { current, lastFailed }: Slot): Proble
   if (current === undefined) return errors;
   const { state, message, error } = current.status;
   const blocked = findCondition(current, 'Blocked');
+  if (isUnreachable(current)) errors.push(taskProblem(current, AWAITS_NODE_MESSAGE));
   if (blocked?.reason === 'Unschedulable') errors.push(taskProblem(current, blocked.message));
   // An error that is retried, such as a failed pull, explains why nothing happens meanwhile.
   else if (!isTerminalState(state) && error !== '' && error !== message) errors.push(errorOf(current));

@@ -152,9 +152,9 @@ export class PodSet {
   #stateOf(task: Task, isCutOff: boolean): Pod['state'] | undefined {
     const { service, owner } = this;
     const isRemoved = this.isOrphan || task.desiredState === 'remove' || task.removedAt !== undefined;
-    // A stored Pod ends with a task that gets no successor, whatever stops it, and even if its node never reports.
+    // A stored Pod ends with a task that gets no successor, whatever stops it. What its node reports later changes nothing.
     if (owner.kind === 'Pod' && task.finished === true && !isRemoved && !this.#isDirty(task))
-      return task.status.state === 'complete' ? 'succeeded' : 'failed';
+      return task.status.state === 'complete' && task.outage !== 'given-up' ? 'succeeded' : 'failed';
     if (!isStopped(task))
       return isRemoved || !isDesired(task) ? (isCutOff ? undefined : 'terminating') : 'active';
     if (isRemoved) return undefined;

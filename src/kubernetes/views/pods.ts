@@ -162,6 +162,8 @@ function qosClass(spec: unknown): string {
 function interruption({ task, node, state }: Pod): { reason: string; message: string } | undefined {
   const { eviction } = task;
   if (eviction === TASK_DEADLINE_ERROR) return { reason: 'DeadlineExceeded', message: eviction };
+  if (state === 'failed' && task.outage === 'given-up')
+    return { reason: 'NodeLost', message: 'it was given up while its node was down' };
   if (state !== 'failed' || hasFailed(task)) return undefined;
   if (eviction !== undefined) return { reason: 'Evicted', message: eviction };
   if (isLost(node)) return { reason: 'NodeLost', message: 'its node is down' };

@@ -29,6 +29,7 @@ export type TaskPatch = Partial<
     | 'removedAt'
     | 'formerSecrets'
     | 'activeSince'
+    | 'outage'
   >
 >;
 

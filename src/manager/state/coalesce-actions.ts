@@ -31,6 +31,7 @@ const patchable = [
   'removedAt',
   'formerSecrets',
   'activeSince',
+  'outage',
 ] as const satisfies (keyof TaskPatch)[];
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;

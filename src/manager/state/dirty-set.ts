@@ -27,6 +27,7 @@ function isRelevant(before: Task, after: Task): boolean {
     before.specVersion !== after.specVersion ||
     before.prepull?.isDone !== after.prepull?.isDone ||
     before.removedAt !== after.removedAt ||
+    before.outage !== after.outage ||
     // Restarts in place count against the failure limit of a job.
     (after.desiredState === 'complete' && !deepEqual(was.members, is.members)) ||
     was.healthy !== is.healthy ||

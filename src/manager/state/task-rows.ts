@@ -42,6 +42,7 @@ const taskMembers = [
   'removedAt',
   'formerSecrets',
   'activeSince',
+  'outage',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

@@ -49,4 +49,11 @@ export const controllerSettings = {
     since: { level: LEVEL_0_3, name: "a task's deadline" },
     access: 'safe',
   },
-} satisfies Settings<Pick<ServiceSpec, 'rollout' | 'job' | 'taskDeadlineMs'>>;
+  unreachableGraceMs: {
+    value: duration(1),
+    key: 'deploy.x-unreachable-grace',
+    line: { label: 'Unreachable grace', group: 'Updates and restarts' },
+    since: { level: LEVEL_0_3, name: 'a wait for a node that is down' },
+    access: 'safe',
+  },
+} satisfies Settings<Pick<ServiceSpec, 'rollout' | 'job' | 'taskDeadlineMs' | 'unreachableGraceMs'>>;

@@ -8,6 +8,7 @@
  */
 import type { Task } from '../objects.ts';
 import {
+  AWAITS_NODE_MESSAGE,
   AWAITS_PORT_MESSAGE,
   awaitsDependency,
   dependencyReasonOf,
@@ -19,7 +20,7 @@ import {
   warningsOf,
 } from './texts.ts';
 import { awaitsRestart, crashingMember } from './restarts.ts';
-import { isHeldBack, isTerminalState } from '../task-state.ts';
+import { isHeldBack, isLive, isTerminalState } from '../task-state.ts';
 import { formatDuration } from '../quantities.ts';
 import { restartDelayMs } from '../workload/rollout-limits.ts';
 import { preemptedText } from '../placement/priority.ts';
@@ -53,7 +54,7 @@ export type TaskCondition =
       'AllocationFailed' | 'Retrying' | 'Claimed' | 'NotReady' | 'DependencyFailing' | 'DependencyFailed'
     >
   | (Condition<'Blocked', 'Unschedulable'> & { readonly filters: readonly FilterReason[] })
-  | Condition<'Unhealthy', 'HealthCheckNotPassing' | 'ContainerRestarting'>
+  | Condition<'Unhealthy', 'HealthCheckNotPassing' | 'ContainerRestarting' | 'NodeDown'>
   | Condition<'Failed', 'NonZeroExit' | 'Error' | 'Rejected'>
   /** The task was ended through no fault of its own. */
   | Condition<'Evicted', 'NodeChanged' | 'NodeLost' | 'Preempted'>
@@ -102,6 +103,7 @@ export type ProblemReason =
   | 'Restarting'
   | 'SlowStart'
   | 'Unhealthy'
+  | 'NodeDown'
   | 'UpdatePaused'
   | 'RollbackPaused'
   | 'RolloutStalled'
@@ -172,6 +174,8 @@ const NONE: readonly TaskCondition[] = [];
 /** Computes the conditions of a task. Allocates nothing for a healthy one. */
 export function taskConditions(task: Task): readonly TaskCondition[] {
   const { status } = task;
+  if (task.outage === 'waiting' && isLive(task))
+    return [{ type: 'Unhealthy', reason: 'NodeDown', message: AWAITS_NODE_MESSAGE }];
   const main =
     displacementCondition(task) ?? stateCondition(status, task.spec.waitsFor) ?? delayCondition(task);
   const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;

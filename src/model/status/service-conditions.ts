@@ -14,6 +14,7 @@ import {
 import type { ClusterNode, Service, Task } from '../objects.ts';
 import { type RolloutVerdict, rolloutVerdict, jobProgress } from './rollout-verdict.ts';
 import {
+  AWAITS_NODE_MESSAGE,
   failedTaskIn,
   isPortWarning,
   isRouterPortWarning,
@@ -22,7 +23,15 @@ import {
 } from './texts.ts';
 import { crashingMember } from './restarts.ts';
 import { isUpToDate } from '../task-currency.ts';
-import { foundNoNode, isDesired, isTerminalState, isUp, keepsRunning, isLive } from '../task-state.ts';
+import {
+  foundNoNode,
+  isDesired,
+  isTerminalState,
+  isUnreachable,
+  isUp,
+  keepsRunning,
+  isLive,
+} from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
@@ -41,6 +50,7 @@ export const GRACE_PERIOD_MS = 60_000;
 const ROLLBACK_WINDOW_MS = 24 * 3_600_000;
 /** Failures within the window that count as repeated. */
 export const REPEATED_FAILURES = 2;
+const AWAITS_NODE_HINT = 'if the node will not return, drain or remove it to replace its tasks now';
 
 /** A service's tasks, classified. */
 interface Evidence {
@@ -63,6 +73,8 @@ interface Evidence {
   readonly unhealthy: Task[];
   /** Tasks with a container that keeps restarting in place. */
   readonly crashing: Task[];
+  /** Tasks that wait for their node. */
+  readonly unreachable: Task[];
 }
 
 /**
@@ -140,6 +152,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     slow: [],
     unhealthy: [],
     crashing: [],
+    unreachable: [],
   };
   const keepsSlot = slotKeeperCheck(service, tasks);
   const versions = [service.specVersion, stableService(service).specVersion];
@@ -159,6 +172,10 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     if (task.finished === true && (isCurrent || keepsSlot(task)))
       (hasFailed ? evidence.abandoned : evidence.done).push(task);
     if (hasEnded || !isDesired(task)) continue;
+    if (isUnreachable(task)) {
+      evidence.unreachable.push(task);
+      continue;
+    }
     if (foundNoNode(task)) evidence.unschedulable.push(task);
     const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;
     if (
@@ -236,9 +253,15 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
     evidence;
   const { running, desired } = service.taskCounts;
   const isShort = !isFilled;
-  const hasCause = [recentFailures, unschedulable, abandoned, slow, evidence.repeatedErrors, crashing].some(
-    (tasks) => tasks.length > 0,
-  );
+  const hasCause = [
+    recentFailures,
+    unschedulable,
+    abandoned,
+    slow,
+    evidence.repeatedErrors,
+    crashing,
+    evidence.unreachable,
+  ].some((tasks) => tasks.length > 0);
   const sinceFailureMs = nowMs - (recentFailures[0]?.status.at ?? 0);
   // A paused update restarts nothing, so missing tasks are then no sign of a crash loop.
   const isCrashLoop =
@@ -276,19 +299,27 @@ function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
   return tasks.filter(
     (task) =>
       keepsRunning(task) &&
+      !isUnreachable(task) &&
       crashingMember(task.status) === undefined &&
       (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(slotOf(task))),
   ).length;
 }
 
-function problemReason({ unschedulable, abandoned, slow, service }: Evidence): ProblemReason {
+function problemReason({ unschedulable, abandoned, slow, unreachable, service }: Evidence): ProblemReason {
   if (service.taskCounts.running >= service.taskCounts.desired) return 'Unhealthy';
   if (abandoned.length > 0) return 'TaskFailed';
   if (unschedulable.length > 0) return 'Unschedulable';
+  if (unreachable.length > 0) return 'NodeDown';
   return slow.length > 0 ? 'SlowStart' : 'Restarting';
 }
 
-function hintOf({ abandoned, recentFailures, crashing }: Evidence): Pick<HealthCondition, 'hint'> {
+function hintOf({
+  abandoned,
+  recentFailures,
+  crashing,
+  unreachable,
+}: Evidence): Pick<HealthCondition, 'hint'> {
+  if (unreachable.length > 0) return { hint: AWAITS_NODE_HINT };
   if (abandoned.length > 0)
     return { hint: 'its restart policy does not start it again; an update or a restart does' };
   return recentFailures.length + crashing.length > 0 ? { hint: READ_OUTPUT_HINT } : {};
@@ -329,7 +360,9 @@ function healthWithoutProblem(evidence: Evidence, { state, isFilled }: RolloutVe
 /** The update of a global service skips the nodes that take no new task. */
 function runningHealth({ service, tasks }: Evidence): HealthCondition {
   if (service.spec.mode.kind !== 'global') return RUNNING;
-  const outdated = tasks.filter((task) => isDesired(task) && !isUpToDate(service, task)).length;
+  const outdated = tasks.filter(
+    (task) => isDesired(task) && !isUnreachable(task) && !isUpToDate(service, task),
+  ).length;
   if (outdated === 0) return RUNNING;
   const hint = 'a node that is paused or ruled out by taints is updated once it takes new tasks';
   return { ...RUNNING, message: `is running, with ${tasksText(outdated)} of an older version`, hint };
@@ -362,6 +395,8 @@ function jobHealth(evidence: Evidence): HealthCondition {
       : jobProgress(service, evidence.tasks).isComplete);
   if (!isOver && unschedulable.length > 0)
     return degraded('Unschedulable', 'has tasks that cannot be scheduled');
+  if (!isOver && evidence.unreachable.length > 0)
+    return degraded('NodeDown', 'has tasks on a node that is down', AWAITS_NODE_HINT);
   if (!isOver && evidence.slow.some(({ status }) => status.error !== ''))
     return degraded('SlowStart', 'has tasks that cannot start');
   if (!isOver && failsRepeatedly(evidence)) {
@@ -401,6 +436,7 @@ function causeOf(evidence: Evidence): Cause {
     failureOf(recentFailures[0]),
     failureOf(abandoned[0]),
     { cause: repeatedErrors[0] ?? '' },
+    { cause: evidence.unreachable.length > 0 ? AWAITS_NODE_MESSAGE : '' },
     {
       cause:
         waiting === undefined ? '' : waitingFor(waiting) || waiting.status.error || waiting.status.message,

@@ -48,6 +48,7 @@ const LABELS: Readonly<Record<HealthCondition['reason'], string>> = {
   Restarting: 'restarting',
   SlowStart: 'slow to start',
   Unhealthy: 'unhealthy',
+  NodeDown: 'node down',
   UpdatePaused: 'update paused',
   RollbackPaused: 'rollback paused',
   RolloutStalled: 'rollout stalled',

@@ -188,6 +188,7 @@ export const controllerSettings = {
     },
   }),
   overlappingRuns: () => ({ job: { overlap: true }, schedule: { cron: '* * * * *' } }),
+  unreachableGrace: (dice) => ({ unreachableGraceMs: dice.oneOf(5_000, 60_000, 86_400_000) }),
   taskDeadline: (dice) => ({ taskDeadlineMs: dice.chance(200) ? dice.oneOf(3_000, 40_000) : undefined }),
 } satisfies Record<string, Setting>;
 

@@ -28,6 +28,7 @@ import { planJobs } from '../../../src/manager/planning/orchestrator/jobs.ts';
 import { planReaping } from '../../../src/manager/planning/orchestrator/reaper.ts';
 import { planRejoined } from '../../../src/manager/planning/orchestrator/rejoined.ts';
 import { planReplicated } from '../../../src/manager/planning/orchestrator/replicated.ts';
+import { planUnreachable } from '../../../src/manager/planning/orchestrator/unreachable.ts';
 import { planSchedules, scheduled } from '../../../src/manager/planning/orchestrator/schedules.ts';
 import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
 import { planVolumeRecords } from '../../../src/manager/planning/scheduler/volume-records.ts';
@@ -70,6 +71,7 @@ export const orchestratorPlanners: readonly Planner[] = [
   planRecovery,
   planReaping,
   planDependencies,
+  planUnreachable,
   planReplicated,
   planGlobal,
   planJobs,

@@ -3,6 +3,9 @@ import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import { inScope } from '../../access/visibility.ts';
 import { stackInventory } from '../../controllers/stacks/inventory.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import { localVolumes } from '../../../model/placement/local-volumes.ts';
+import { giveUp } from '../../planning/orchestrator/unreachable.ts';
 import { releaseClaims } from '../../planning/replacement/claims.ts';
 import { planAbandonment } from '../../planning/scheduler/volume-abandon.ts';
 import { recordReleasedClaim } from '../../planning/scheduler/volume-records.ts';
@@ -30,7 +33,10 @@ async function abandonVolume(
       'object' in one && one.table === 'volume' ? one.object.nodeId : [],
     );
     const released = releaseClaims(view, name, chosen, context.nowMs());
-    if (plan.value.length > 0) return [...plan.value, ...released];
+    const users = [...view.tasksOfNode(chosen as NodeId)].filter((task) =>
+      localVolumes(task).some((one) => one.name === name),
+    );
+    if (plan.value.length > 0) return [...plan.value, ...released, ...giveUp(view, users)];
     const [holder] = released.flatMap((one) => (one.kind === 'patch-task' && view.get('task', one.id)) || []);
     if (holder !== undefined) return [recordReleasedClaim(view, name, holder), ...released];
     throw new SwarmdError(

@@ -13,6 +13,7 @@ import { planRejoined } from '../orchestrator/rejoined.ts';
 import { planReplicated } from '../orchestrator/replicated.ts';
 import { planSchedules } from '../orchestrator/schedules.ts';
 import { planTaskDeadlines } from '../orchestrator/task-deadlines.ts';
+import { planUnreachable } from '../orchestrator/unreachable.ts';
 import { planRolloutProgress } from '../update/availability.ts';
 import { planRecovery } from '../replacement/recovery.ts';
 import { planStarts } from '../replacement/starts.ts';
@@ -63,6 +64,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'volume-holds', plan: planVolumeHolds },
   { name: 'task-deadlines', plan: planTaskDeadlines },
   { name: 'dependencies', plan: planDependencies },
+  { name: 'unreachable', plan: planUnreachable },
   // Before the orchestrators, which would replace a moved task that failed while the original still runs.
   { name: 'rebalance', plan: planRebalancing },
   { name: 'replicated', plan: planReplicated },

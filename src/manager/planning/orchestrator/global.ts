@@ -2,7 +2,8 @@
  * The orchestrator for global services: one task on each eligible node.
  * Invariants:
  * - A task has slot 0, and its node is set at creation.
- * - The task is shut down on a node that is DOWN, drained, or excluded by constraints, platforms or `no-execute`.
+ * - The task is shut down on a node that is DOWN, drained, or excluded by constraints, platforms or `no-execute`,
+ *   unless it waits for that node (unreachable.ts).
  * - A node that is paused, lacks the runtime or is ruled out by other taints keeps its running task but gets no new one.
  */
 import type { NodeId } from '../../../model/ids.ts';
@@ -85,6 +86,6 @@ export function leaveNode(
   verdict: Exclude<NodeVerdict, 'run'>,
 ): void {
   for (const task of active)
-    if (verdict === 'stop' || hasEnded(task) || task.removedAt !== undefined)
+    if ((verdict === 'stop' && task.outage !== 'waiting') || hasEnded(task) || task.removedAt !== undefined)
       stopTask(builder, view, task, restartCause(view, task) ?? 'eviction');
 }

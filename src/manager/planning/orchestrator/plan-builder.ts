@@ -74,7 +74,7 @@ export function wakeBy(builder: PlanBuilder, atMs: number): void {
 export function patchTask(
   builder: PlanBuilder,
   task: Task,
-  patch: Pick<TaskPatch, 'status' | 'update' | 'prepull' | 'activeSince'>,
+  patch: Pick<TaskPatch, 'status' | 'update' | 'prepull' | 'activeSince' | 'outage'>,
 ): void {
   builder.actions.push({ kind: 'patch-task', id: task.id, patch, expect: null });
 }

@@ -25,7 +25,7 @@ export function restartCause(view: StateView, task: Task): StopCause | null {
   if (hasEnded(task)) return 'ended';
   if (task.nodeId === '') return null;
   const node = view.get('node', task.nodeId);
-  if (isLost(node)) return 'node-lost';
+  if (isLost(node)) return task.outage === 'waiting' ? null : 'node-lost';
   return isDrained(node) && !awaitsMove(view, task, node) ? 'drain' : null;
 }
 

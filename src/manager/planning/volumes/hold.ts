@@ -25,6 +25,7 @@ import {
   newPlanBuilder,
   patchTask,
 } from '../orchestrator/plan-builder.ts';
+import { giveUp } from '../orchestrator/unreachable.ts';
 import { chargedTasks, exceededBudget, spend } from '../replacement/budgets.ts';
 import { goneAt } from '../replacement/claims.ts';
 import { displaceTasks, type Replacement } from '../replacement/replace.ts';
@@ -143,8 +144,11 @@ export function planVolumeHolds(view: StateView, context: PlanContext): Plan {
       const object = { ...operation, heldSince: phaseSince };
       builder.actions.push({ kind: 'update', table: 'volumeOperation', object, expect: meta.version });
     }
-    // The orchestrators replace the tasks of a lost node.
-    if (isLost(view.get('node', operation.fromNode))) continue;
+    // The orchestrators replace the tasks of a lost node. None may still wait for it once its volume has left.
+    if (isLost(view.get('node', operation.fromNode))) {
+      builder.actions.push(...giveUp(view, tasks));
+      continue;
+    }
     spend(builder.budgets, view, tasks);
     for (const task of tasks)
       stops.set(task, { cause: 'volume', reason: { kind: 'volume', operation: kind, operationId } });

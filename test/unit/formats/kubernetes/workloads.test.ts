@@ -329,3 +329,28 @@ test('the limits of a CronJob are for its runs, and a deadline of its pods for i
     keepFailed: 0,
   });
 });
+
+test('a pod stays on a node that is down as in Kubernetes, unless another one can stand in for it without loss', () => {
+  const graceOf = (kind: string, pod: object = {}, container: object = {}) =>
+    deploy([workload(kind, 'app', {}, podSpec(container, pod))]).service('app').unreachableGraceMs;
+  const tolerating = (tolerationSeconds?: number) => ({
+    tolerations: [{ key: 'node.kubernetes.io/unreachable', operator: 'Exists', tolerationSeconds }],
+  });
+  const volume = (source: object) => ({ volumes: [{ name: 'v', ...source }] });
+  const mounted = { volumeMounts: [{ name: 'v', mountPath: '/v' }] };
+  const YEAR_MS = 365 * 86_400_000;
+  assert.equal(graceOf('Deployment'), undefined);
+  assert.equal(graceOf('Deployment', { tolerations: [{ operator: 'Exists' }] }), undefined);
+  assert.equal(
+    graceOf('Deployment', volume({ configMap: { name: 'c', optional: true } }), mounted),
+    undefined,
+  );
+  for (const source of [{ emptyDir: {} }, { emptyDir: { medium: 'Memory' } }, { hostPath: { path: '/a' } }])
+    assert.equal(graceOf('Deployment', volume(source), mounted), 300_000);
+  assert.equal(graceOf('StatefulSet'), 300_000);
+  assert.equal(graceOf('Job', { restartPolicy: 'Never' }), 300_000);
+  assert.equal(graceOf('DaemonSet', tolerating(10)), YEAR_MS);
+  assert.equal(graceOf('Deployment', tolerating(20)), 20_000);
+  assert.equal(graceOf('Deployment', tolerating()), YEAR_MS);
+  for (const seconds of [0, -1]) assert.equal(graceOf('StatefulSet', tolerating(seconds)), undefined);
+});

@@ -12,7 +12,7 @@ const losses: Record<string, (node: ClusterNode) => ClusterNode> = {
     spec: { ...node.spec, taints: [{ key: 'a', value: '', effect: 'no-execute' }] },
   }),
   Terminated: (node) => ({ ...node, spec: { ...node.spec, availability: 'drain' } }),
-  NodeLost: (node) => ({ ...node, status: { ...node.status, state: 'down' } }),
+  NodeLost: (node) => ({ ...node, status: { ...node.status, state: 'down', since: -300_000 } }),
 };
 
 for (const [reason, lose] of Object.entries(losses))
@@ -33,6 +33,34 @@ for (const [reason, lose] of Object.entries(losses))
     const phases = (await take()).map((event) => String(at(event, 'object.status.phase')));
     assert.match(phases.join(), /^(Running,)*(Failed,?)+$/);
   });
+
+test('a Pod keeps its phase for 5 minutes without its node, and once it has failed, a late result changes nothing', async () => {
+  const cluster = new ReadCluster();
+  await cluster.put(object('Pod', 'one', { spec: podSpec({ image: 'app:1' }, { restartPolicy: 'Never' }) }));
+  await cluster.run(5);
+  const setState = (state: 'ready' | 'down', agoMs: number): void =>
+    cluster.changeNodes((node) => ({
+      ...node,
+      status: { ...node.status, state, since: cluster.log.nowMs - agoMs },
+    }));
+  const shown = async (): Promise<unknown[]> => {
+    await cluster.run(5);
+    const pod = await cluster.get('Pod', 'one');
+    return [at(pod, 'status.phase'), ...(await cluster.rows('Pod', 'Ready'))];
+  };
+  setState('down', 240_000);
+  assert.deepEqual(await shown(), ['Running', '0/1']);
+  setState('ready', 0);
+  assert.deepEqual(await shown(), ['Running', '1/1']);
+  setState('down', 300_000);
+  assert.deepEqual(await shown(), ['Failed', '0/1']);
+  setState('ready', 0);
+  const { id, nodeId, status } = cluster.store.all('task')[0] ?? assert.fail();
+  assert.ok(nodeId !== '');
+  cluster.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'complete' } }]);
+  assert.equal(cluster.store.get('task', id)?.status.state, 'complete');
+  assert.deepEqual(await shown(), ['Failed', '0/1']);
+});
 
 test('a Job that may not be retried counts the pod that a drain took as failed', async () => {
   const cluster = new ReadCluster();

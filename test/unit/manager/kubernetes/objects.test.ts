@@ -263,7 +263,7 @@ test('imagePullSecrets become the credentials of the service', async () => {
   assert.match(await warningsWith('other.test/init'), /a credential helper for other\.test/);
 });
 
-test('a request above its limit is warned of, and so is a pod that asks to stay on a lost node', async () => {
+test('a request above its limit is warned of, and a toleration of a lost node is not', async () => {
   const warningsOf = async (container: object, pod = {}): Promise<string> =>
     (await new KubernetesCluster().put(web(container, pod))).warnings.join();
   const resources = (cpu: string) => ({ resources: { requests: { cpu }, limits: { cpu: '1' } } });
@@ -271,8 +271,7 @@ test('a request above its limit is warned of, and so is a pod that asks to stay 
   const staying = (tolerationSeconds: number) => ({
     tolerations: [{ key: 'node.kubernetes.io/unreachable', operator: 'Exists', tolerationSeconds }],
   });
-  assert.match(await warningsOf({}, staying(6_000)), /replaced as soon as its node is down/);
-  assert.equal(await warningsOf(resources('1000m'), staying(300)), '');
+  assert.equal(await warningsOf(resources('1000m'), staying(6_000)), '');
 });
 
 test('bad writes change nothing', async () => {

@@ -293,6 +293,26 @@ it('abandoning the claim on a volume of another driver is audited, and can be re
   assert.equal(cluster.store.count('audit'), 2);
 });
 
+it('abandoning a volume ends the wait of its task for the node', async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const db =
+    '{image: good, volumes: ["data:/data"], deploy: {x-unreachable-grace: 1h, x-volume-affinity: required}}';
+  await cluster.elect();
+  await cluster.apply(target(`{services: {db: ${db}}, volumes: {data: {}}}`));
+  await cluster.run(8);
+  const [task] = cluster.store.all('task');
+  const node = cluster.store.get('node', task.nodeId) ?? assert.fail();
+  const status = { ...node.status, state: 'down', since: cluster.log.nowMs } as const;
+  cluster.log.apply([
+    { kind: 'update', table: 'node', object: { ...node, status }, expect: node.meta.version },
+  ]);
+  await cluster.run(8);
+  assert.equal(cluster.store.get('task', task.id)?.desiredState, 'running');
+  await cluster.call('volume.abandon', { name: 'shop_data', node: null });
+  await cluster.run(8);
+  assert.equal(cluster.store.get('task', task.id)?.desiredState, 'shutdown');
+});
+
 it('a machine that has rejoined without the volume is not asked to join again', () => {
   const cluster = database(required);
   removeNode(cluster, 'n3');

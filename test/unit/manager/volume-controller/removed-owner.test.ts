@@ -76,3 +76,17 @@ test('nor does it get one as the partner of another volume', async () => {
   const request = { kind: 'backup', target: 'offsite', name: 'logs', node: 'n4' } as const;
   assert.match(rig.refusal(request), /has just rejoined with volume data/);
 });
+
+test('a task that waits for its node follows its volume to another one', async () => {
+  const rig = await backedUp();
+  rig.cluster.update((spec) => ({ ...spec, unreachableGraceMs: 3_600_000 }));
+  rig.setState(N1, 'down');
+  await rig.pass(10_000);
+  assert.equal(rig.cluster.active()[0]?.nodeId, N1);
+  assert.equal((await rig.run({ kind: 'failover', name, to: N2 })).error, '');
+  await rig.pass(10_000);
+  assert.deepEqual(
+    rig.cluster.active().map(({ nodeId }) => nodeId),
+    [N2],
+  );
+});

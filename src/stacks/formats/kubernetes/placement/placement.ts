@@ -13,6 +13,7 @@ import {
   readNodeTerm,
   readNodeTerms,
 } from './node-selector.ts';
+import { toleratesOutage } from './outages.ts';
 import { compact } from '../../../../base/compact.ts';
 
 export const EVERY_NODE = 'a DaemonSet runs on every node that fits';
@@ -79,9 +80,7 @@ function readToleration(field: Field): Toleration[] {
     key?.startsWith('node.kubernetes.io/') === true ||
     key?.startsWith('node.alpha.kubernetes.io/') === true
   ) {
-    // Exports have the default.
-    if (key.endsWith('/unreachable') && field.get('tolerationSeconds')?.text() !== '300')
-      field.ignore('a pod is replaced as soon as its node is down, and loses its emptyDirs');
+    if (toleratesOutage(field)) field.accept();
     else field.notApplicable("a node's conditions are not taints");
     return [];
   }

@@ -9,6 +9,7 @@ import { matchesLabels, readLabelSelector, selectorOfLabels, selectorText } from
 import { acceptServerMetadata } from '../manifests.ts';
 import { fitName, podNameStem } from '../names.ts';
 import type { Manifest, Workload } from '../objects.ts';
+import { readUnreachableGrace } from '../placement/outages.ts';
 import { readPlacement } from '../placement/placement.ts';
 import type { PodContext, Sources } from '../pod/context.ts';
 import { isOnHostNetwork } from '../pod/network.ts';
@@ -68,6 +69,7 @@ export function readWorkload(manifest: Manifest, key: string, sources: Sources):
     ...compact({
       schedule: kind === 'CronJob' ? readSchedule(outer) : undefined,
       taskDeadlineMs: readPodDeadline(podSpec, isJob || kind === 'Pod'),
+      unreachableGraceMs: readUnreachableGrace(kind, podSpec, pod.task),
     }),
   };
   return { manifest, podLabels, ports: pod.ports, spec, podSpec, claims: pod.claims };
