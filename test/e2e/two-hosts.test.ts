@@ -3,14 +3,18 @@
  * @needs hosts
  */
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
 import { buildVotingImages } from '../../examples/voting/build-images.ts';
 import type { Task } from '../../src/model/objects.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
+import { object, podSpec, workload } from '../support/fixtures/kubernetes.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon, describeTask } from './lib/daemon.ts';
 import { Engine } from './lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
+import { BUSYBOX_IMAGE, makeBusyboxImage } from './lib/images.ts';
 
 const COMPOSE = `${projectRoot}/examples/voting/compose.yml`;
 
@@ -356,6 +360,36 @@ async function castOn({ host }: Node): Promise<void> {
   }
   await waitFor('their count', async () => (await votes(host))['b'] === voters.length, { timeoutMs: 20_000 });
 }
+
+test('a pod that waits for its partitioned host serves its emptyDir again when the host returns', async (t) => {
+  const [one, two] = nodes;
+  const { nodeId } = await two.daemon.call('info', {});
+  await makeBusyboxImage(two.engine);
+  const container = {
+    image: BUSYBOX_IMAGE,
+    command: ['sh', '-c', 'hostname >> /www/index.html; exec httpd -f -h /www'],
+    volumeMounts: [{ name: 'www', mountPath: '/www' }],
+  };
+  const pod = podSpec(container, {
+    nodeName: (await manager.call('node.inspect', { ref: nodeId })).description.hostname,
+    terminationGracePeriodSeconds: 0,
+    volumes: [{ name: 'www', emptyDir: {} }],
+  });
+  const spec = { type: 'NodePort', selector: { app: 'site' }, ports: [{ port: 80, nodePort: 30_080 }] };
+  const file = join(one.host.directory, 'site.json');
+  const items = [workload('Deployment', 'site', {}, pod), object('Service', 'front', { spec })];
+  writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+  await manager.run('stack', 'deploy', '-c', file, 'kept');
+  const served = await waitFor('its page', () => page(one.host, 30_080), { timeoutMs: 40_000 });
+  const heal = await partition(t, two);
+  await untilNodeIs('down', nodeId);
+  await waitFor('its wait', async () => (await manager.tasks('kept_site'))[0]?.outage === 'waiting');
+  await heal();
+  await untilNodeIs('ready', nodeId);
+  assert.equal(await waitFor('its page', () => page(one.host, 30_080)), served);
+  await manager.run('stack', 'rm', 'kept');
+  await converged({ ...STACK, voting_vote: 4 });
+});
 
 test('an unavailable image is reported as the reason', async () => {
   await manager.run(
