@@ -8,8 +8,8 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { isHeldBack, isUp } from '../../../model/task-state.ts';
 import { chargedTasks } from '../replacement/budgets.ts';
-import { isHeld, mayOverlap, replaceTasks, startsAfter, stopTask } from '../replacement/replace.ts';
-import { asOfSlot, outlastsHold, withSpecOf } from '../replacement/template.ts';
+import { generationsOf, isHeld, mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { asOfSlot } from '../replacement/template.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { isDue } from '../../state/deadline.ts';
@@ -26,33 +26,12 @@ export function superviseOrDrain(
   active: readonly Task[],
 ): void {
   if (active.every((task) => restartCause(view, task) === null)) return;
-  for (const [template, tasks] of generationsOf(view, service, active)) {
+  for (const tasks of generationsOf(builder, view, service, active)) {
     const leaving =
-      drainingTask(view, template, tasks) ?? tasks.find((task) => movesAhead(builder, view, task));
-    if (leaving === undefined) superviseSlot(builder, view, template, tasks);
-    else drainSlot(builder, view, template, tasks, leaving, active.at(-1));
+      drainingTask(view, service, tasks) ?? tasks.find((task) => movesAhead(builder, view, task));
+    if (leaving === undefined) superviseSlot(builder, view, service, tasks);
+    else drainSlot(builder, view, service, tasks, leaving, active.at(-1));
   }
-}
-
-/** A surge's task that holds a rollout is no successor of the old one beside it, so each is supervised with its own spec. */
-function generationsOf(
-  view: StateView,
-  service: Service,
-  active: readonly Task[],
-): readonly (readonly [Service, readonly Task[]])[] {
-  const whole = [[service, active]] as const;
-  // A sharing group places only a slot's newest task.
-  if (active.length < 2 || active.some((task) => view.derived(sharerIndex).mayLink(task))) return whole;
-  const { old, surge } = Object.groupBy(active, (task) => (isUpToDate(service, task) ? 'surge' : 'old'));
-  if (old === undefined || surge === undefined || surge.some(isUp)) return whole;
-  const stays = (task: Task): boolean =>
-    outlastsHold(view, service, task) && !surge.some((one) => startsAfter(view, service, one, task));
-  const former = withSpecOf(view, service, old.at(-1) as Task);
-  if (former === service || !old.every(stays)) return whole;
-  return [
-    [former, old],
-    [service, surge],
-  ];
 }
 
 /** Whether a budget holds the ready task on a drained node, but all that goes with it can start elsewhere first. */

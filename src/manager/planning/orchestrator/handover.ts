@@ -37,6 +37,7 @@ import { clusterLevel, reportedLevel } from '../../state/feature-levels.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
+import { isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { awaitsRecovery } from '../replacement/recovery.ts';
 import { withCompanions } from '../replacement/companions.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
@@ -67,7 +68,7 @@ export function reasonToKeep(
   old: Task,
   successor?: Task,
 ): 'blocked' | 'unprepared' | null {
-  if (!isAvailable(view, old)) return null;
+  if (!isWorthKeeping(view, service, old)) return null;
   const draft = draftSuccessor(service, old, builder.context.nowMs);
   const hasNode =
     holdsPlace(successor ?? null) ||
@@ -92,6 +93,8 @@ export function reasonToKeep(
 }
 
 function mayTakePlace(builder: PlanBuilder, view: StateView, old: Task, successor: Task): boolean {
+  // One that has no node yet holds only its address.
+  if (!holdsPlace(old) && successor.status.state !== 'new') return false;
   return needsPlace(builder, view, successor) && awaitedPuller(builder, view, old, successor) === undefined;
 }
 
@@ -197,7 +200,8 @@ export function awaitedPuller(
   const { prepull, serviceId, status } = task;
   if (prepull?.isDone === true || compareTaskStates(status.state, 'assigned') >= 0) return undefined;
   const service = view.get('service', serviceId);
-  if (service === undefined || !isAvailable(view, old) || clusterLevel(view) < LEVEL_0_3) return undefined;
+  if (service === undefined || !isWorthKeeping(view, service, old) || clusterLevel(view) < LEVEL_0_3)
+    return undefined;
   const { context } = builder;
   const draft = draftSuccessor(service, old, context.nowMs);
   const node = possibleNode(view, context, service, draft, [prepull?.nodeId ?? '', home])?.node;

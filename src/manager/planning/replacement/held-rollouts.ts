@@ -1,26 +1,96 @@
-/** While a new task that is not ready holds a rollout, the old tasks are all that is known to work (ADR 120). */
+/**
+ * While a new task that is not ready holds a rollout, the old tasks are all that is known to work (ADR 120). So a slot
+ * has up to two generations, as a Deployment has two ReplicaSets.
+ * Invariants:
+ * - Whatever an old task is replaced for, its successor is like it. Only the updater ends a slot's old generation.
+ * - Without a surge, the two generations of a slot never run at once.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
-import { foundNoNode } from '../../../model/task-state.ts';
+import { isUpToDate } from '../../../model/task-currency.ts';
+import { foundNoNode, isActive, isDesired, isUp } from '../../../model/task-state.ts';
+import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
+import { asksToOverlap } from '../../../model/workload/rollout-limits.ts';
+import { isDue } from '../../state/deadline.ts';
 import type { StateView } from '../../state/view.ts';
-import { awaitsTurn, slotsOf } from '../orchestrator/slots.ts';
+import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
+import { awaitsTurn, isAvailable, mayBeRunning, slotsOf } from '../orchestrator/slots.ts';
 
 /**
- * Returns whether a task keeps its settings for now, because a later one is not ready. It must have been ready once, or
- * have succeeded such a task during this update.
+ * Whether a new task is up and, under `spec.rollout`, has been for the update's delay. Its `meta.updatedAt` is no earlier
+ * than its last change of readiness, so it never counts too soon.
  */
+export function hasSettled(builder: PlanBuilder, { spec, updateStatus }: Service, task: Task): boolean {
+  if (!isUp(task) || spec.rollout === undefined) return isUp(task);
+  const { delayMs, monitorMs } = isRollback(updateStatus) ? spec.rollback : spec.update;
+  // A member that crashes soon after its start must hold the update before it costs a second one.
+  const readyMs = spec.identity === undefined ? delayMs : Math.max(delayMs, monitorMs);
+  if (isDue(task.meta.updatedAt, readyMs, builder.context.nowMs)) return true;
+  wakeBy(builder, task.meta.updatedAt + readyMs);
+  return false;
+}
+
+/** Whether a rollout is in progress, or may be about to begin. A rollback holds nothing. */
+function isRolling({ spec, updateStatus }: Service): boolean {
+  return spec.rollout?.strategy === 'rolling' && (updateStatus?.state ?? 'updating') === 'updating';
+}
+
+/** Another placement alone makes a task old only during an update, since most such tasks may stay. */
+function isOld(service: Service, task: Task): boolean {
+  const { spec, specVersion, updateStatus } = service;
+  if (task.specVersion === specVersion) return false;
+  const isOpen = updateStatus !== undefined && updateStatus.completedAt === undefined;
+  return !isUpToDate(service, task) || (isOpen && !deepEqual(task.spec.placement, spec.task.placement));
+}
+
+/** Whether the task's successor gets its spec. A global service's gets the new one, as in Kubernetes. */
+export function keepsGeneration(service: Service, task: Task): boolean {
+  return isRolling(service) && service.spec.mode.kind === 'replicated' && isOld(service, task);
+}
+
+/** Whether the task has been ready, or may stand in for one that has. */
+function isProven({ updateStatus }: Service, { status, meta, origin }: Task): boolean {
+  const isDisplaced = origin !== undefined && origin.kind !== 'ended';
+  return status.state === 'running' || isDisplaced || meta.createdAt > (updateStatus?.startedAt ?? Infinity);
+}
+
+/** Whether an old task stays until the new one beside it could start: it is ready or, in a rollout, may be again. */
+export function isWorthKeeping(view: StateView, service: Service, old: Task): boolean {
+  return isAvailable(view, old) || (isRolling(service) && isActive(old) && isProven(service, old));
+}
+
+/** Returns whether a task keeps its settings for now, because a later one is not ready. */
 export function holdCheck(
   view: StateView,
   service: Service,
   isUnready: (task: Task) => boolean,
 ): (task: Task) => boolean {
-  const { spec, updateStatus } = service;
-  if (spec.rollout?.strategy !== 'rolling' || isRollback(updateStatus)) return () => false;
+  if (!isRolling(service)) return () => false;
   // The task of a new slot may lack its turn, or a node, only because the old ones stay.
   const holding = slotsOf(view, service).flatMap(({ active }) =>
     active.filter((one) => isUnready(one) && !awaitsTurn(one) && (active.length > 1 || !foundNoNode(one))),
   );
   const latest = holding.reduce((max, one) => Math.max(max, one.specVersion), 0);
-  return ({ specVersion, status, meta }) =>
-    specVersion < latest &&
-    (status.state === 'running' || meta.createdAt > (updateStatus?.startedAt ?? Infinity));
+  return (task) => task.specVersion < latest && isProven(service, task);
+}
+
+/** Whether the service's slots may have two generations that must not run at once. */
+export function takesTurns({ spec, updateStatus }: Service): boolean {
+  if (spec.rollout?.strategy !== 'rolling' || spec.mode.kind !== 'replicated') return false;
+  const config = isRollback(updateStatus) ? spec.rollback : spec.update;
+  return (
+    updateStatus?.completedAt === undefined &&
+    (!asksToOverlap(spec, config) || overlapObstacle(spec) !== null)
+  );
+}
+
+/** Whether the two tasks of one slot are of generations that take turns. */
+export function excludeEachOther(service: Service, a: Task, b: Task): boolean {
+  return a.specVersion !== b.specVersion && takesTurns(service) && (isOld(service, a) || isOld(service, b));
+}
+
+/** Whether `task` may not start for `other` in its slot. The older generation goes first. */
+export function yieldsTo(view: StateView, service: Service, task: Task, other: Task): boolean {
+  const goesFirst = mayBeRunning(view, other) || (isDesired(other) && other.specVersion < task.specVersion);
+  return goesFirst && excludeEachOther(service, task, other);
 }

@@ -16,14 +16,16 @@ import { byCreation, slotKey } from '../orchestrator/slots.ts';
 import { passesOnAnonymous } from '../../state/anonymous-volumes.ts';
 import type { TaskPatch } from '../../state/actions.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { chargedTasks, exceededBudget, spend } from './budgets.ts';
 import { isExclusive } from './claims.ts';
+import { excludeEachOther, hasSettled, keepsGeneration, takesTurns } from './held-rollouts.ts';
 import { mayRestart } from './restart-policy.ts';
 import { rules, type StopCause } from './rules.ts';
 import { delayAfter, inheritance } from './successor.ts';
 import { addTask, type TaskRequest } from './task-factory.ts';
-import { asOfSlot } from './template.ts';
+import { asOfSlot, withSpecOf } from './template.ts';
 
 /** What a stopped task records about its cause. */
 export type StopMarks = Pick<TaskPatch, 'finished' | 'preemptedBy' | 'eviction'>;
@@ -72,9 +74,28 @@ export function mayOverlap(view: StateView, { spec }: Service, task: Task, cause
 
 /** Whether `old` has to stop before an update's `task` can start. */
 export function startsAfter(view: StateView, service: Service, task: Task, old: Task): boolean {
-  return (
-    isHeldBack(task) && (task.delayedStart?.afterTask === old.id || !mayOverlap(view, service, old, 'update'))
-  );
+  if (!isHeldBack(task)) return false;
+  const isNamed = task.delayedStart?.afterTask === old.id;
+  return isNamed || excludeEachOther(service, task, old) || !mayOverlap(view, service, old, 'update');
+}
+
+/** A slot's active tasks, oldest first, in groups that are replaced apart. A task that holds a rollout is no successor. */
+export function generationsOf(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  active: readonly Task[],
+): readonly (readonly Task[])[] {
+  // A sharing group places only a slot's newest task.
+  if (active.length < 2 || active.some((task) => view.derived(sharerIndex).mayLink(task))) return [active];
+  const { old, fresh } = Object.groupBy(active, (task) => (keepsGeneration(service, task) ? 'old' : 'fresh'));
+  if (old === undefined || fresh === undefined) return [active];
+  // With a surge, a task waits for its old one only if the limits have given that up.
+  const takesOver = (task: Task): boolean =>
+    hasSettled(builder, service, task) ||
+    (!takesTurns(service) && old.some((one) => startsAfter(view, service, task, one)));
+  const couldRecreate = withSpecOf(view, service, old.at(-1) as Task) !== service;
+  return couldRecreate && !fresh.some(takesOver) ? [old, fresh] : [active];
 }
 
 export interface Replacement {
@@ -133,7 +154,9 @@ export function displaceTasks(
     const desired = [...view.tasksOfService(id)].filter(isDesired).sort(byCreation);
     const slots = Map.groupBy(desired, (task) => service && slotKey(service, task));
     for (const [task, request] of own) {
-      const slot = slots.get(service && slotKey(service, task)) ?? [];
+      const all = slots.get(service && slotKey(service, task)) ?? [];
+      const generations = service === undefined ? [] : generationsOf(builder, view, service, all);
+      const slot = generations.find((tasks) => tasks.some((one) => one.id === task.id)) ?? [];
       const isMoving = slot.some((one) => one.id === task.movedFrom && !requests.has(one));
       // The slot has its successor already or keeps its original, and the planner of canaries replaces its own.
       if (!isOrchestrated || slot.at(-1)?.id !== task.id || isMoving || isCanary(service, task))

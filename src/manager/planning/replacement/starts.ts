@@ -26,6 +26,7 @@ import type { Plan, PlanContext } from '../../state/planner.ts';
 import { withSelectorDraining } from '../../state/selected-ports.ts';
 import type { StateView } from '../../state/view.ts';
 import { earlierTasks, formerTasks, goneAt, isExclusive, rivalsOf } from './claims.ts';
+import { takesTurns, yieldsTo } from './held-rollouts.ts';
 import { awaitsRecovery } from './recovery.ts';
 import { runningState } from './task-factory.ts';
 
@@ -36,7 +37,7 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
   for (const service of eachService(builder, view)) {
     if (service.pendingDelete) continue;
     const released = new Set<string>();
-    const awaitsOldTasks = recreationCheck(view, service);
+    const awaitsOldTasks = takesTurns(service) ? turnCheck(view, service) : recreationCheck(view, service);
     let turn: number | undefined;
     let started: ReadonlyMap<string, readonly Task[]> | undefined;
     for (const task of view.tasksOfService(service.id)) {
@@ -62,6 +63,15 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
     }
   }
   return finishPlan(builder);
+}
+
+/** Returns a predicate for the tasks that wait for the other generation of their slot. */
+function turnCheck(view: StateView, service: Service): (task: Task) => boolean {
+  let slots: ReadonlyMap<number, readonly Task[]> | undefined;
+  return (task) => {
+    slots ??= Map.groupBy(view.tasksOfService(service.id), ({ slot }) => slot);
+    return slots.get(task.slot)?.some((other) => yieldsTo(view, service, task, other)) === true;
+  };
 }
 
 /** Returns a predicate for the new tasks that the strategy `recreate` holds, because an outdated one may still run. */

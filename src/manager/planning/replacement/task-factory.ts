@@ -11,6 +11,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { mayMeetClaim } from './claims.ts';
+import { takesTurns } from './held-rollouts.ts';
 
 /** The fields that the caller chooses; the rest come from the service. */
 export interface TaskRequest extends Pick<Task, 'awaitsTurn'> {
@@ -44,6 +45,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
   const waits =
     request.delayedStart !== undefined ||
     spec.rollout?.strategy === 'recreate' ||
+    takesTurns(service) ||
     mayMeetClaim(view, service, template.task);
   return {
     id: newId<TaskId>(context.random),

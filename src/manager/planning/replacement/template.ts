@@ -1,15 +1,11 @@
 /** The spec that a new task gets where that is not the service's latest. */
-import { deepEqual } from '../../../base/deep-equal.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { isUpdating } from '../../../model/status/service-status.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
-import { isUp } from '../../../model/task-state.ts';
 import { keepsTemplate } from '../../../model/workload/identity.ts';
-import { newMemo } from '../../state/memo.ts';
 import { missingReference } from '../../state/missing-references.ts';
 import type { StateView } from '../../state/view.ts';
-import { holdCheck } from './held-rollouts.ts';
+import { keepsGeneration } from './held-rollouts.ts';
 import type { StopCause } from './rules.ts';
 
 /** The service as it applies to the replacement of `task`. A restart is no deletion, so it updates nothing. */
@@ -19,21 +15,10 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
   if (jobRuns.some((run) => run.iteration === iteration && run.endedAt === undefined))
     return asOfRun(view, service, iteration, task);
   const isRestart = cause === 'ended' && spec.rollout?.strategy === 'on-delete';
-  const isLoss = cause === 'node-lost' || cause === 'drain' || cause === 'request';
-  return isRestart || (isLoss && outlastsHold(view, service, task)) || keepsTemplate(spec, task)
+  const isLoss = cause !== 'update' && cause !== 'sharing';
+  return isRestart || (isLoss && keepsGeneration(service, task)) || keepsTemplate(spec, task)
     ? withSpecOf(view, service, task)
     : service;
-}
-
-const holdChecks = newMemo<(task: Task) => boolean>();
-
-/** As Kubernetes' Deployments do. An outdated placement may lead only to the node that the task has lost. */
-export function outlastsHold(view: StateView, service: Service, task: Task): boolean {
-  const { id, spec, updateStatus } = service;
-  if (!isUpdating(updateStatus) || spec.identity !== undefined || spec.mode.kind !== 'replicated')
-    return false;
-  if (!deepEqual(task.spec.placement, spec.task.placement)) return false;
-  return holdChecks(view, id, () => holdCheck(view, service, (one) => !isUp(one)))(task);
 }
 
 /** The service as it applies to one run of a job. A scheduled run keeps the spec of its tasks, of which `task` is one. */

@@ -1,12 +1,8 @@
-/**
- * What `spec.rollout` adds to updates: when a new task counts as available, and the progress deadline (ADR 120).
- * Invariant: a task's `meta.updatedAt` is no earlier than its last change of readiness, so it never counts too soon.
- */
+/** What `spec.rollout` adds to updates: the count of available slots, and the progress deadline (ADR 120). */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { isRollback, type RolloutStatus, type Service, type Task } from '../../../model/objects.ts';
+import type { RolloutStatus, Service, Task } from '../../../model/objects.ts';
 import { currentRollout } from '../../../model/status/rollout-status.ts';
-import { isUp } from '../../../model/task-state.ts';
-import { isDue, surelyDueAt } from '../../state/deadline.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
 import {
   eachService,
   finishPlan,
@@ -16,20 +12,10 @@ import {
   wakeBy,
 } from '../orchestrator/plan-builder.ts';
 import { isAvailable, type Slot } from '../orchestrator/slots.ts';
+import { hasSettled } from '../replacement/held-rollouts.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck, updatableSlots } from './dirty.ts';
-
-/** Whether a new task is up and, under `spec.rollout`, has been for the update's delay. */
-export function hasSettled(builder: PlanBuilder, { spec, updateStatus }: Service, task: Task): boolean {
-  if (!isUp(task) || spec.rollout === undefined) return isUp(task);
-  const { delayMs, monitorMs } = isRollback(updateStatus) ? spec.rollback : spec.update;
-  // A member that crashes soon after its start must hold the update before it costs a second one.
-  const readyMs = spec.identity === undefined ? delayMs : Math.max(delayMs, monitorMs);
-  if (isDue(task.meta.updatedAt, readyMs, builder.context.nowMs)) return true;
-  wakeBy(builder, task.meta.updatedAt + readyMs);
-  return false;
-}
 
 /** The slots that are as the rollout wants them, and how many have to be. */
 export function countAvailable(

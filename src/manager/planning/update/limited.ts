@@ -13,11 +13,10 @@ import { foundNoNode, isActive } from '../../../model/task-state.ts';
 import { isZero, updateLimits } from '../../../model/workload/rollout-limits.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
-import { isPrepared, needsPlace, reasonToKeep } from '../orchestrator/handover.ts';
-import { holdCheck } from '../replacement/held-rollouts.ts';
+import { reasonToKeep } from '../orchestrator/handover.ts';
+import { hasSettled, holdCheck } from '../replacement/held-rollouts.ts';
 import { mayOverlap, stopTask } from '../replacement/replace.ts';
 import type { StateView } from '../../state/view.ts';
-import { hasSettled } from './availability.ts';
 import { awaitedTask, blockingTask, replaceSlot } from './slot-step.ts';
 
 export interface LimitedWork {
@@ -95,8 +94,9 @@ export function stepWithinLimits(
       stopped.add(task.id);
       continue;
     }
-    if (isSpared(slot) && !couldTakeOver(builder, view, slot, task)) continue;
-    const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
+    const mayStop = isReady(slot)
+      ? (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp)
+      : !isSpared(slot) || awaited !== undefined || missing <= unavailable;
     const kept = awaited === undefined ? null : reasonToKeep(builder, view, service, awaited, task);
     const old = mayStop && kept === null ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
     if (old === undefined) {
@@ -138,12 +138,6 @@ export function stepWithinLimits(
   if (isQueued && missing > 0 && missing >= unavailable) return { isOpen, waitsFor: counts };
   const isLate = remaining.some(({ active }) => active.some(({ id }) => failed.has(id)));
   return { isOpen, waitsFor: isLate ? 'a new task has not become ready beside its old one' : null };
-}
-
-/** Whether the slot's new task lacks nothing but the end of its old one. */
-function couldTakeOver(builder: PlanBuilder, view: StateView, slot: Slot, task: Task): boolean {
-  if (foundNoNode(task)) return blockingTask(builder, view, slot, task) !== undefined;
-  return isPrepared(builder, task) || needsPlace(builder, view, task);
 }
 
 /** Whether no task is starting or stopping, so that none is about to make room. */

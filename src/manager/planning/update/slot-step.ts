@@ -13,10 +13,10 @@ import { drainingTask } from '../orchestrator/drain.ts';
 import { servesWithoutRuntime } from '../orchestrator/lost-runtime.ts';
 import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
 import { awaitedPuller, needsPlace, reasonToKeep, requestPrepull } from '../orchestrator/handover.ts';
+import { hasSettled, isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { mayOverlap, replaceTasks, startsAfter, stopTask } from '../replacement/replace.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../../state/view.ts';
-import { hasSettled } from './availability.ts';
 
 /** Creates the new task for a slot that has none yet. */
 export function replaceSlot(
@@ -50,11 +50,12 @@ export function awaitedTask(view: StateView, service: Service, slot: Slot, task:
 export function prepullSlot(
   builder: PlanBuilder,
   view: StateView,
+  service: Service,
   { active }: Slot,
   isDirty: (task: Task) => boolean,
 ): void {
   if (active.length < 2) return;
-  const old = active.find((task) => isDirty(task) && isAvailable(view, task));
+  const old = active.find((task) => isDirty(task) && isWorthKeeping(view, service, task));
   if (old === undefined) return;
   for (const task of active)
     if (!isDirty(task) && needsPlace(builder, view, task)) requestPrepull(builder, view, old, task);
@@ -127,7 +128,11 @@ export function clearSlot(
     order === 'stop-first' || (order !== 'limits' && awaitedTask(view, service, slot, keep) === old);
   // After a return to an earlier spec. A sharing group places only a slot's newest task.
   const isWithdrawn = keep.nodeId === '' && !isUp(old) && byCreation(keep, old) < 0;
-  if (hasSettled(builder, service, keep) || hasEnded(old) || isWithdrawn)
+  if (
+    hasSettled(builder, service, keep) ||
+    (!isWorthKeeping(view, service, old) && hasEnded(old)) ||
+    isWithdrawn
+  )
     stopTask(builder, view, old, 'update');
   else if (isInTheWay) {
     if (reasonToKeep(builder, view, service, old, keep) === null) stopTask(builder, view, old, 'update');

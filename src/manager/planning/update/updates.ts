@@ -76,7 +76,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service): v
   const isDirty = dirtyCheck(view, service);
   const slots = updatableSlots(view, service);
   const dirty = slots.filter((slot) => isDirtySlot(slot, isDirty));
-  for (const slot of slots) prepullSlot(builder, view, slot, isDirty);
+  for (const slot of slots) prepullSlot(builder, view, service, slot, isDirty);
   // A completed update restarts only for slots that it never reached, such as on a node that was paused.
   const isOver = status !== undefined && !isUpdating(status);
   const begins = isOver ? dirty.some((slot) => !wasTried(slot, isDirty)) : dirty.length > 0;

@@ -3,6 +3,7 @@
  * - It stops a ready task only if at most `maxUnavailable` slots then lack one. A share rounds down, for nodes up.
  * - It starts a task beside an old one only within `maxSurge`, which rounds up. With identity it never does.
  * - Under `recreate`, no new task is released while an old one runs.
+ * - Without a surge, no task is released beside another version in its slot, whichever of them was lost meanwhile.
  * - While it is paused, under `on-delete` and below the partition, it takes no slot's ready task.
  *
  * A step is judged when the managers decide it, by what they could know.
@@ -15,7 +16,10 @@ import { stopCause } from './stop-cause.ts';
 
 const isReleased = (task: Task): boolean => isWanted(task) && task.desiredState === 'running';
 const isReady = (task: Task): boolean =>
-  isReleased(task) && task.status.state === 'running' && task.status.healthy !== false;
+  isReleased(task) &&
+  task.status.state === 'running' &&
+  task.status.healthy !== false &&
+  task.outage !== 'waiting';
 const placeOf = ({ slot, nodeId }: Task): string | number => slot || nodeId;
 
 function amount(count: TaskCount = 0, total: number, round: (value: number) => number): number {
@@ -96,6 +100,20 @@ export function rollouts(ledger: Ledger): PromiseCheck {
     return extra > surge ? `has ${extra} extra tasks, ${surge} allowed` : null;
   }
 
+  function checkTurn(store: Store, { id, spec }: Service, task: Task): void {
+    const hasSurge = [spec.update, spec.rollback].some(({ maxSurge }) => amount(maxSurge, 1, Math.ceil) > 0);
+    if (spec.rollout?.strategy !== 'rolling' || spec.mode.kind !== 'replicated' || hasSurge) return;
+    const others = [...store.tasksOfService(id)].filter(
+      (one) =>
+        one.slot === task.slot && isWanted(one) && one.spec.container.env[0] !== task.spec.container.env[0],
+    );
+    if (others.length > 0) ledger.count('check.rollout.turn');
+    if (others.some(isReleased))
+      ledger.world.violation(
+        `rollout: ${spec.name} starts task ${task.id.slice(0, 5)} beside another version`,
+      );
+  }
+
   return {
     committed(store, changes, atMs) {
       const next = nothing();
@@ -115,11 +133,9 @@ export function rollouts(ledger: Ledger): PromiseCheck {
         if (isLost && !isStop) next.unready.add(id);
         if (isReady(after) && before !== null && !isReady(before)) next.ready.add(id);
         if (ledger.hasLostEntries || recent.services.has(service.id)) continue;
-        const isStart =
-          isReleased(after) &&
-          before?.desiredState !== 'running' &&
-          after.update !== undefined &&
-          after.specVersion === service.specVersion;
+        const isRelease = isReleased(after) && before?.desiredState !== 'running';
+        if (isRelease) checkTurn(store, service, after);
+        const isStart = isRelease && after.update !== undefined && after.specVersion === service.specVersion;
         if (!isStop && !isStart) continue;
         const tasks = tasksOf(store, service);
         const breach = isStop ? stopBreach(service, tasks, after) : startBreach(store, service, tasks, after);

@@ -9,7 +9,14 @@ import { isUp } from '../../../../src/model/task-state.ts';
 import type { RolloutConfig } from '../../../../src/model/workload/rollout.ts';
 import { type FakeCluster, type TaskFate, withImage } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
-import { currentCluster, images, live, ready, replicated } from '../../../support/fixtures/rollout.ts';
+import {
+  changeNode,
+  currentCluster,
+  images,
+  live,
+  ready,
+  replicated,
+} from '../../../support/fixtures/rollout.ts';
 
 const MINUTE = 60_000;
 const imageOf = ({ spec }: Task): string => spec.container.image;
@@ -104,7 +111,138 @@ const losses: Record<string, (cluster: FakeCluster, task: Task) => void> = {
   'loses its node': (cluster, { nodeId }) => cluster.setNode(nodeId, 'down'),
   'is drained': (cluster, { nodeId }) => cluster.setNode(nodeId, 'ready', 'drain'),
   'is removed': remove,
+  fails: (cluster, task) => cluster.report(task, 'failed'),
+  'is evicted': (cluster, { nodeId }) => {
+    changeNode(cluster, nodeId, { spec: { taints: [{ key: 'a', value: '', effect: 'no-execute' }] } });
+    cluster.settle();
+    changeNode(cluster, nodeId, { spec: { taints: [] } });
+  },
 };
+
+/** Updates that do not get as far as a ready task, and keep the old one meanwhile. */
+const stalls: Record<string, (cluster: FakeCluster) => void> = {
+  'cannot be pulled': (cluster) => {
+    cluster.fate = (task) => (imageOf(task) === 'v2' ? 'rejected' : 'run');
+    cluster.updateImage('v2');
+  },
+  'is still being pulled': (cluster) => {
+    cluster.fate = (task) => (imageOf(task) === 'v2' ? 'hang' : 'run');
+    cluster.updateImage('v2');
+  },
+  'waits for an object': (cluster) =>
+    cluster.update((spec) => withImage({ ...spec, task: { ...spec.task, waitsFor: 'waits' } }, 'v2')),
+  'has a placement that no node matches': (cluster) =>
+    cluster.update((spec) => {
+      const placement = { ...spec.task.placement, constraints: ['node.labels.db==typo'] };
+      return { ...spec, task: { ...spec.task, placement } };
+    }),
+};
+
+const onePerNode = makeTaskSpec({ container: { image: 'v1' }, placement: { maxReplicasPerNode: 1 } });
+const withoutSurge: Record<string, Partial<ServiceSpec>> = {
+  'one replica': { mode: replicated(1) },
+  'one task on a node': { mode: replicated(1), task: onePerNode },
+  identity: ordered,
+};
+
+for (const [kind, spec] of Object.entries(withoutSurge))
+  for (const [stall, begin] of Object.entries(stalls))
+    for (const [loss, lose] of Object.entries(losses))
+      test(`${kind}: while the new task ${stall}, an old one that ${loss} returns, and never runs beside it`, () => {
+        const cluster = currentCluster(3);
+        const first = { task: makeTaskSpec({ container: { image: 'v1' } }), mode: replicated(3), ...spec };
+        cluster.create({ ...first, rollout: { strategy: 'rolling' } });
+        cluster.advance(MINUTE);
+        const specs = () => ready(cluster).map((task) => task.spec);
+        const before = specs();
+        begin(cluster);
+        cluster.advance(MINUTE);
+        cluster.afterApply = () => {
+          const running = live(cluster).filter(
+            ({ nodeId }) => nodeId === '' || cluster.node(nodeId).status.state !== 'down',
+          );
+          for (const tasks of Map.groupBy(running, ({ slot }) => slot).values())
+            assert.equal(new Set(tasks.map(imageOf)).size, 1);
+        };
+        for (const { slot } of [...ready(cluster), ...ready(cluster)]) {
+          const task = ready(cluster).find((one) => one.slot === slot) as Task;
+          lose(cluster, task);
+          cluster.advance(MINUTE);
+          assert.ok(!ready(cluster).some(({ id }) => id === task.id));
+          assert.deepEqual(specs(), before);
+          cluster.setNode(task.nodeId, 'ready', 'active');
+          cluster.advance(MINUTE);
+        }
+        cluster.update((one) => withImage({ ...one, task: first.task }, 'v3'));
+        cluster.advance(MINUTE);
+        assert.deepEqual(
+          live(cluster).map(imageOf),
+          before.map(() => 'v3'),
+        );
+      });
+
+for (const [then, act, image] of [
+  [
+    'goes on once the new task is prepared',
+    (cluster: FakeCluster) => void (cluster.fate = () => 'run'),
+    'v2',
+  ],
+  ['can be scaled', (cluster: FakeCluster) => cluster.scale(2), 'v1'],
+  ['can be rolled back', (cluster: FakeCluster) => cluster.rollback(), 'v1'],
+  ['can be undone by an update', (cluster: FakeCluster) => cluster.updateImage('v1'), 'v1'],
+] as const)
+  test(`a rollout without a surge whose old task is being recreated ${then}`, () => {
+    const cluster = running();
+    cluster.scale(1);
+    cluster.advance(MINUTE);
+    cluster.fate = (task) => (isUp(task) ? 'run' : 'hang');
+    cluster.updateImage('v2');
+    cluster.advance(MINUTE);
+    remove(cluster, ready(cluster)[0]);
+    const inSlot = (): Task[] => live(cluster).filter(({ slot }) => slot === 1);
+    cluster.afterApply = () => assert.ok(inSlot().length <= 1);
+    act(cluster);
+    cluster.advance(MINUTE);
+    if (image === 'v1') cluster.fate = (task) => (imageOf(task) === 'v1' ? 'run' : 'hang');
+    cluster.advance(MINUTE);
+    assert.deepEqual(inSlot().filter(isUp).map(imageOf), [image]);
+  });
+
+test('an old task that is lost is recreated while the new one is ready, but not for long enough', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0, delayMs: 10 * MINUTE });
+  cluster.scale(1);
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  const of = (image: string) => ready(cluster).find((task) => imageOf(task) === image) as Task;
+  remove(cluster, of('v1'));
+  cluster.report(of('v2'), 'running', false);
+  cluster.advance(20 * MINUTE);
+  assert.deepEqual(images(cluster), ['v1']);
+});
+
+test('on full nodes, an old task that is not ready for a moment keeps its place if none may be unavailable', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { task: onePerNode });
+  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  const old = ready(cluster);
+  for (const isHealthy of [false, true]) {
+    for (const task of old) cluster.report(task, 'running', isHealthy);
+    cluster.advance(MINUTE);
+  }
+  assert.deepEqual(images(cluster), ['v1', 'v1', 'v1']);
+});
+
+test('an old task keeps its slot while its successors are rejected too, as in an outage of the registry', () => {
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 });
+  cluster.fate = (task) => (isUp(task) ? 'run' : 'rejected');
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  remove(cluster, ready(cluster)[0]);
+  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'rejected' : 'run');
+  cluster.advance(MINUTE);
+  assert.deepEqual(images(cluster), ['v1', 'v1', 'v1']);
+});
 
 for (const [name, lose] of Object.entries(losses))
   for (const fate of ['unhealthy', 'failed', 'rejected'] as const)
@@ -149,12 +287,13 @@ test('an old successor that cannot start beside a held task is retried with the 
   assert.equal(cluster.active().filter((task) => imageOf(task) === 'v2').length, 1);
 });
 
-test('a held rollout takes no further slot when the old task beside its new one fails', () => {
-  const cluster = running({ maxSurge: 1, maxUnavailable: 0 });
+test('a held rollout takes no further slot when the old task beside its new one cannot be recreated', () => {
+  const task = makeTaskSpec({ container: { image: 'v1' }, restart: { condition: 'on-failure' } });
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { task });
   cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
   cluster.updateImage('v2');
   cluster.advance(MINUTE);
-  cluster.report(ready(cluster).find(({ slot }) => slot === 1) as Task, 'failed');
+  cluster.report(ready(cluster).find(({ slot }) => slot === 1) as Task, 'complete');
   cluster.advance(MINUTE);
   assert.deepEqual(cluster.active().map(imageOf).toSorted(), ['v1', 'v1', 'v2']);
   cluster.updateImage('v3');
@@ -192,8 +331,7 @@ test('a drain that finds no other node keeps the successor that an update has gi
 
 /** One replica is drained while its new task, with this fate, has the only other place. */
 function drainedWithoutRoom(fate: TaskFate, spec: Partial<ServiceSpec> = {}): FakeCluster {
-  const task = makeTaskSpec({ container: { image: 'v1' }, placement: { maxReplicasPerNode: 1 } });
-  const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { task, ...spec });
+  const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { task: onePerNode, ...spec });
   cluster.scale(1);
   cluster.setNode('n3', 'ready', 'drain');
   cluster.advance(MINUTE);
@@ -241,12 +379,9 @@ test('scaling a held rollout down keeps the ready tasks, even if they share a no
 });
 
 test('new slots that wait for their turn, or for a node, do not hold up the repair of an outage', () => {
-  const onePerNode = {
-    task: makeTaskSpec({ container: { image: 'v1' }, placement: { maxReplicasPerNode: 1 } }),
-  };
   for (const [spec, count] of [
     [ordered, 5],
-    [onePerNode, 3],
+    [{ task: onePerNode }, 3],
   ] as const) {
     const cluster = running({}, {}, spec);
     cluster.scale(4);
