@@ -37,7 +37,7 @@ import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
 import { stableService } from '../canary/status.ts';
 import { isSpared } from '../workload/identity.ts';
-import { runFailure } from './job-status.ts';
+import { runFailure, TASK_DEADLINE_ERROR } from './job-status.ts';
 import { rolloutStall } from './rollout-status.ts';
 import { pendingCause } from './task-origin.ts';
 import { isJob } from '../workload/service-mode.ts';
@@ -156,12 +156,15 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
   };
   const keepsSlot = slotKeeperCheck(service, tasks);
   const versions = [service.specVersion, stableService(service).specVersion];
+  const overlapping = service.jobRuns?.filter((run) => run.endedAt === undefined) ?? [];
+  const runs = [service.jobIteration, ...overlapping.map(({ iteration }) => iteration)];
   for (const task of tasks) {
     const { state, healthy, at } = task.status;
     const isWanted = versions.includes(task.specVersion) || isSpared(service.spec, task);
-    const isCurrent = isWanted && task.jobIteration === service.jobIteration;
+    const isCurrent = isWanted && runs.includes(task.jobIteration);
     const hasEnded = state !== 'running' && isTerminalState(state);
-    const hasFailed = hasEnded && findCondition(task, 'Failed') !== undefined;
+    const hasFailed =
+      hasEnded && (task.eviction === TASK_DEADLINE_ERROR || findCondition(task, 'Failed') !== undefined);
     if (hasFailed) evidence.failed.push(task);
     // One that failed during its restart delay still has its slot, whatever its node's clock says.
     const isRecent =

@@ -7,6 +7,7 @@ import type { NodeId } from '../../../../src/model/ids.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { ScheduleConfig, ServiceSpec } from '../../../../src/model/spec.ts';
 import { jobResults } from '../../../../src/model/status/job-status.ts';
+import { serviceConditions } from '../../../../src/model/status/service-conditions.ts';
 import { isLive, isUp } from '../../../../src/model/task-state.ts';
 import type { JobConfig } from '../../../../src/model/workload/job-config.ts';
 import { type FakeCluster, withImage } from '../../../support/fakes/cluster.ts';
@@ -92,6 +93,9 @@ test("a task's own deadline is a failed attempt of a job, and the end of any oth
   cluster.advance(119_000);
   assert.deepEqual([outcomes(cluster), results(cluster)[0]?.failed], [['active'], 1]);
   assert.deepEqual(cluster.tasks('pod').map(isLive), [false]);
+  const pod = { ...cluster.service('pod'), taskCounts: { running: 0, desired: 1, completed: 0 } };
+  const [{ type, reason }] = serviceConditions(pod, cluster.tasks('pod'), [], cluster.nowMs);
+  assert.deepEqual([type, reason], ['Unavailable', 'TaskFailed']);
   cluster.advance(1_000);
   assert.deepEqual(outcomes(cluster), ['BackoffLimitExceeded']);
 });
@@ -134,6 +138,15 @@ test('runs overlap, each with its own template, deadline and result', () => {
   cluster.report(up(cluster)[2] as Task, 'complete');
   cluster.advance(30_000);
   assert.deepEqual(outcomes(cluster), ['DeadlineExceeded', 'active', 'complete']);
+});
+
+test('the failures of an earlier run that is still open count for the health of the job', () => {
+  const cluster = cronCluster({ overlap: true });
+  cluster.advance(2 * MINUTE);
+  cluster.fate = ({ jobIteration }) => (jobIteration === 1 ? 'failed' : 'run');
+  cluster.advance(10_000);
+  const view = { ...cluster.service(), taskCounts: { running: 1, desired: 1, completed: 0 } };
+  assert.equal(serviceConditions(view, cluster.tasks(), [], cluster.nowMs)[0].reason, 'CrashLoop');
 });
 
 test('runs do not overlap under a quota, which counts only one', () => {
