@@ -3,6 +3,7 @@ import { slotsOf } from '../../src/manager/planning/orchestrator/slots.ts';
 import { runsOnce } from '../../src/manager/state/dependency-index.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
+import { TASK_DEADLINE_ERROR } from '../../src/model/status/job-status.ts';
 import { stopTimeMs } from '../../src/model/pod.ts';
 import { isPaused } from '../../src/model/status/service-status.ts';
 import { AWAITS_PLACE_MESSAGE, awaitsDependency } from '../../src/model/status/texts.ts';
@@ -129,10 +130,15 @@ function describe(task: Task): string {
   return `task ${task.id} slot ${task.slot} on ${task.nodeId || 'no node'} is ${state} (${message} ${error}), wanted ${task.desiredState}`;
 }
 
-/** The sharers of a crashing task are replaced without a pause, so one is always starting or stopping, but none for long. */
-function followsCrash(store: Store, task: Task, nowMs: number): boolean {
-  if (task.providers === undefined || isTerminalState(task.status.state)) return false;
-  return crashes(store, task) && nowMs - task.meta.updatedAt <= stopTimeMs(task.spec) + REPORT_MS;
+/**
+ * The sharers of a crashing task, and a job's tasks that exceed their deadline, are replaced without a pause. So one is
+ * always starting or stopping, but none for long.
+ */
+function isChurning(store: Store, task: Task, nowMs: number): boolean {
+  if (isTerminalState(task.status.state)) return false;
+  const isRepeated =
+    task.eviction === TASK_DEADLINE_ERROR || (task.providers !== undefined && crashes(store, task));
+  return isRepeated && nowMs - task.meta.updatedAt <= stopTimeMs(task.spec) + REPORT_MS;
 }
 
 /** A program that ends before its slow health check passes is `starting` for as long as it runs. */
@@ -152,7 +158,7 @@ function workerProblems(store: Store, worker: WorkerHost, nowMs: number): string
   for (const task of store.tasksOfNode(nodeId)) {
     const isDesired = isActive(task) || task.desiredState === 'complete';
     if (isDesired && task.status.state === 'running') desired.add(task.id);
-    if (followsCrash(store, task, nowMs)) continue;
+    if (isChurning(store, task, nowMs)) continue;
     if (!isDesired && !isTerminalState(task.status.state) && task.status.state !== 'pending')
       return [`${name}: ${describe(task)}`];
   }
@@ -164,7 +170,7 @@ function workerProblems(store: Store, worker: WorkerHost, nowMs: number): string
     const task = store.get('task', id);
     const isPassing =
       task !== undefined &&
-      (task.spec.container.command?.[0] === 'exit' || endsUnready(task) || followsCrash(store, task, nowMs));
+      (task.spec.container.command?.[0] === 'exit' || endsUnready(task) || isChurning(store, task, nowMs));
     if (!isPassing)
       problems.push(`${name} runs ${task === undefined ? `unknown task ${id}` : describe(task)}`);
   }

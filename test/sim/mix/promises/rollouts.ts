@@ -31,6 +31,7 @@ function tasksOf(store: Store, { id, spec }: Service): Task[] {
   const isOpen = ({ nodeId }: Task): boolean => {
     const node = store.get('node', nodeId);
     const isBarred = node?.spec.taints !== undefined && spec.task.placement.tolerations === undefined;
+    if (node?.status.state === 'down') return false;
     return node?.spec.availability === 'active' && !isBarred && node.description.runtimes.includes('docker');
   };
   return [...store.tasksOfService(id)].filter(

@@ -121,8 +121,14 @@ function explanation(
   const [health] = service.conditions ?? [];
   if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
   if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
+  // Each run is replaced before it counts as slow, so only its tasks say why they do not start.
+  const isRetried = (task: TaskView): boolean =>
+    isUnpullable(task.spec) && task.conditions?.some(({ reason }) => reason === 'Retrying') === true;
+  if (service.spec.schedule !== undefined && wanted.some(isRetried)) return 'Retrying';
   const repeats = ({ spec, jobIteration }: TaskView): boolean =>
-    jobIteration === undefined && spec.restart.condition === 'any' && spec.container.command?.[0] === 'work';
+    jobIteration === undefined &&
+    (spec.restart.condition === 'any' || spec.pod?.restart === 'always') &&
+    spec.container.command?.[0] === 'work';
   if (wanted.some(repeats)) return 'Repeating';
   // A rejected task keeps its slot until its restart delay is over.
   const isRejected = ({ desiredState, spec }: TaskView): boolean =>
@@ -143,13 +149,8 @@ function explanation(
   const isGivenUp = ({ finished, spec: { restart } }: TaskView): boolean =>
     finished === true && (restart.condition !== 'any' || restart.maxAttempts > 0);
   if ([...store.tasksOfService(service.id)].some(isGivenUp)) return 'RestartPolicy';
-  const isLate = (task: Task): boolean => {
-    if (task.finished !== true || task.eviction !== TASK_DEADLINE_ERROR) return false;
-    const record = ledger.records.get(task.id);
-    return mayRun(service.spec, task) || (record !== undefined && isHeld(service.spec, record));
-  };
-  if (health?.reason === 'RolledBack' && [...store.tasksOfService(service.id)].some(isLate))
-    return 'Deadline';
+  const isLate = ({ eviction }: Task): boolean => eviction === TASK_DEADLINE_ERROR;
+  if (health?.reason === 'CrashLoop' && [...store.tasksOfService(service.id)].some(isLate)) return 'Deadline';
   // A task that waits for an object says `Unschedulable`, which lasts only as long as its service waits too.
   return wanted
     .filter(({ spec }) => spec.waitsFor === undefined || service.spec.task.waitsFor !== undefined)
