@@ -8,7 +8,14 @@ import { membersAt } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isFailedAttempt } from '../../model/status/job-status.ts';
-import { hasEnded, isActive, isDesired, isServing, isStopped } from '../../model/task-state.ts';
+import {
+  hasEnded,
+  isActive,
+  isDesired,
+  isServing,
+  isStopped,
+  isUnreachable,
+} from '../../model/task-state.ts';
 import { taskOrdinal } from '../../model/workload/identity.ts';
 import { isIndexed } from '../../model/workload/jobs.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
@@ -37,14 +44,15 @@ export interface Pod {
   readonly isUpdated: boolean;
 }
 
-/** The last three count active pods. */
-export type Tally = Record<Pod['state'] | 'ready' | 'updated' | 'updatedReady', number>;
+/** The last three count active pods. A DaemonSet's pod that waits for its node counts only as misscheduled. */
+export type Tally = Record<Pod['state'] | 'misscheduled' | 'ready' | 'updated' | 'updatedReady', number>;
 
 export const NO_PODS: Readonly<Tally> = {
   active: 0,
   terminating: 0,
   succeeded: 0,
   failed: 0,
+  misscheduled: 0,
   ready: 0,
   updated: 0,
   updatedReady: 0,
@@ -108,7 +116,9 @@ export class PodSet {
     return pod;
   }
 
-  #count({ group, state, isReady, isUpdated }: Pod, step: 1 | -1): void {
+  #count({ group, state: own, task, isReady, isUpdated }: Pod, step: 1 | -1): void {
+    const isLeftOut = own === 'active' && this.owner.kind === 'DaemonSet' && isUnreachable(task);
+    const state = isLeftOut ? 'misscheduled' : own;
     for (const one of [this.total, this.#tallies.getOrInsertComputed(group, () => ({ ...NO_PODS }))]) {
       one[state] += step;
       if (isReady) one.ready += step;

@@ -200,7 +200,7 @@ export function daemonSetViews(workload: Workload, nodes: number): View[] {
     observedGeneration: object.generation,
     desiredNumberScheduled: desired,
     currentNumberScheduled: Math.min(desired, total.active),
-    numberMisscheduled: 0,
+    numberMisscheduled: total.misscheduled,
     numberReady: Math.min(desired, total.ready),
     updatedNumberScheduled: updatedSlots(total, desired) || undefined,
     numberAvailable: available || undefined,

@@ -92,6 +92,8 @@ export interface TaskSummary {
   /** Whether it runs its service's current task spec. An update replaces the others. */
   readonly isCurrent: boolean;
   readonly isCanary?: true;
+  /** It waits for its node, so `state` may be outdated. */
+  readonly isUnreachable?: true;
 }
 
 /** Selects tasks by id of service or node, or by name of stack. Without any of these, all. */

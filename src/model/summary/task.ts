@@ -3,7 +3,7 @@ import { isCanary } from '../canary/status.ts';
 import { type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { conditionsOf, findCondition, type TaskView, waitingFor } from '../status/conditions.ts';
 import { isUpToDate } from '../task-currency.ts';
-import { isLive, isTerminalState } from '../task-state.ts';
+import { isLive, isTerminalState, isUnreachable } from '../task-state.ts';
 import type { Severity, TaskFilter, TaskSummary } from './api.ts';
 
 /** `service` is undefined if it is being removed. */
@@ -21,6 +21,7 @@ export function taskSummary(task: TaskView, service: Service | undefined): TaskS
     reason: taskReason(task),
     isCurrent: service === undefined || isUpToDate(service, task),
     ...(service !== undefined && isCanary(service, task) ? { isCanary: true } : {}),
+    ...(isUnreachable(task) ? { isUnreachable: true } : {}),
   };
 }
 

@@ -1,13 +1,13 @@
 /**
  * Chooses the slots that a replicated service removes when it scales down.
  *
- * Unscheduled and terminated tasks go first. What remains is distributed as the scheduler would have: spread over each
+ * Unscheduled, unreachable and terminated tasks go first. What remains is distributed as the scheduler would have: spread over each
  * preference's branches and then over nodes, or on the fullest nodes with the binpack strategy.
  */
 import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
-import { isActive, isUp } from '../../../model/task-state.ts';
+import { isActive, isUnreachable, isUp } from '../../../model/task-state.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { canarySlotsOf, type Slot } from './slots.ts';
@@ -40,7 +40,8 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
   // Services that share are paired by slot number, so all of them keep their lowest slots.
   if (view.derived(sharerIndex).includes(service)) return [...slots];
   const entries = slots.map((slot): Entry => {
-    const task = slot.active.find(({ status }) => status.state === 'running') ?? slot.active.at(-1);
+    const reachable = slot.active.filter((one) => !isUnreachable(one));
+    const task = reachable.find(({ status }) => status.state === 'running') ?? reachable.at(-1);
     return { slot, node: view.get('node', task?.nodeId ?? ''), isRunning: task?.status.state === 'running' };
   });
   entries.sort(byKeepPriority);

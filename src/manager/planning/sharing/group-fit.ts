@@ -96,7 +96,9 @@ function pinnedTo(home: NodeInfo, task: Task): VolumeBinding {
 
 function homeOf(view: StateView, { current }: Member): NodeInfo | undefined {
   const info = view.derived(clusterUsage).get(current?.nodeId ?? '');
-  return current === undefined || isNodeGone(view, current) ? undefined : info;
+  return current === undefined || (isNodeGone(view, current) && current.outage !== 'waiting')
+    ? undefined
+    : info;
 }
 
 /** The member's pending task, or one like it that is never stored. */

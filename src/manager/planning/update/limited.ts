@@ -9,11 +9,11 @@
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
-import { foundNoNode, isActive } from '../../../model/task-state.ts';
+import { foundNoNode, hasEnded, isActive, isReleased } from '../../../model/task-state.ts';
 import { isZero, updateLimits } from '../../../model/workload/rollout-limits.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
-import { reasonToKeep } from '../orchestrator/handover.ts';
+import { isPrepared, reasonToKeep } from '../orchestrator/handover.ts';
 import { hasSettled, holdCheck } from '../replacement/held-rollouts.ts';
 import { mayOverlap, stopTask } from '../replacement/replace.ts';
 import type { StateView } from '../../state/view.ts';
@@ -77,11 +77,20 @@ export function stepWithinLimits(
   const cleared = new Set<Slot>();
   const stopped = new Set(ending);
   const mayRoundUp = !isZero(config.maxUnavailable) && resting === 0 && isStalled(view, service, ending);
+  const lacksRoom = slots.some(
+    (slot) => !isReady(slot) && slot.active.some((task) => isReleased(task) && foundNoNode(task)),
+  );
   // New tasks that found no node come first, since they hold the surge.
   for (const slot of remaining) {
     const task = slot.active.find((one) => !isDirty(one));
     const awaited = task && awaitedTask(view, service, slot, task);
-    if (task === undefined || (awaited === undefined && !foundNoNode(task))) continue;
+    if (task === undefined) continue;
+    if (awaited === undefined && !foundNoNode(task)) {
+      // A rejected task's successor will wait for the old one too.
+      const isBehind = surge === 0 || slot.active.some(({ id }) => id === task.delayedStart?.afterTask);
+      waiting += Number(hasEnded(task) && isBehind && isReady(slot));
+      continue;
+    }
     // It is from a time when no surge was possible. Now its old task may not stop first, so a surge takes its place.
     if (
       unavailable === 0 &&
@@ -97,6 +106,12 @@ export function stepWithinLimits(
     const mayStop = isReady(slot)
       ? (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp)
       : !isSpared(slot) || awaited !== undefined || missing <= unavailable;
+    // It would keep the room of the very slot that it waits for.
+    if (!mayStop && awaited && isPrepared(builder, task) && lacksRoom) {
+      stopTask(builder, view, task, 'surplus');
+      stopped.add(task.id);
+      continue;
+    }
     const kept = awaited === undefined ? null : reasonToKeep(builder, view, service, awaited, task);
     const old = mayStop && kept === null ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
     if (old === undefined) {

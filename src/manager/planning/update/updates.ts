@@ -18,7 +18,7 @@ import type { ServiceSpec, UpdateConfig } from '../../../model/spec.ts';
 import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { GRACE_PERIOD_MS } from '../../../model/status/service-conditions.ts';
-import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
+import { hasFailed, isActive, isUnreachable, isUp } from '../../../model/task-state.ts';
 import { isDue, laterThan } from '../../state/deadline.ts';
 import {
   eachService,
@@ -226,7 +226,7 @@ function isGivenUp(slot: Slot, { attempted }: UpdateProgress, { isDirty }: Work)
   return attempted.has(slot.key) && slot.active.every(isDirty) && wasTried(slot, isDirty);
 }
 
-/** Starts updating as many slots as `parallelism` allows, lowest first. Returns their number. */
+/** Starts updating as many slots as `parallelism` allows: the unreachable ones, then the lowest. Returns their number. */
 function startSlots(
   builder: PlanBuilder,
   view: StateView,
@@ -238,7 +238,8 @@ function startSlots(
 ): number {
   const places = config.parallelism === 0 ? Number.POSITIVE_INFINITY : config.parallelism - progress.busy;
   let started = 0;
-  for (const slot of work.dirty) {
+  const isCutOff = ({ active }: Slot): number => Number(active.some(isUnreachable));
+  for (const slot of work.dirty.toSorted((a, b) => isCutOff(b) - isCutOff(a))) {
     if (started >= places) break;
     // The slot already has an up-to-date task: from this update, from a restart, or from before a reverted update.
     if (slot.active.some((task) => !work.isDirty(task))) continue;

@@ -85,6 +85,24 @@ for (const [kind, spec, pods] of [
     );
   });
 
+test('a pod that waits for its node does not keep a DaemonSet from being rolled out', async () => {
+  const cluster = new ReadCluster();
+  const [node] = cluster.store.all('node');
+  cluster.log.apply([{ kind: 'create', table: 'node', object: { ...node, id: 'other' as typeof node.id } }]);
+  await cluster.put(running('DaemonSet', 'web', 'app:1'));
+  await cluster.run(5);
+  cluster.changeNodes((one) =>
+    one.id === node.id ? one : { ...one, status: { ...one.status, state: 'down' } },
+  );
+  for (const image of ['app:1', 'app:2']) {
+    await cluster.put(running('DaemonSet', 'web', image));
+    await cluster.run(20);
+    const set = await cluster.get('DaemonSet', 'web');
+    assert.ok(isRolledOut['DaemonSet']?.(set));
+    assert.deepEqual([count(set, 'status.numberReady'), count(set, 'status.numberMisscheduled')], [1, 1]);
+  }
+});
+
 test('pods belong to the ReplicaSet of their template, and have their host names', async () => {
   const cluster = new ReadCluster();
   await cluster.put(web('app:1'));

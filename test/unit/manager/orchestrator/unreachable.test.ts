@@ -21,11 +21,11 @@ function setStatus(cluster: FakeCluster, id: string, status: Partial<ClusterNode
 }
 
 /** The node of one task has just gone down. */
-function cutOff(spec: Partial<ServiceSpec> = {}, status: Partial<ClusterNode['status']> = {}) {
+function cutOff(spec: Partial<ServiceSpec> = {}, status: Partial<ClusterNode['status']> = {}, slot?: number) {
   const cluster = currentCluster(3);
   cluster.create({ unreachableGraceMs: 5 * MINUTE, ...spec });
   cluster.advance(MINUTE);
-  const { id, nodeId } = cluster.tasks().find(isUp) as Task;
+  const { id, nodeId } = cluster.tasks().find((one) => isUp(one) && one.slot === (slot ?? one.slot)) as Task;
   setStatus(cluster, nodeId, { state: 'down', ...status });
   cluster.settle();
   const task = (): Task => cluster.store.get('task', id) as Task;
@@ -108,15 +108,30 @@ test('a task that has not started does not wait', () => {
   assert.notEqual(cluster.active()[0]?.nodeId, nodeId);
 });
 
-test('scaling down, and an update, take the task that waits first', () => {
-  const spec = { mode: replicated(3), rollout: { strategy: 'rolling' } } as const;
-  for (const change of [(one: FakeCluster) => one.scale(2), (one: FakeCluster) => one.updateImage('v2')]) {
-    const { cluster, isKept } = cutOff(spec);
-    cluster.afterApply = () => assert.ok(ready(cluster).length >= 2);
-    change(cluster);
-    cluster.settle();
-    assert.ok(!isKept());
-  }
+for (const spec of [{}, { rollout: { strategy: 'rolling' } }] as const)
+  test(`scaling down, and an update, take the task that waits first: ${JSON.stringify(spec)}`, () => {
+    for (const change of [(one: FakeCluster) => one.scale(2), (one: FakeCluster) => one.updateImage('v2')])
+      for (const slot of [1, 3]) {
+        const { cluster, isKept } = cutOff({ ...spec, mode: replicated(3) }, {}, slot);
+        cluster.afterApply = () => assert.ok(ready(cluster).length >= 2);
+        change(cluster);
+        cluster.settle();
+        assert.ok(!isKept());
+      }
+  });
+
+test('a service that shares with the task waits with it', () => {
+  const { cluster, nodeId, isKept } = cutOff();
+  const shares = [{ service: cluster.service().spec.name, kind: 'network' }] as const;
+  cluster.create({ name: 'side', task: makeTaskSpec({ shares }) }, 'side');
+  cluster.advance(MINUTE);
+  assert.ok(isKept());
+  setStatus(cluster, nodeId, { state: 'ready' });
+  cluster.advance(MINUTE);
+  assert.deepEqual(
+    ready(cluster, 'side').map((task) => task.nodeId),
+    [nodeId],
+  );
 });
 
 test('a new task that waits for its node does not take the place of the old one', () => {

@@ -208,6 +208,25 @@ for (const [then, act, image] of [
     assert.deepEqual(inSlot().filter(isUp).map(imageOf), [image]);
   });
 
+for (const spec of [ordered, {}])
+  for (const slot of [1, 2, 3])
+    test(`a rollout on full nodes ends after slot ${slot} has lost its node for a while: ${JSON.stringify(spec)}`, () => {
+      const cluster = running({}, {}, { task: onePerNode, ...spec });
+      cluster.fate = (task) => (imageOf(task) === 'v2' ? 'rejected' : 'run');
+      cluster.updateImage('v2');
+      cluster.advance(MINUTE);
+      assert.equal(cluster.active().length, 4);
+      keepReady(cluster, 2);
+      const { nodeId } = ready(cluster)[slot - 1] as Task;
+      cluster.setNode(nodeId, 'down');
+      cluster.advance(MINUTE);
+      cluster.fate = () => 'run';
+      cluster.advance(MINUTE);
+      cluster.setNode(nodeId, 'ready');
+      cluster.advance(5 * MINUTE);
+      assert.deepEqual(images(cluster), ['v2', 'v2', 'v2']);
+    });
+
 test('an old task that is lost is recreated while the new one is ready, but not for long enough', () => {
   const cluster = running({ maxSurge: 1, maxUnavailable: 0, delayMs: 10 * MINUTE });
   cluster.scale(1);

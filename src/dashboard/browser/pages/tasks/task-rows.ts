@@ -20,11 +20,15 @@ interface Names {
   readonly services: ReadonlyMap<string, Pick<ServiceSummary, 'name' | 'mode'>>;
 }
 
-export function phaseOf({ state, desiredState }: Pick<TaskSummary, 'state' | 'desiredState'>): Phase {
+export function phaseOf({
+  state,
+  desiredState,
+  isUnreachable,
+}: Pick<TaskSummary, 'state' | 'desiredState' | 'isUnreachable'>): Phase {
   if (state === 'failed' || state === 'rejected' || state === 'orphaned') return 'failed';
   if (isTerminalState(state)) return 'ended';
   if (!isDesired({ desiredState })) return 'stopping';
-  return state === 'running' ? 'running' : 'waiting';
+  return state === 'running' && !isUnreachable ? 'running' : 'waiting';
 }
 
 /** What follows the service in a task's name. The slots of a replicated job begin at 0; a global service has none. */

@@ -5,7 +5,6 @@ import type { Field } from '../../field.ts';
 
 /** What Kubernetes gives a pod that states nothing. */
 const DEFAULT_MS = 300_000;
-/** The orphaning of a down node's tasks ends the wait before this does. */
 const UNLIMITED_MS = 365 * 24 * 3_600_000;
 const TAINTS = ['node.kubernetes.io/unreachable', 'node.alpha.kubernetes.io/unreachable'];
 const INTERCHANGEABLE = ['Deployment', 'ReplicaSet', 'ReplicationController'];

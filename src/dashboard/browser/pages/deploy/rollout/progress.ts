@@ -31,7 +31,8 @@ export function progressOf(
   const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   const rows = services.map((service): Progress => {
     const { id, mode, reason, running, desired, completed, changedAt, problems } = service;
-    const isUp = ({ state, isCurrent }: TaskSummary): boolean => state === 'running' && isCurrent;
+    const isUp = ({ state, isCurrent, isUnreachable }: TaskSummary): boolean =>
+      state === 'running' && isCurrent && !isUnreachable;
     const ready = isJob(service)
       ? completed
       : mode === 'selector'
