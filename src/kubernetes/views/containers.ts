@@ -6,7 +6,13 @@ import type { Task } from '../../model/objects.ts';
 import { type MemberRun, type MemberStatus, podContainers } from '../../model/pod.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { lastExitOf } from '../../model/status/restarts.ts';
-import { EXIT_UNCONFIRMED, exitIn, failedMemberIn, isPullError } from '../../model/status/texts.ts';
+import {
+  EXIT_UNCONFIRMED,
+  exitIn,
+  failedMemberIn,
+  isNodeChangedError,
+  isPullError,
+} from '../../model/status/texts.ts';
 import { compareTaskStates, hasEnded, isHeldBack, isUnreachable } from '../../model/task-state.ts';
 import { textAt } from './fields.ts';
 import type { Pod } from './pod-set.ts';
@@ -35,7 +41,7 @@ export function creationProblem(
   const blocked = findCondition(task, 'Blocked');
   const own = isRejected || blocked?.reason === 'Retrying' ? status.error : '';
   const message = own || (origin?.kind === 'ended' && origin.state === 'rejected' ? origin.error : '');
-  if (message === '') return undefined;
+  if (message === '' || isNodeChangedError(message)) return undefined;
   return { reason: isPullError(message) ? 'ImagePullBackOff' : 'CreateContainerError', message };
 }
 

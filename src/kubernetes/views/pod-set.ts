@@ -76,6 +76,7 @@ export class PodSet {
   readonly #view: StateView;
   readonly #tallies = new Map<number, Tally>();
   readonly #sizes = new Map<number, number>();
+  readonly #activeBySlot = new Map<number, number>();
   readonly #isDirty: (task: Task) => boolean;
   readonly #differs: (task: Task) => boolean;
 
@@ -97,6 +98,11 @@ export class PodSet {
     return (
       isOrphan === this.isOrphan && deepEqual(traitsOf(service, owner), traitsOf(this.service, this.owner))
     );
+  }
+
+  /** How many slots have an active pod. */
+  get activeSlots(): number {
+    return this.#activeBySlot.size;
   }
 
   tallyOf(group: number): Readonly<Tally> {
@@ -125,6 +131,7 @@ export class PodSet {
       if (isUpdated && state === 'active') one.updated += step;
       if (isUpdated && isReady) one.updatedReady += step;
     }
+    if (state === 'active') tally(this.#activeBySlot, task.slot, step);
     tally(this.#sizes, group, step);
     if (!this.#sizes.has(group)) this.#tallies.delete(group);
   }

@@ -13,7 +13,7 @@ import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
 import { TASK_DEADLINE_ERROR } from '../../model/status/job-status.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
-import { foundNoNode, hasEnded, hasFailed, isHeldBack } from '../../model/task-state.ts';
+import { foundNoNode, hasEnded, hasFailed } from '../../model/task-state.ts';
 import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import type { Entry } from './catalog.ts';
@@ -217,8 +217,8 @@ function statusOf(pod: Pod): Members {
 export function podView(pod: Pod): View {
   const { owner, task, state, isOrphan } = pod;
   const metadata = metadataOf(pod);
-  // The fraction puts a task that is held back after the one that it replaces, and otherwise the newer one first.
-  const fraction = (isHeldBack(task) ? 0.5 : 0) + 1 / (2 + task.meta.createdAt / 1e12);
+  // The fraction puts a task that was never released after the one that it replaces, and otherwise the newer one first.
+  const fraction = (task.desiredState === 'ready' ? 0.5 : 0) + 1 / (2 + task.meta.createdAt / 1e12);
   const order = (owner.kind === 'Pod' && !isOrphan ? OWN_ORDER : ORDER)[state] + fraction;
   return {
     document: { apiVersion: 'v1', kind: 'Pod', metadata, spec: specOf(pod), status: statusOf(pod) },

@@ -81,7 +81,9 @@ export function sliceOf({ task }: Pod): string {
   return `${task.serviceId}/${Math.floor(task.slot / 100)}`;
 }
 
+/** A successor that waits has the name of the pod before it, and must not be listed beside that. */
 export function isEndpoint(pod: Pod): boolean {
+  if (pod.task.desiredState === 'ready' && pod.ordinal !== undefined) return false;
   return (pod.state === 'active' || pod.state === 'terminating') && podAddress(pod) !== undefined;
 }
 

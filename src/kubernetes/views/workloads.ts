@@ -176,7 +176,7 @@ export function statefulSetViews(workload: Workload): View[] {
   const current = isDone ? newest : inUse;
   const status = compact({
     observedGeneration: object.generation,
-    replicas: total.active,
+    replicas: pods?.activeSlots ?? 0,
     readyReplicas: total.ready || undefined,
     availableReplicas: availableOf(workload, total),
     currentReplicas: pods?.tallyOf(current.revision).active || undefined,

@@ -1,10 +1,10 @@
-/** Stored Pods that lose their node or its engine. */
+/** Pods that lose their node or its engine, or wait beside their successor. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterNode } from '../../../../src/model/objects.ts';
 import { EXIT_UNCONFIRMED } from '../../../../src/model/status/texts.ts';
 import { object, podSpec } from '../../../support/fixtures/kubernetes.ts';
-import { at, ReadCluster } from '../../../support/fixtures/kubernetes-reader.ts';
+import { at, ReadCluster, running } from '../../../support/fixtures/kubernetes-reader.ts';
 
 const losses: Record<string, (node: ClusterNode) => ClusterNode> = {
   Evicted: (node) => ({
@@ -82,4 +82,31 @@ test('no container is ready while the engine cannot say which one has exited', a
   const status = { ...last, members, healthy: false, error: EXIT_UNCONFIRMED };
   cluster.log.apply([{ kind: 'report-task', id, nodeId, status }]);
   assert.deepEqual(await cluster.rows('Pod', 'Ready'), ['0/1']);
+});
+
+test('a pod whose predecessor was evicted is pending, without an error of its own', async () => {
+  const cluster = new ReadCluster();
+  await cluster.put(running('Deployment', 'web', 'app:1'));
+  await cluster.run(5);
+  cluster.changeNodes(losses['Evicted'] ?? assert.fail());
+  await cluster.run(5);
+  assert.doesNotMatch((await cluster.rows('Pod', 'Status')).join(), /Error|Running/);
+});
+
+test("a StatefulSet's pod is the one that runs, also while its successor waits or has been rejected", async () => {
+  const cluster = new ReadCluster();
+  await cluster.put(object('Service', 'db', { spec: { selector: { app: 'db' }, ports: [{ port: 80 }] } }));
+  await cluster.put(running('StatefulSet', 'db', 'app:1'));
+  await cluster.run(5);
+  const { uid } = (await cluster.get('Pod', 'db-0')).metadata;
+  await cluster.put(running('StatefulSet', 'db', 'stuck'));
+  for (let attempt = 0; attempt < 3; attempt++) {
+    await cluster.run(1);
+    const { id, nodeId, status } = cluster.store.all('task').find((one) => one.desiredState === 'ready')!;
+    assert.equal((await cluster.list('EndpointSlice')).flatMap((one) => one['endpoints']).length, 1);
+    assert.ok(nodeId !== '');
+    cluster.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'rejected' } }]);
+    assert.equal((await cluster.get('Pod', 'db-0')).metadata.uid, uid);
+    assert.equal(at(await cluster.get('StatefulSet', 'db'), 'status.replicas'), 1);
+  }
 });

@@ -1,7 +1,7 @@
 /** Updates under `spec.rollout`: what Kubernetes' documentation says of Deployments, StatefulSets and DaemonSets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
+import { defaultRestartPolicy, defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';
 import { rolloutStall } from '../../../../src/model/status/rollout-status.ts';
@@ -307,7 +307,10 @@ test('an old successor that cannot start beside a held task is retried with the 
 });
 
 test('a held rollout takes no further slot when the old task beside its new one cannot be recreated', () => {
-  const task = makeTaskSpec({ container: { image: 'v1' }, restart: { condition: 'on-failure' } });
+  const task = makeTaskSpec({
+    container: { image: 'v1' },
+    restart: { ...defaultRestartPolicy, condition: 'on-failure' },
+  });
   const cluster = running({ maxSurge: 1, maxUnavailable: 0 }, {}, { task });
   cluster.fate = (task) => (imageOf(task) === 'v2' ? 'unhealthy' : 'run');
   cluster.updateImage('v2');
@@ -486,6 +489,24 @@ test('on-delete gives a new slot the new template, and replaces tasks that wait 
   cluster.update((spec) => ({ ...spec, task: makeTaskSpec({ container: { image: 'v2' } }) }));
   cluster.advance(MINUTE);
   assert.deepEqual(images(cluster), ['v1', 'v1', 'v1', 'v2']);
+});
+
+test('an image that cannot be pulled holds a rollout at the highest member, however long the retries take', () => {
+  const restart = {
+    ...defaultRestartPolicy,
+    delayMs: 10_000,
+    backoff: { factor: 2, maxDelayMs: 5 * MINUTE },
+  };
+  const cluster = running(
+    {},
+    {},
+    { ...ordered, task: makeTaskSpec({ container: { image: 'v1' }, restart }) },
+  );
+  cluster.fate = (task) => (imageOf(task) === 'v2' ? 'rejected' : 'run');
+  cluster.updateImage('v2');
+  cluster.advance(60 * MINUTE);
+  const tried = cluster.tasks().filter((task) => imageOf(task) === 'v2');
+  assert.deepEqual(new Set(tried.map(({ slot }) => slot)), new Set([3]));
 });
 
 test('members are updated from the highest down to the partition, below which a removed one keeps its template', () => {
