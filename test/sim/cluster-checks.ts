@@ -165,7 +165,12 @@ export class ClusterChecks {
     if (lastRun?.dueAt === undefined) return;
     const { dueAt, startedAt } = lastRun;
     this.seen.scheduledRuns += 1;
-    const isDue = dueAt >= (before.scheduleStatus?.nextAt ?? Infinity) && dueAt <= startedAt;
+    const { nextAt: plannedAt = Infinity, leftOut } = before.scheduleStatus ?? {};
+    const isPostponed =
+      after.spec.job !== undefined && leftOut?.reason === 'running' && leftOut.dueAt === dueAt;
+    const isDue =
+      (dueAt >= plannedAt || (isPostponed && dueAt !== before.scheduleStatus?.lastRun?.dueAt)) &&
+      dueAt <= startedAt;
     if (!isDue || nextAt <= dueAt || after.jobIteration !== (before.jobIteration ?? 0) + 1)
       this.#violation(`service ${after.spec.name}: the run due at ${dueAt} starts at the wrong time`);
   }
