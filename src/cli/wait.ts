@@ -388,7 +388,7 @@ function longWait({ service, tasks }: PollResult): string | undefined {
   const held = tasks
     .filter(isLive)
     .flatMap(conditionsOf)
-    .find(({ reason }) => reason === 'AwaitingVolume' || reason === 'Claimed' || reason === 'Unschedulable');
+    .find(({ reason }) => ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown'].includes(reason));
   return (service.dependencyStatus?.wait ?? held)?.message;
 }
 

@@ -11,7 +11,7 @@ import {
   jobProgress,
 } from '../../model/status/rollout-verdict.ts';
 import { isUpdating } from '../../model/status/service-status.ts';
-import { AWAITS_NODE_MESSAGE, splitUpdateWait } from '../../model/status/texts.ts';
+import { splitUpdateWait } from '../../model/status/texts.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { hasEnded, isActive, isTerminalState, isUnreachable, taskStateRank } from '../../model/task-state.ts';
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
@@ -186,7 +186,6 @@ function slotErrors(service: ServiceView, { current, lastFailed }: Slot): Proble
   if (current === undefined) return errors;
   const { state, message, error } = current.status;
   const blocked = findCondition(current, 'Blocked');
-  if (isUnreachable(current)) errors.push(taskProblem(current, AWAITS_NODE_MESSAGE));
   if (blocked?.reason === 'Unschedulable') errors.push(taskProblem(current, blocked.message));
   // An error that is retried, such as a failed pull, explains why nothing happens meanwhile.
   else if (!isTerminalState(state) && error !== '' && error !== message) errors.push(errorOf(current));

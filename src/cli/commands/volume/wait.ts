@@ -5,7 +5,7 @@ import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../..
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { anonymousPrefix, parseAnonymous } from '../../../model/stack/project.ts';
 import { conditionsOf, type TaskView } from '../../../model/status/conditions.ts';
-import { isLive } from '../../../model/task-state.ts';
+import { isLive, keepsRunning } from '../../../model/task-state.ts';
 import { hasEnded } from '../../../model/volumes/objects.ts';
 import type { VolumeOperationView } from '../../../model/volumes/views.ts';
 import { capitalized } from '../../../presentation/format.ts';
@@ -46,7 +46,7 @@ export function continuationText(operation: VolumeOperationView): string {
   return `The ${operationTitle(operation)} continues in the background. To check: swarmd volume inspect ${name}. To end it: swarmd volume cancel ${name}`;
 }
 
-/** The tasks that mount the volumes and have yet to run. */
+/** The tasks that mount the volumes, in the slots where none runs yet. */
 async function startingTasks(api: ApiConnection, names: readonly string[]): Promise<TaskView[]> {
   const lists = await Promise.all(names.map((name) => api.call('volume.list', { name })));
   const ids = new Set(lists.flatMap(({ volumes }) => volumes).flatMap(({ serviceIds }) => serviceIds));
@@ -56,7 +56,10 @@ async function startingTasks(api: ApiConnection, names: readonly string[]): Prom
   const mounts = (task: TaskView): boolean =>
     localVolumes(task).some(({ name }) => names.includes(name)) ||
     names.some((name) => parseAnonymous(name)?.prefix === anonymousPrefix(task));
-  return tasks.flat().filter((task) => isLive(task) && task.status.state !== 'running' && mounts(task));
+  const users = tasks.flat().filter((task) => isLive(task) && mounts(task));
+  // A stalled update keeps a second task in the slot.
+  const slots = Map.groupBy(users, ({ serviceId, slot, nodeId }) => `${serviceId} ${slot || nodeId}`);
+  return [...slots.values()].filter((own) => !own.some(keepsRunning)).flat();
 }
 
 /** Resolves to warnings. The operation has succeeded whether or not its tasks start. */

@@ -3,7 +3,7 @@ import { isPaused } from '../../../model/status/service-status.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../../model/status/conditions.ts';
-import { isDesired, isHeldBack, keepsRunning, mayHaveStarted } from '../../../model/task-state.ts';
+import { isDesired, isHeldBack, isLive, keepsRunning, mayHaveStarted } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { enforcesFence } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
@@ -12,10 +12,16 @@ import { drainHold } from './budgets.ts';
 import { goneAt, isExclusive, lastRival, reachableVolume } from './claims.ts';
 import { recoveryCondition } from './recovery.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
-import { AWAITS_PREPULL_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../../model/status/texts.ts';
+import { formatDuration } from '../../../model/quantities.ts';
+import {
+  AWAITS_NODE_MESSAGE,
+  AWAITS_PREPULL_MESSAGE,
+  AWAITS_PROVIDER_MESSAGE,
+} from '../../../model/status/texts.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 
 export function withHolds(view: StateView, task: TaskView): TaskView {
+  if (task.outage === 'waiting' && isLive(task)) return withNodeWait(view, task);
   const message = drainHold(view, task);
   const hold: TaskCondition | null =
     message === null
@@ -35,6 +41,13 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
       (reason !== 'Preparing' || hold.reason !== 'AwaitingProvider'),
   );
   return { ...task, status, conditions: [...others, hold] };
+}
+
+/** As an error too, which is all that lists and Docker's clients show. */
+function withNodeWait(view: StateView, task: TaskView): TaskView {
+  const graceMs = view.get('service', task.serviceId)?.spec.unreachableGraceMs ?? 0;
+  const error = `${AWAITS_NODE_MESSAGE}, for up to ${formatDuration(graceMs)}`;
+  return { ...task, status: { ...task.status, error } };
 }
 
 function moveCondition(view: StateView, task: Task): TaskCondition | null {

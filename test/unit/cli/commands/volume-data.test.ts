@@ -449,4 +449,14 @@ test('a restore is done once its tasks run again, or names those that do not', a
   cli.interceptors.set('task.list', (send) => send().finally(() => patch('task', id, { status })));
   play({ phase: 'done' });
   assert.match(await run(0, 'volume restore shop_data'), /waiting for shop_db to start\n.* is done\n$/);
+
+  const waiting = {
+    ...store.get('task', id),
+    id: 'next',
+    desiredState: 'ready',
+    status: { ...status, state: 'preparing' },
+  };
+  cli.interceptors.set('task.list', async (send) => [...(await send()), waiting]);
+  play({ phase: 'done' });
+  assert.doesNotMatch(await run(0, 'volume restore shop_data'), /does not run yet|waiting for shop_db/);
 });

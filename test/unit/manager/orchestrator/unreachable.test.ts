@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { taskCountsOf } from '../../../../src/manager/calls/views/services.ts';
+import { withHolds } from '../../../../src/manager/planning/replacement/holds.ts';
 import { TaskRowReader, TaskRowWriter } from '../../../../src/manager/state/task-rows.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
@@ -56,6 +57,7 @@ for (const [name, [spec, health]] of Object.entries(kinds)) {
       cluster.advance(4 * MINUTE);
       assert.equal(healthOf(cluster), health);
       assert.ok(!isUp(task()));
+      assert.match(withHolds(cluster.store, task()).status.error, /node is down.* up to 5m$/);
       setStatus(cluster, nodeId, { state: 'ready' });
       cluster.advance(MINUTE);
       assert.ok(isUp(task()) && isDesired(task()));
