@@ -4,7 +4,7 @@ import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
 import type { ClusterNode, Task, UpdateStatus } from '../model/objects.ts';
-import { isJob } from '../model/workload/service-mode.ts';
+import { isGlobal, isJob } from '../model/workload/service-mode.ts';
 import { conditionsOf, waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { printError, printLine, printRaw, styled } from './output/format.ts';
@@ -16,7 +16,7 @@ import { dueText } from '../presentation/schedule.ts';
 import { promotionHint } from '../presentation/canary.ts';
 import { FailureOutput } from './failure-output.ts';
 import { restartsOf } from '../model/status/restarts.ts';
-import { hasEnded, isLive } from '../model/task-state.ts';
+import { hasEnded, isLive, isUnreachable } from '../model/task-state.ts';
 
 export const POLL_MS = 200;
 const FAST_POLL_MS = 50;
@@ -386,7 +386,7 @@ function convergedText({ view, service, tasks }: PollResult): string {
 /** What the service waits for, if that may take long: a dependency, a volume or a node. */
 function longWait({ service, tasks }: PollResult): string | undefined {
   const held = tasks
-    .filter(isLive)
+    .filter((task) => isLive(task) && !(isGlobal(service) && isUnreachable(task)))
     .flatMap(conditionsOf)
     .find(({ reason }) => ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown'].includes(reason));
   return (service.dependencyStatus?.wait ?? held)?.message;

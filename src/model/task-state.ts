@@ -104,6 +104,11 @@ export function isUnreachable({ outage }: Observed): boolean {
   return outage !== undefined && outage !== 'over';
 }
 
+/** Whether the task keeps its slot until its node returns, or its grace ends. */
+export function awaitsNode(task: Desired & Observed): boolean {
+  return task.outage === 'waiting' && isLive(task);
+}
+
 /** Whether the task is running, and neither unhealthy nor unreachable. */
 export function isUp(task: Observed): boolean {
   return task.status.state === 'running' && task.status.healthy !== false && !isUnreachable(task);

@@ -20,7 +20,7 @@ import {
   warningsOf,
 } from './texts.ts';
 import { awaitsRestart, crashingMember } from './restarts.ts';
-import { isHeldBack, isLive, isTerminalState } from '../task-state.ts';
+import { awaitsNode, isHeldBack, isTerminalState } from '../task-state.ts';
 import { formatDuration } from '../quantities.ts';
 import { restartDelayMs } from '../workload/rollout-limits.ts';
 import { preemptedText } from '../placement/priority.ts';
@@ -174,8 +174,7 @@ const NONE: readonly TaskCondition[] = [];
 /** Computes the conditions of a task. Allocates nothing for a healthy one. */
 export function taskConditions(task: Task): readonly TaskCondition[] {
   const { status } = task;
-  if (task.outage === 'waiting' && isLive(task))
-    return [{ type: 'Unhealthy', reason: 'NodeDown', message: AWAITS_NODE_MESSAGE }];
+  if (awaitsNode(task)) return [{ type: 'Unhealthy', reason: 'NodeDown', message: AWAITS_NODE_MESSAGE }];
   const main =
     displacementCondition(task) ?? stateCondition(status, task.spec.waitsFor) ?? delayCondition(task);
   const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;

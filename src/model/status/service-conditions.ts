@@ -40,7 +40,7 @@ import { isSpared } from '../workload/identity.ts';
 import { runFailure, TASK_DEADLINE_ERROR } from './job-status.ts';
 import { rolloutStall } from './rollout-status.ts';
 import { pendingCause } from './task-origin.ts';
-import { isJob } from '../workload/service-mode.ts';
+import { isGlobal, isJob } from '../workload/service-mode.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -176,7 +176,8 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
       (hasFailed ? evidence.abandoned : evidence.done).push(task);
     if (hasEnded || !isDesired(task)) continue;
     if (isUnreachable(task)) {
-      evidence.unreachable.push(task);
+      // A global service does not count that node.
+      if (!isGlobal(service)) evidence.unreachable.push(task);
       continue;
     }
     if (foundNoNode(task)) evidence.unschedulable.push(task);
@@ -322,10 +323,10 @@ function hintOf({
   crashing,
   unreachable,
 }: Evidence): Pick<HealthCondition, 'hint'> {
-  if (unreachable.length > 0) return { hint: AWAITS_NODE_HINT };
   if (abandoned.length > 0)
     return { hint: 'its restart policy does not start it again; an update or a restart does' };
-  return recentFailures.length + crashing.length > 0 ? { hint: READ_OUTPUT_HINT } : {};
+  if (recentFailures.length + crashing.length > 0) return { hint: READ_OUTPUT_HINT };
+  return unreachable.length > 0 ? { hint: AWAITS_NODE_HINT } : {};
 }
 
 function healthWithoutProblem(evidence: Evidence, { state, isFilled }: RolloutVerdict): HealthCondition {

@@ -93,7 +93,7 @@ export const AWAITS_ROOM_MESSAGE = 'waiting for other tasks to stop and make roo
 /** Ends the reasons of a task that could preempt others but for their budgets. */
 export const HELD_BY_BUDGET = 'disruption budgets prevent preemption';
 
-export const AWAITS_NODE_MESSAGE = 'its node is down, and it waits for that node to return';
+export const AWAITS_NODE_MESSAGE = 'waiting for its node, which is down';
 
 /** Prefix of the status of a starting task that has not opened its routed ports. */
 export const AWAITS_PORT_MESSAGE = 'waiting for it to listen on port';

@@ -8,7 +8,7 @@
  */
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { hasEnded } from '../../../model/task-state.ts';
+import { awaitsNode, hasEnded } from '../../../model/task-state.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
@@ -86,6 +86,6 @@ export function leaveNode(
   verdict: Exclude<NodeVerdict, 'run'>,
 ): void {
   for (const task of active)
-    if ((verdict === 'stop' && task.outage !== 'waiting') || hasEnded(task) || task.removedAt !== undefined)
+    if ((verdict === 'stop' && !awaitsNode(task)) || hasEnded(task) || task.removedAt !== undefined)
       stopTask(builder, view, task, restartCause(view, task) ?? 'eviction');
 }

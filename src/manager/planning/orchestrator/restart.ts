@@ -7,7 +7,7 @@
  *    be prepared does not cause a hot loop.
  */
 import type { Service, Task } from '../../../model/objects.ts';
-import { hasEnded } from '../../../model/task-state.ts';
+import { awaitsNode, hasEnded } from '../../../model/task-state.ts';
 import { replacementReason } from '../replacement/origins.ts';
 import { replaceTasks, stopTask } from '../replacement/replace.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
@@ -25,7 +25,7 @@ export function restartCause(view: StateView, task: Task): StopCause | null {
   if (hasEnded(task)) return 'ended';
   if (task.nodeId === '') return null;
   const node = view.get('node', task.nodeId);
-  if (isLost(node)) return task.outage === 'waiting' ? null : 'node-lost';
+  if (isLost(node)) return awaitsNode(task) ? null : 'node-lost';
   return isDrained(node) && !awaitsMove(view, task, node) ? 'drain' : null;
 }
 

@@ -1,8 +1,8 @@
 /**
  * Chooses the slots that a replicated service removes when it scales down.
  *
- * Unscheduled, unreachable and terminated tasks go first. What remains is distributed as the scheduler would have: spread over each
- * preference's branches and then over nodes, or on the fullest nodes with the binpack strategy.
+ * Unscheduled, unreachable and terminated tasks go first. What remains is distributed as the scheduler would have: spread
+ * over each preference's branches and then over nodes, or on the fullest nodes with the binpack strategy.
  */
 import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';

@@ -7,7 +7,7 @@
 import type { NodeId } from '../../../model/ids.ts';
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { isActive, isUp, mayHaveStarted, taskStateRank } from '../../../model/task-state.ts';
+import { awaitsNode, isActive, isUp, mayHaveStarted, taskStateRank } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import { isLost } from './node-fit.ts';
@@ -36,10 +36,10 @@ export function awaitsTurn(task: Task): boolean {
   return task.awaitsTurn === true && task.desiredState === 'ready';
 }
 
-/** Whether the task was released to start, and has neither stopped nor lost its node. */
+/** Whether the task was released to start, and has neither stopped nor been given up with its node. */
 export function mayBeRunning(view: StateView, task: Task): boolean {
   if (!mayHaveStarted(task)) return false;
-  return task.nodeId === '' || !isLost(view.get('node', task.nodeId));
+  return task.nodeId === '' || awaitsNode(task) || !isLost(view.get('node', task.nodeId));
 }
 
 /**

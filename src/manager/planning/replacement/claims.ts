@@ -9,7 +9,7 @@ import { writtenSources, writtenVolumes } from '../../../model/placement/local-v
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
-import { holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../../model/task-state.ts';
+import { awaitsNode, holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
@@ -53,7 +53,7 @@ function needsProof(view: StateView, task: Task): boolean {
 export function goneAt(view: StateView, task: Task, time: PlanTime, successor: Task = task): number {
   if (isStopped(task)) return -Infinity;
   const node = view.get('node', task.nodeId);
-  if (task.nodeId === '' || !isLost(node)) return Infinity;
+  if (task.nodeId === '' || !isLost(node) || awaitsNode(task)) return Infinity;
   if (!isFenced(task.spec))
     return needsProof(view, task) || needsProof(view, successor) ? Infinity : -Infinity;
   if (node !== undefined) return fenceEndsAt(view, node, task, time) ?? Infinity;

@@ -8,7 +8,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
-import { foundNoNode, isActive, isDesired, isUp } from '../../../model/task-state.ts';
+import { awaitsNode, foundNoNode, isActive, isDesired, isUp } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { asksToOverlap } from '../../../model/workload/rollout-limits.ts';
 import { isDue } from '../../state/deadline.ts';
@@ -54,9 +54,13 @@ function isProven({ updateStatus }: Service, { status, meta, origin }: Task): bo
   return status.state === 'running' || isDisplaced || meta.createdAt > (updateStatus?.startedAt ?? Infinity);
 }
 
-/** Whether an old task stays until the new one beside it could start: it is ready or, in a rollout, may be again. */
+/** Whether an old task stays until the new one beside it could start: it is ready, or may be again. */
 export function isWorthKeeping(view: StateView, service: Service, old: Task): boolean {
-  return isAvailable(view, old) || (isRolling(service) && isActive(old) && isProven(service, old));
+  return (
+    isAvailable(view, old) ||
+    awaitsNode(old) ||
+    (isRolling(service) && isActive(old) && isProven(service, old))
+  );
 }
 
 /** Returns whether a task keeps its settings for now, because a later one is not ready. */

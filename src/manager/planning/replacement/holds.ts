@@ -3,7 +3,13 @@ import { isPaused } from '../../../model/status/service-status.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../../model/status/conditions.ts';
-import { isDesired, isHeldBack, isLive, keepsRunning, mayHaveStarted } from '../../../model/task-state.ts';
+import {
+  awaitsNode,
+  isDesired,
+  isHeldBack,
+  keepsRunning,
+  mayHaveStarted,
+} from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { enforcesFence } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
@@ -21,7 +27,7 @@ import {
 import { awaitsMove } from '../../state/volume-holds.ts';
 
 export function withHolds(view: StateView, task: TaskView): TaskView {
-  if (task.outage === 'waiting' && isLive(task)) return withNodeWait(view, task);
+  if (awaitsNode(task)) return withNodeWait(view, task);
   const message = drainHold(view, task);
   const hold: TaskCondition | null =
     message === null
@@ -46,7 +52,7 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
 /** As an error too, which is all that lists and Docker's clients show. */
 function withNodeWait(view: StateView, task: TaskView): TaskView {
   const graceMs = view.get('service', task.serviceId)?.spec.unreachableGraceMs ?? 0;
-  const error = `${AWAITS_NODE_MESSAGE}, for up to ${formatDuration(graceMs)}`;
+  const error = `${AWAITS_NODE_MESSAGE} (grace: ${formatDuration(graceMs)})`;
   return { ...task, status: { ...task.status, error } };
 }
 

@@ -13,7 +13,7 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { filterPhrases, unschedulableText } from '../../../model/status/texts.ts';
-import { holdsPlace, isLive } from '../../../model/task-state.ts';
+import { awaitsNode, holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isNodeGone } from '../replacement/successor.ts';
 import { nodesText } from '../scheduler/filters.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
@@ -96,9 +96,7 @@ function pinnedTo(home: NodeInfo, task: Task): VolumeBinding {
 
 function homeOf(view: StateView, { current }: Member): NodeInfo | undefined {
   const info = view.derived(clusterUsage).get(current?.nodeId ?? '');
-  return current === undefined || (isNodeGone(view, current) && current.outage !== 'waiting')
-    ? undefined
-    : info;
+  return current === undefined || (isNodeGone(view, current) && !awaitsNode(current)) ? undefined : info;
 }
 
 /** The member's pending task, or one like it that is never stored. */

@@ -6,10 +6,11 @@
  *    A share that rounds down to none still lets one stop if nothing else can move the update on. A plain 0 never does.
  * 3. An outdated slot without a ready task is replaced at once, since that takes nothing away. A bad update therefore
  *    never blocks its own repair. Only a held rollout spares it, because it may be ready again and a new task may not.
+ * 4. A task that waits for its node is replaced out of turn too, but kept as a ready one is. With identity it holds the update.
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
-import { foundNoNode, hasEnded, isActive, isReleased } from '../../../model/task-state.ts';
+import { awaitsNode, foundNoNode, hasEnded, isActive, isReleased } from '../../../model/task-state.ts';
 import { isZero, updateLimits } from '../../../model/workload/rollout-limits.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
@@ -66,7 +67,10 @@ export function stepWithinLimits(
   const isHeld = holdCheck(view, service, (task) => !isDirty(task) && !hasSettled(builder, service, task));
   const isSpared = (slot: Slot): boolean =>
     !isReady(slot) && slot.active.some((old) => isDirty(old) && isHeld(old));
-  const broken = remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty) && !isSpared(slot));
+  const { broken = [], cutOff = [] } = Object.groupBy(
+    remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty) && !isSpared(slot)),
+    ({ active }) => (active.some(awaitsNode) ? 'cutOff' : 'broken'),
+  );
   for (const slot of broken) replaceSlot(builder, view, service, slot, status, 'stop-first');
   const ended = broken.flatMap(({ active }) => active.map(({ id }) => id));
   let extra = extraTasks(view, service, new Set([...ending, ...ended]));
@@ -91,23 +95,18 @@ export function stepWithinLimits(
       waiting += Number(hasEnded(task) && isBehind && isReady(slot));
       continue;
     }
-    // It is from a time when no surge was possible. Now its old task may not stop first, so a surge takes its place.
-    if (
-      unavailable === 0 &&
-      awaited &&
-      task.update &&
-      isReady(slot) &&
-      slot.active.filter(isDirty).every(overlaps)
-    ) {
-      stopTask(builder, view, task, 'surplus');
-      stopped.add(task.id);
-      continue;
-    }
     const mayStop = isReady(slot)
       ? (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp)
       : !isSpared(slot) || awaited !== undefined || missing <= unavailable;
-    // It would keep the room of the very slot that it waits for.
-    if (!mayStop && awaited && isPrepared(builder, task) && lacksRoom) {
+    // It is from a time when no surge was possible. Now its old task may not stop first, so a surge takes its place.
+    const needsSurge =
+      unavailable === 0 &&
+      task.update !== undefined &&
+      isReady(slot) &&
+      slot.active.filter(isDirty).every(overlaps);
+    // It may not start while another slot lacks a ready task, and may hold the very room that this slot needs.
+    const takesRoom = !mayStop && lacksRoom && isPrepared(builder, task);
+    if (awaited !== undefined && (needsSurge || takesRoom)) {
       stopTask(builder, view, task, 'surplus');
       stopped.add(task.id);
       continue;
@@ -133,9 +132,8 @@ export function stepWithinLimits(
   const outdated = remaining
     .map((slot) => ({ ...slot, active: slot.active.filter(({ id }) => !stopped.has(id)) }))
     .filter((slot) => isReady(slot) && slot.active.every(isDirty));
-  for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
-    if (!hasPlace(waiting) || (lost > 0 && extra + lost >= surge)) isQueued = true;
-    else if (extra < surge) {
+  const begin = (slot: Slot): void => {
+    if (extra < surge) {
       replaceSlot(builder, view, service, slot, status, 'start-first');
       extra++;
     } else {
@@ -143,6 +141,11 @@ export function stepWithinLimits(
       isUnplaced ||= slot.active.some((old) => reasonToKeep(builder, view, service, old) === 'blocked');
       waiting++;
     }
+  };
+  if (identity === undefined) cutOff.forEach(begin);
+  for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
+    if (!hasPlace(waiting) || (lost > 0 && extra + lost >= surge)) isQueued = true;
+    else begin(slot);
   }
   // A task can be ready and yet await its turn, if a restore lost its release. Its slot is still to be replaced.
   const isOpen = remaining.some(

@@ -7,7 +7,7 @@
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
-import { hasEnded, holdsPlace, isHeldBack, isReleased, isUp } from '../../../model/task-state.ts';
+import { awaitsNode, hasEnded, holdsPlace, isHeldBack, isReleased, isUp } from '../../../model/task-state.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
 import { servesWithoutRuntime } from '../orchestrator/lost-runtime.ts';
@@ -29,7 +29,7 @@ export function replaceSlot(
 ): void {
   const old = slot.finished === null ? slot.active : [slot.finished];
   const isBeside = order === 'start-first' && old.every((task) => mayOverlap(view, service, task, 'update'));
-  const isKept = !isBeside && old.some((task) => isAvailable(view, task));
+  const isKept = !isBeside && old.some((task) => isAvailable(view, task) || awaitsNode(task));
   // The slot may have a successor already, for a move from a lost engine. Two would wait for each other.
   if (old.some((task) => servesWithoutRuntime(view, task)))
     for (const task of old.filter(isHeldBack)) stopTask(builder, view, task, 'surplus');

@@ -11,7 +11,7 @@ import { serviceConditions } from '../../../../src/model/status/service-conditio
 import { isDesired, isUp } from '../../../../src/model/task-state.ts';
 import type { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
-import { currentCluster, images, ready, replicated } from '../../../support/fixtures/rollout.ts';
+import { currentCluster, images, live, ready, replicated } from '../../../support/fixtures/rollout.ts';
 
 const MINUTE = 60_000;
 
@@ -57,7 +57,7 @@ for (const [name, [spec, health]] of Object.entries(kinds)) {
       cluster.advance(4 * MINUTE);
       assert.equal(healthOf(cluster), health);
       assert.ok(!isUp(task()));
-      assert.match(withHolds(cluster.store, task()).status.error, /node is down.* up to 5m$/);
+      assert.match(withHolds(cluster.store, task()).status.error, /node, which is down \(grace: 5m\)$/);
       setStatus(cluster, nodeId, { state: 'ready' });
       cluster.advance(MINUTE);
       assert.ok(isUp(task()) && isDesired(task()));
@@ -121,6 +121,52 @@ for (const spec of [{}, { rollout: { strategy: 'rolling' } }] as const)
         assert.ok(!isKept());
       }
   });
+
+for (const [fate, update] of [
+  ['rejected', {}],
+  ['unhealthy', { maxSurge: 1, maxUnavailable: 0 }],
+] as const)
+  test(`it outlasts an update whose new task is ${fate}`, () => {
+    const spec = { rollout: { strategy: 'rolling' }, update: { ...defaultUpdateConfig, ...update } } as const;
+    const { cluster, nodeId, task } = cutOff(spec);
+    cluster.fate = (one) => (one.spec.container.image === 'v2' ? fate : 'run');
+    cluster.updateImage('v2');
+    cluster.advance(MINUTE);
+    setStatus(cluster, nodeId, { state: 'ready' });
+    cluster.advance(10 * MINUTE);
+    assert.deepEqual(ready(cluster), [task()]);
+  });
+
+for (const spec of [{}, { rollout: { strategy: 'rolling' } }, { rollout: { strategy: 'recreate' } }] as const)
+  test(`its successor on the same volume starts only after it has stopped: ${JSON.stringify(spec)}`, () => {
+    const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly: false }] as const;
+    const task = makeTaskSpec({ container: { mounts }, placement: { volumeAffinity: 'required' } });
+    const { cluster, nodeId, isKept } = cutOff({ ...spec, task });
+    cluster.afterApply = () => assert.ok(live(cluster).length <= 1);
+    cluster.updateImage('v2');
+    cluster.advance(MINUTE);
+    assert.ok(isKept());
+    setStatus(cluster, nodeId, { state: 'ready' });
+    cluster.advance(MINUTE);
+    assert.deepEqual(images(cluster), ['v2']);
+  });
+
+test('an update starts no second member beside one that waits', () => {
+  const { cluster, isKept } = cutOff({ mode: replicated(3), identity: { start: 'ordered' } }, {}, 1);
+  cluster.updateImage('v2');
+  cluster.advance(4 * MINUTE);
+  assert.deepEqual([isKept(), cluster.tasks().length], [true, 3]);
+  cluster.advance(2 * MINUTE);
+  assert.deepEqual(images(cluster), ['v2', 'v2', 'v2']);
+});
+
+test('a global service does not blame the node for its other tasks', () => {
+  const { cluster } = cutOff({ mode: { kind: 'global' } });
+  cluster.fate = () => 'hang';
+  cluster.report(ready(cluster)[0] as Task, 'failed');
+  cluster.advance(2 * MINUTE);
+  assert.doesNotMatch(healthOf(cluster), /NodeDown|Available/);
+});
 
 test('a service that shares with the task waits with it', () => {
   const { cluster, nodeId, isKept } = cutOff();
