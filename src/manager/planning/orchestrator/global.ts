@@ -78,7 +78,12 @@ function planNode(
   else addTask(builder, view, service, { slot: 0, nodeId });
 }
 
-/** Stops the tasks on a node that gets no new one. Those that it may keep are stopped once they have ended. */
+/** One that waits for an object can start only as a new task. */
+function isSpent(task: Task): boolean {
+  return hasEnded(task) || task.removedAt !== undefined || task.spec.waitsFor !== undefined;
+}
+
+/** Stops the tasks on a node that gets no new one. It may keep those that could still run. */
 export function leaveNode(
   builder: PlanBuilder,
   view: StateView,
@@ -86,6 +91,6 @@ export function leaveNode(
   verdict: Exclude<NodeVerdict, 'run'>,
 ): void {
   for (const task of active)
-    if ((verdict === 'stop' && !awaitsNode(task)) || hasEnded(task) || task.removedAt !== undefined)
+    if ((verdict === 'stop' && !awaitsNode(task)) || isSpent(task))
       stopTask(builder, view, task, restartCause(view, task) ?? 'eviction');
 }

@@ -482,6 +482,19 @@ for (const spec of [ordered, { mode: { kind: 'global' } }] as const)
     assert.deepEqual(images(cluster).sort(), ['v1', 'v1', 'v2']);
   });
 
+test('a global task that waits for an object does not stay for ever on a node that takes no new one', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: { kind: 'global' }, task: makeTaskSpec({ waitsFor: 'waits' }) });
+  cluster.advance(MINUTE);
+  cluster.setNode('n1', 'ready', 'pause');
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec() }));
+  cluster.advance(MINUTE);
+  assert.deepEqual(
+    cluster.active().map(({ nodeId, status }) => `${nodeId} ${status.state}`),
+    ['n2 running'],
+  );
+});
+
 test('on-delete gives a new slot the new template, and replaces tasks that wait for an object', () => {
   const cluster = running({}, { strategy: 'on-delete' }, ordered);
   cluster.update((spec) => ({ ...spec, mode: replicated(4), task: { ...spec.task, waitsFor: 'waits' } }));
