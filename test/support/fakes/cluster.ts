@@ -66,12 +66,12 @@ function planNaiveAllocation(view: StateView, context: PlanContext): Plan {
 
 /** The planners under test, in the order of the control loop. */
 export const orchestratorPlanners: readonly Planner[] = [
+  planUnreachable,
   planRejoined,
   planVolumeRecords,
   planRecovery,
   planReaping,
   planDependencies,
-  planUnreachable,
   planReplicated,
   planGlobal,
   planJobs,

@@ -52,6 +52,8 @@ const place: Planner = (view, context) => {
 
 /** The planners in the order of one iteration: clean up, orchestrate, allocate, schedule. */
 export const planners: readonly NamedPlanner[] = [
+  // Before all that ask whether a task is up.
+  { name: 'unreachable', plan: planUnreachable },
   { name: 'rejoined', plan: planRejoined },
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },
@@ -64,7 +66,6 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'volume-holds', plan: planVolumeHolds },
   { name: 'task-deadlines', plan: planTaskDeadlines },
   { name: 'dependencies', plan: planDependencies },
-  { name: 'unreachable', plan: planUnreachable },
   // Before the orchestrators, which would replace a moved task that failed while the original still runs.
   { name: 'rebalance', plan: planRebalancing },
   { name: 'replicated', plan: planReplicated },

@@ -4,14 +4,14 @@
  * Invariants:
  * - A task that is up leaves only if another node can start its successor now. Unless it shares or is a canary, that
  *   node prepares the successor first.
- * - A pod that can restart in place stays, up or not, for as long as its node awaits the engine.
+ * - A pod that can restart in place stays, up or not, for as long as its node awaits the engine. So does a task that waits for its node.
  */
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { barePath, outlastsEngine } from '../../../model/pod.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { compareTaskStates, isLive, isUp } from '../../../model/task-state.ts';
+import { awaitsNode, compareTaskStates, isLive, isUp } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isExclusive } from '../replacement/claims.ts';
 import { withCompanions } from '../replacement/companions.ts';
@@ -47,7 +47,8 @@ export function stayingTasks(builder: PlanBuilder, view: StateView, node: Cluste
   const kept = new Map<Task, Stay>();
   const undecided = new Set<Task>();
   for (const task of view.tasksOfNode(node.id)) {
-    if (awaitsEngine(node, task)) kept.set(task, 'wait');
+    const isUnknown = awaitsNode(task) && !node.description.runtimes.includes(task.spec.runtime);
+    if (isUnknown || awaitsEngine(node, task)) kept.set(task, 'wait');
     else if (servesWithoutRuntime(view, task)) undecided.add(task);
   }
   if (undecided.size + kept.size === 0) return kept;

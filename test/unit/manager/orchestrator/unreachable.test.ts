@@ -11,7 +11,14 @@ import { serviceConditions } from '../../../../src/model/status/service-conditio
 import { isDesired, isUp } from '../../../../src/model/task-state.ts';
 import type { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
-import { currentCluster, images, live, ready, replicated } from '../../../support/fixtures/rollout.ts';
+import {
+  changeNode,
+  currentCluster,
+  images,
+  live,
+  ready,
+  replicated,
+} from '../../../support/fixtures/rollout.ts';
 
 const MINUTE = 60_000;
 
@@ -150,6 +157,15 @@ for (const spec of [{}, { rollout: { strategy: 'rolling' } }, { rollout: { strat
     cluster.advance(MINUTE);
     assert.deepEqual(images(cluster), ['v2']);
   });
+
+test('a task whose node returns without its engine stays, like any that no other node can replace', () => {
+  const { cluster, nodeId, isKept } = cutOff({ identity: { start: 'ordered' } });
+  changeNode(cluster, nodeId, { description: { runtimes: ['process'] } });
+  cluster.advance(MINUTE);
+  setStatus(cluster, nodeId, { state: 'ready' });
+  cluster.advance(MINUTE);
+  assert.ok(isKept());
+});
 
 test('an update starts no second member beside one that waits', () => {
   const { cluster, isKept } = cutOff({ mode: replicated(3), identity: { start: 'ordered' } }, {}, 1);
