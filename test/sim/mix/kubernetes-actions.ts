@@ -4,6 +4,7 @@ import type { Store } from '../../../src/manager/state/store.ts';
 import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../src/model/api.ts';
 import type { KubernetesDocument } from '../../../src/model/kubernetes/document.ts';
+import { keepsRunning } from '../../../src/model/task-state.ts';
 import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts';
 import type { Dice } from '../draws.ts';
 import type { Ledger } from './ledger.ts';
@@ -100,9 +101,34 @@ async function changeService(ledger: Ledger, call: Call, ref: string, caller?: C
   else await call('service.rollback', { ref, version: meta.version }, caller);
 }
 
+/** An update that cannot be pulled, and then the loss of the old pods. */
+async function stallRollout(ledger: Ledger, call: Call): Promise<void> {
+  const { dice, time } = ledger.world;
+  const name = `stalled-${dice.below(1_000_000)}`;
+  const write = { kind: 'StatefulSet', namespace: NAMESPACE, name, dryRun: false };
+  for (const [verb, command] of [
+    ['create', 'run'],
+    ['update', 'unpullable'],
+  ] as const) {
+    const pod = podSpec({ command: [command], env: [{ name: 'VERSION', value: verb }] });
+    await call('kubernetes.write', {
+      ...write,
+      verb,
+      document: workload(write.kind, name, {}, pod) as KubernetesDocument,
+    });
+    await time.sleep(3_000, null, 'client');
+  }
+  const tasks = await call('task.list', { service: `${NAMESPACE}_${name}`, node: null, stack: null });
+  for (const { id } of tasks.filter(keepsRunning)) {
+    ledger.removedTasks.add(id);
+    await call('task.remove', { ref: id });
+  }
+}
+
 export async function changeObject(ledger: Ledger, call: Call): Promise<void> {
   const { dice } = ledger.world;
   if (dice.chance(150)) return changeReach(ledger, call, NAMESPACE);
+  if (dice.chance(30)) return stallRollout(ledger, call);
   const caller = dice.chance(300) ? DEPLOYER : undefined;
   if (dice.chance(250)) return deployFiles(ledger, call, caller);
   const document = dice.pick(anyDocuments(dice)) as KubernetesDocument;

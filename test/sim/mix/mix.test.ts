@@ -22,7 +22,9 @@ const SWEEP_SEEDS = [6, 33, 60, 87];
 /** A session opens after the Kubernetes object of a service that is being removed has gone, or come back; or after a service has left its project. */
 const OWNER_SEEDS = [754, 1279, 25, 84];
 /** These update with the strategy `recreate`. */
-const RECREATE_SEEDS = [13, 312, 450];
+const RECREATE_SEEDS = [13, 19, 272, 312, 450, 496];
+/** These lose an old task while its new one waits. */
+const STALL_SEEDS = [838, 1804, 1972];
 const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',
@@ -46,6 +48,7 @@ const OCCASIONS = [
   'rollout.unavailable',
   'rollout.surge',
   'rollout.recreate',
+  'rollout.turn',
   'removedTask',
   'done.complete',
   'done.failed',
@@ -91,7 +94,14 @@ const options = { mix: true, events: MIX_EVENTS };
 
 test('the promises hold in mixes of settings, actions and faults', async (t) => {
   const counts = new Map(OCCASIONS.map((name) => [name, 0]));
-  for (const seed of [...SEEDS, ...DATA_SEEDS, ...SWEEP_SEEDS, ...OWNER_SEEDS, ...RECREATE_SEEDS]) {
+  for (const seed of [
+    ...SEEDS,
+    ...DATA_SEEDS,
+    ...SWEEP_SEEDS,
+    ...OWNER_SEEDS,
+    ...RECREATE_SEEDS,
+    ...STALL_SEEDS,
+  ]) {
     const result = await simulate({ seed, ...options });
     assert.deepEqual(result.problems, [], describeFailure(result, options));
     for (const [name, count] of counts) counts.set(name, count + Number(result.facts[`check.${name}`] ?? 0));

@@ -11,6 +11,7 @@
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
 import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
+import { isDesired } from '../../../../src/model/task-state.ts';
 import { isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
 import { stopCause } from './stop-cause.ts';
 
@@ -106,7 +107,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
     if (spec.rollout?.strategy !== 'rolling' || spec.mode.kind !== 'replicated' || hasSurge) return;
     const others = [...store.tasksOfService(id)].filter(
       (one) =>
-        one.slot === task.slot && isWanted(one) && one.spec.container.env[0] !== task.spec.container.env[0],
+        one.slot === task.slot && isDesired(one) && one.spec.container.env[0] !== task.spec.container.env[0],
     );
     if (others.length > 0) ledger.count('check.rollout.turn');
     if (others.some(isReleased))

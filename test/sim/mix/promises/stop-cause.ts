@@ -50,10 +50,12 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
     const cause = known.get(taskId) ?? (provider && stopCause(store, provider, known));
     return cause === undefined || cause === 'update' ? 'forced' : cause;
   }
+  const hasEngine = node.description.runtimes.includes(task.spec.runtime);
+  if (!hasEngine && task.eviction !== undefined && isUpdated(service, task)) return 'engine';
   if (isUpdated(service, task)) return isDrained ? 'forced' : 'update';
   if (isDrained) return node.spec.forceDrain === true ? 'forced' : 'drain';
   const siblings = [...store.tasksOfService(service.id)];
   if (!siblings.some((one) => one.slot === task.slot && isWanted(one))) return 'forced';
   if (siblings.some(({ movedFrom }) => movedFrom === task.id)) return 'rebalance';
-  return node.description.runtimes.includes(task.spec.runtime) ? 'forced' : 'engine';
+  return hasEngine ? 'forced' : 'engine';
 }
