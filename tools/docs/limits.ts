@@ -644,7 +644,7 @@ const blocks: readonly string[] = [
       [
         'a node that stays down',
         time(defaultClusterSpec.orphanAfterMs),
-        'its tasks are orphaned and release their addresses, except exclusive ones and those with local volumes, unless a fence has ended them',
+        'its tasks are orphaned and release their addresses, except those that still wait for it, and exclusive ones and those with local volumes, unless a fence has ended them',
       ],
       [
         'an unreachable engine',
