@@ -1,6 +1,9 @@
 /** What a command says when its change can stop tasks that nothing replaces. Cheap enough for every call, unlike a forecast. */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { writtenSources } from '../../../model/placement/local-volumes.ts';
+import { runSameTasks } from '../../../model/task-currency.ts';
+import { isZero, startsFirst, updateLimits } from '../../../model/workload/rollout-limits.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { leaderlessWarning } from '../../../model/workload/fence-warnings.ts';
@@ -9,10 +12,11 @@ import { nodeVerdict } from '../orchestrator/global.ts';
 import { isDrained } from '../orchestrator/node-fit.ts';
 import { isAvailable } from '../orchestrator/slots.ts';
 import { withCompanions } from '../replacement/companions.ts';
-import { reserveRoom } from '../scheduler/successor-fit.ts';
+import { couldPlace, draftSuccessor, reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { resumesFailure } from '../update/start.ts';
+import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
 import { isOfProject, parseAnonymous } from '../../../model/stack/project.ts';
@@ -32,7 +36,11 @@ export function serviceStopWarnings(
   removed: readonly { readonly id: string }[] = [],
 ): string[] {
   return [
-    ...services.flatMap((next) => [...noNodeWarnings(view, next), ...resumeWarnings(view, next)]),
+    ...services.flatMap((next) => [
+      ...noNodeWarnings(view, next),
+      ...resumeWarnings(view, next),
+      ...onlyPodWarnings(view, next),
+    ]),
     ...newFenceWarnings(view, services),
     ...anonymousVolumeWarnings(view, services),
     ...policyWarnings(view, services, removed),
@@ -49,6 +57,30 @@ function resumeWarnings(view: StateView, { id, spec, updateStatus }: Service): s
     ? [
         `this resumes the failed update of ${spec.name}, which replaces its remaining old tasks; to go back: swarmd service rollback ${spec.name}`,
       ]
+    : [];
+}
+
+/** Where Kubernetes would keep a Deployment's only pod until the new one is ready, and the updater does not. */
+function onlyPodWarnings(view: StateView, next: Service): string[] {
+  const { id, spec } = next;
+  const { mode, rollout, update } = spec;
+  if (mode.kind !== 'replicated' || mode.replicas !== 1 || rollout?.strategy !== 'rolling') return [];
+  const before = view.get('service', id)?.spec;
+  if (before === undefined || (before.rollout?.paused !== true && runSameTasks(before, spec))) return [];
+  const isDirty = dirtyCheck(view, next);
+  const old = [...view.tasksOfService(id)].find((task) => isAvailable(view, task) && isDirty(task));
+  if (old === undefined || view.derived(kubernetesIndex).ownerOf(spec.name)?.kind !== 'Deployment') return [];
+  const warning = (why: string): string[] => [
+    `the only pod of ${spec.name} stops before the new one starts, because ${why}; if the new one fails, nothing serves until you roll back`,
+  ];
+  if (!startsFirst(spec))
+    return writtenSources(spec.task).length > 0 ? warning('both would write its claim') : [];
+  if (isZero(update.maxUnavailable) || updateLimits(spec, update, 1).unavailable > 0) return [];
+  const context = { nowMs: old.meta.updatedAt };
+  const draft = draftSuccessor(next, old, context.nowMs);
+  const fitsBeside = view.derived(clusterUsage).attempt(() => reserveRoom(view, context, [draft]));
+  return !fitsBeside && couldPlace({ context, placeable: new Map() }, view, next, draft)
+    ? warning('no node has room for both (maxUnavailable: 0 makes it wait)')
     : [];
 }
 

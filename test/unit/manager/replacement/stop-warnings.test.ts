@@ -4,6 +4,8 @@ import { test } from 'node:test';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../../src/base/feature-level.ts';
 import type { Warned } from '../../../../src/model/api.ts';
 import type { NodeSpec } from '../../../../src/model/spec.ts';
+import { object, podSpec, workload } from '../../../support/fixtures/kubernetes.ts';
+import { ReadCluster } from '../../../support/fixtures/kubernetes-reader.ts';
 import { makeNode } from '../../../support/fixtures/planner.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
 
@@ -124,4 +126,30 @@ for (const [change, warns, restored] of [
     const { warnings } = await deploy(change);
     assert.equal(/resumes the failed update of shop_web/.test(warnings.join()), warns);
     assert.equal(cluster.service('shop_web').previousSpec?.task.container.image.split(':')[0], restored);
+  });
+
+const mounting = { volumeMounts: [{ name: 'data', mountPath: '/data' }] };
+const claimed = { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] };
+const onHost = { ports: [{ containerPort: 80, hostPort: 8080 }] };
+const waits = { strategy: { rollingUpdate: { maxUnavailable: 0 } } };
+
+for (const [what, spec, container, pod, expected] of [
+  ['beside a claim', {}, mounting, claimed, /only pod .* both would write its claim/],
+  ['without room', {}, onHost, {}, /only pod .* no node has room for both/],
+  ['with room', {}, {}, {}, /^$/],
+  ['that may not be unavailable', waits, onHost, {}, /^$/],
+  ['that asks to be recreated', { strategy: { type: 'Recreate' } }, mounting, claimed, /^$/],
+] as const)
+  test(`an update says whether it stops the only pod of a Deployment ${what}`, async () => {
+    const cluster = new ReadCluster();
+    await cluster.put(object('PersistentVolumeClaim', 'data', { spec: { accessModes: ['ReadWriteOnce'] } }));
+    const put = async (image: string): Promise<string> => {
+      const { warnings } = await cluster.put(
+        workload('Deployment', 'web', spec, podSpec({ ...container, image }, pod)),
+      );
+      await cluster.run(10);
+      return warnings.filter((one) => one.includes('only pod')).join();
+    };
+    assert.deepEqual([await put('app:1'), await put('app:1')], ['', '']);
+    assert.match(await put('app:2'), expected);
   });
