@@ -44,7 +44,7 @@ export const SLOW: readonly string[] = [
   'test/unit/daemon/consensus-thread.test.ts',
   'test/unit/formats/bad-input.test.ts',
   'test/unit/formats/public-',
-  'test/unit/manager/history/properties.test.ts',
+  'test/unit/manager/records/history/properties.test.ts',
   'test/unit/repo/shared-data.test.ts',
 ];
 

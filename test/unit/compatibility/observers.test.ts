@@ -11,7 +11,7 @@ import { ManagedCli } from '../../support/fixtures/managed-cli.ts';
 import { apiContext, MemoryLog } from '../../support/fixtures/manager.ts';
 import { runTasks } from '../../support/task-runner.ts';
 import { waitFor } from '../../support/wait.ts';
-import { World } from '../manager/history/hosts.ts';
+import { World } from '../manager/records/history/hosts.ts';
 
 const CREATE = 'service create -d --no-resolve-image --network n --name';
 

@@ -1,8 +1,10 @@
 /** Rules of the repository that no compiler or linter holds. */
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { errorCodes } from '../../../src/base/errors.ts';
-import { readSources, type SourceFile } from '../../../tools/imports/check.ts';
+import { projectRoot, readSources, type SourceFile } from '../../../tools/imports/check.ts';
 import {
   completeLockfile,
   type Lockfile,
@@ -58,6 +60,15 @@ const skipMark = new RegExp(
 const unfinishedMark = new RegExp(
   `\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X', 'HA' + 'CK'].join('|')})\\b`,
 );
+
+test('each folder of test/unit/manager/ has its counterpart in src/manager/', () => {
+  const folders = new Set(readSources('test/unit/manager/**/*.ts').map((file) => dirname(file.path)));
+  assert.ok(folders.size > 1);
+  assert.deepEqual(
+    [...folders].filter((folder) => !existsSync(join(projectRoot, folder.replace('test/unit/', 'src/')))),
+    [],
+  );
+});
 
 test('every test file is in a suite that test/run.ts runs', () => {
   const suite = /^test\/(unit|raft|sim|compliance|integration|e2e)\//;

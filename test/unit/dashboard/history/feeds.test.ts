@@ -11,7 +11,7 @@ import {
 } from '../../../../src/dashboard/browser/pages/history/feeds.ts';
 import type { TimelineLine } from '../../../../src/model/history/event-api.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
-import { EventCluster, replicas } from '../../manager/events/event-cluster.ts';
+import { EventCluster, replicas } from '../../manager/records/events/event-cluster.ts';
 
 test('a feed has the last events, and reads only those that it lacks', async () => {
   const cluster = new EventCluster();

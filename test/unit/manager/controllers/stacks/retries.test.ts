@@ -1,0 +1,210 @@
+/** The lifecycle of a Compose project: what ends, and what the next `up` starts again. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { ONE_SHOT_MS_MAX } from '../../../../../src/model/workload/one-shot.ts';
+import { toDefinition } from '../../../../../src/stacks/compose/definition.ts';
+import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
+import { load } from '../../../../support/fixtures/stack-files.ts';
+
+class Project extends StackCluster {
+  constructor() {
+    super(LEVEL_0_3);
+  }
+
+  /** Resolves to the tasks that the plan says restart. */
+  async up(services: string, retry = true, more = {}): Promise<string[]> {
+    const definition = toDefinition(load(`services: {${services}}`, { stack: 'shop', isProject: true }));
+    const { changes } = await this.apply({
+      stack: 'shop',
+      definition,
+      revision: null,
+      prune: false,
+      retry,
+      ...more,
+    });
+    await this.run(20);
+    return changes.flatMap(({ restarts = [] }) => restarts);
+  }
+
+  states(key: string): string[] {
+    return [...this.store.tasksOfService(this.service(`shop_${key}`).id)]
+      .toSorted((a, b) => a.meta.createdAt - b.meta.createdAt)
+      .map(({ status }) => status.state);
+  }
+}
+
+test('only a project without a restart policy gets on-failure', () => {
+  const text =
+    'services: {a: {image: a}, b: {image: a, restart: always}, c: {image: a, deploy: {restart_policy: {delay: 1s}}}}';
+  const conditions = (isProject: boolean) =>
+    load(text, { isProject }).services.map(({ task }) => task.restart.condition);
+  assert.deepEqual(conditions(true), ['on-failure', 'any', 'any']);
+  assert.deepEqual(conditions(false), ['any', 'any', 'any']);
+});
+
+test('a one-shot runs once for each up, which makes no revision and restarts no dependant', async () => {
+  const project = new Project();
+  const text = 'seed: {image: once}, web: {image: web, links: [seed]}';
+  await project.up(text);
+  assert.deepEqual(await project.up(text, false), []);
+  assert.deepEqual(project.states('seed'), ['complete']);
+  assert.deepEqual(await project.up(text), ['shop_seed.1']);
+  assert.deepEqual([project.states('seed'), project.states('web')], [['complete', 'complete'], ['running']]);
+  assert.equal(project.service('shop_seed').updateStatus?.state, 'completed');
+  assert.deepEqual(await project.history(), ['1 deploy']);
+});
+
+test('a one-shot runs again only after its dependencies', async () => {
+  const project = new Project();
+  const seed = 'seed: {image: once, depends_on: [db]}';
+  await project.up(`${seed}, db: {image: db}`);
+  await project.up(`${seed}, db: {image: stuck}`);
+  assert.deepEqual(project.states('seed'), ['complete']);
+  await project.up(`${seed}, db: {image: db2}`);
+  assert.deepEqual(project.states('seed'), ['complete', 'complete']);
+});
+
+for (const mode of ['replicated', 'replicated-job'])
+  test(`a ${mode} migration that failed is tried again, and releases its dependant`, async () => {
+    const project = new Project();
+    const text = `migrate: {image: once, restart: "no", deploy: {mode: ${mode}}}, web: {image: web, depends_on: {migrate: {condition: service_completed_successfully}}}`;
+    project.crashes = () => true;
+    await project.up(text);
+    project.crashes = () => false;
+    await project.up(text);
+    assert.deepEqual(
+      [project.states('migrate'), project.states('web')],
+      [['failed', 'complete'], ['running']],
+    );
+  });
+
+test('a service that recovered from a paused update keeps its task, and is no longer paused', async () => {
+  const project = new Project();
+  await project.up('web: {image: a, ports: [80]}');
+  project.crashes = ({ origin, spec }) => spec.container.image === 'b' && origin?.kind !== 'ended';
+  await project.up('web: {image: b, ports: [80]}');
+  assert.equal(project.service('shop_web').updateStatus?.state, 'paused');
+  assert.deepEqual(await project.up('web: {image: b, ports: [80]}'), []);
+  assert.equal(project.service('shop_web').updateStatus, undefined);
+  assert.deepEqual(project.states('web'), ['shutdown', 'failed', 'running']);
+});
+
+test('a data container does not run again', async () => {
+  const project = new Project();
+  const text = 'data: {image: once, volumes: [/data]}, web: {image: web, volumes_from: [data]}';
+  await project.up(text);
+  await project.up(text);
+  assert.deepEqual(project.states('data'), ['complete']);
+});
+
+test('a seed that an earlier release kept restarting ends, and a service with a policy keeps its task', async () => {
+  const project = new Project();
+  const text = 'seed: {image: once}, db: {image: db, restart: always}';
+  await project.apply(target(`services: {${text}}`));
+  await project.run(12);
+  await project.up(text);
+  assert.equal(project.service('shop_seed').updateStatus?.state, 'completed');
+  assert.deepEqual([project.states('seed').at(-1), project.states('db')], ['complete', ['running']]);
+});
+
+for (const [deploy, more, outcome] of [
+  ['', {}, 'updating'],
+  ['replicas: 2', {}, 'paused'],
+  ['update_config: {failure_action: rollback}', {}, 'rollback_started'],
+  ['', { atomicTimeoutMs: 600_000 }, 'rolled-back'],
+] as const)
+  test(`the rollout of an unhealthy slow starter with {${deploy}} is ${outcome}`, async () => {
+    const project = new Project();
+    await project.elect();
+    await project.up(`web: {image: a, deploy: {${deploy}}}`);
+    await project.up(`web: {image: stuck, deploy: {${deploy}}}`, true, more);
+    const { id, nodeId } =
+      project.store.all('task').find(({ spec }) => spec.container.image === 'stuck') ?? assert.fail();
+    const status = {
+      state: 'starting',
+      at: project.log.nowMs,
+      message: '',
+      error: 'unhealthy container: no',
+    } as const;
+    project.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+    await project.run(2);
+    const rollout = project.store.get('stack', 'shop')?.atomic ?? project.service('shop_web').updateStatus;
+    assert.equal(rollout?.state, outcome);
+  });
+
+test('repeating a broken update costs no further replica, and it resumes once the cause is gone', async () => {
+  const project = new Project();
+  const running = () =>
+    project.store
+      .all('task')
+      .flatMap(({ status, spec }) => (status.state === 'running' ? spec.container.image : []));
+  project.crashes = ({ spec }) => spec.container.image === 'b';
+  for (const image of 'abb') await project.up(`web: {image: ${image}, scale: 2}`);
+  assert.deepEqual(running(), ['a']);
+  project.crashes = () => false;
+  await project.run(10);
+  await project.up('web: {image: b, scale: 2}');
+  assert.deepEqual(running(), ['b', 'b']);
+});
+
+const AWAITS = 'web: {image: web, depends_on: {job: {condition: service_completed_successfully}}}';
+
+for (const text of ['job: {image: crash}', `job: {image: crash, ports: [80]}, ${AWAITS}`])
+  test(`a one-shot fails once for each up: ${text}`, async () => {
+    const project = new Project();
+    await project.up(text);
+    assert.deepEqual(project.states('job'), ['failed']);
+    await project.up(text);
+    assert.deepEqual(project.states('job'), ['failed', 'failed']);
+  });
+
+for (const [text, seconds, error] of [
+  ['job: {image: a, ports: [80]}', 0, '(1)'],
+  ['job: {image: a, healthcheck: {test: x}}', 0, '(1)'],
+  [`job: {image: a, restart: on-failure}, ${AWAITS}`, 0, '(1)'],
+  ['job: {image: a}', ONE_SHOT_MS_MAX / 1_000, '(1)'],
+  ['job: {image: a}', 0, '(255)'],
+  ['job: {image: a}', 0, '(1): the engine stopped'],
+] as const)
+  test(`exit ${error} after ${seconds} s is restarted, and so is the next failure: ${text}`, async () => {
+    const project = new Project();
+    await project.up(text);
+    await project.run(seconds);
+    for (const exit of [error, '(1)']) {
+      const { id, nodeId } =
+        project.store.all('task').find(({ status }) => status.state === 'running') ?? assert.fail();
+      const status = {
+        state: 'failed',
+        at: project.log.nowMs,
+        message: '',
+        error: `task: non-zero exit ${exit}`,
+      } as const;
+      project.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+      await project.run(20);
+    }
+    assert.deepEqual(project.states('job'), ['failed', 'failed', 'running']);
+  });
+
+for (const [more, state] of [
+  ['', 'completed'],
+  ['ports: [80]', 'paused'],
+  ['scale: 2', 'paused'],
+])
+  test(`an update from a running task to exit code 0 with {${more}} is ${state}`, async () => {
+    const project = new Project();
+    for (const image of ['a', 'once']) await project.up(`job: {image: ${image}, ${more}}`);
+    assert.equal(project.service('shop_job').updateStatus?.state, state);
+  });
+
+test('one-shots do not run again because their node was removed', async () => {
+  const project = new Project();
+  const deploy = `deploy: {labels: [${PROJECT_LABEL}=true]}`;
+  await project.up(`seed: {image: once, ${deploy}}, job: {image: crash, ${deploy}}`);
+  project.log.apply(
+    project.store.all('node').map(({ id }) => ({ kind: 'delete', table: 'node', id, expect: null })),
+  );
+  await project.run(5);
+  assert.deepEqual([project.states('seed'), project.states('job')], [['complete'], ['failed']]);
+});

@@ -1,0 +1,91 @@
+/** Only a deployment or update that states a lower `keep` gives backups up, and it says so. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { newVolume } from '../../../../../src/manager/controllers/volumes/core/adoption.ts';
+import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
+import { policyOf } from '../../../../../src/manager/state/managed-volumes.ts';
+import { clusterWithTarget, withVolume } from '../../../../support/fixtures/backed-up-stack.ts';
+import { backupCreation } from '../backup-targets/fixtures.ts';
+
+type Cluster = ReturnType<typeof clusterWithTarget>;
+
+const keeping = (rules: string, services?: string) =>
+  withVolume(`x-backup: { to: offsite${rules && `, keep: { ${rules} }`} }`, services);
+const keepOf = ({ store }: Cluster) => policyOf(store, { name: 'shop_data' })?.backup?.keep;
+
+async function deployed(...revisions: ReturnType<typeof withVolume>[]): Promise<Cluster> {
+  const cluster = clusterWithTarget();
+  for (const one of revisions) {
+    await cluster.apply(one, { prune: true });
+    await cluster.run(2);
+  }
+  return cluster;
+}
+
+for (const [first, second, expected, higher] of [
+  ['last: 2', 'last: 30', { last: 30 }, 'last 30, not 2'],
+  ['last: 30', 'last: 2', { last: 30 }, ''],
+  ['last: 2', '', undefined, 'last 10, not 2; daily 7, not 0; weekly 4, not 0; monthly 6, not 0'],
+  ['', 'yearly: 5', { last: 10, daily: 7, weekly: 4, monthly: 6, yearly: 5 }, 'yearly 5, not 0'],
+  // Together they would exceed the limit.
+  ['last: 400', 'daily: 400', { daily: 400 }, 'daily 400, not 0'],
+] as const)
+  test(`a rollback from {${second}} to {${first}} lowers no rule`, async () => {
+    const said =
+      higher === ''
+        ? []
+        : [
+            `a rollback deletes no backups, so "keep" of volume shop_data stays higher (${higher}); deploy to lower it`,
+          ];
+    const stack = await deployed(keeping(first), keeping(second));
+    assert.deepEqual([(await stack.rollBack(1)).warnings, keepOf(stack)], [said, expected]);
+    const service = await deployed(keeping(first), keeping(second));
+    const { version } = service.service('shop_db').meta;
+    const { warnings = [] } = await service.call('service.rollback', { ref: 'shop_db', version });
+    assert.deepEqual([warnings, keepOf(service)], [said, expected]);
+  });
+
+test('nor does one past a renamed service, or past a revision without backups', async () => {
+  for (const last of [keeping('last: 30', 'pg: { image: db, volumes: [data:/d] }'), withVolume('')]) {
+    const cluster = await deployed(keeping('last: 2'), keeping('last: 50'), keeping('last: 30'), last);
+    await cluster.rollBack(1);
+    assert.deepEqual(keepOf(cluster), { last: 30 });
+  }
+});
+
+for (const [subject, image] of [
+  ['service', 'db'],
+  ['stack', 'db'],
+  ['stack', 'crash'],
+] as const)
+  test(`the automatic rollback of a ${subject} to the image ${image} lowers no rule`, async () => {
+    const update = `update_config: { failure_action: ${subject === 'stack' ? 'pause' : 'rollback'} }`;
+    const db = (name: string) => `db: { image: ${name}, volumes: [data:/data], deploy: { ${update} } }`;
+    const cluster = await deployed(keeping('last: 2', db(image)));
+    const { task } = cluster.service('shop_db').spec;
+    await cluster.elect();
+    await cluster.apply(
+      keeping('last: 30', db('crash')),
+      subject === 'stack' ? { atomicTimeoutMs: 20_000 } : {},
+    );
+    await cluster.run(30);
+    assert.deepEqual([cluster.service('shop_db').spec.task, keepOf(cluster)], [task, { last: 30 }]);
+    if (subject === 'stack') assert.equal(cluster.store.get('stack', 'shop')?.atomic?.state, 'rolled-back');
+  });
+
+test('a new policy says that it will delete backups from before it', async () => {
+  const warningsOf = async (rules: string) => {
+    const cluster = await deployed(withVolume(''));
+    const [node = assert.fail()] = cluster.store.all('node');
+    const volume = newVolume(cluster.store, 'shop_data', node, 0, { uint32: () => 7 });
+    cluster.log.apply([
+      put('managedVolume', volume),
+      ...['a', 'b', 'c'].map((id) => backupCreation(id, volume.id)),
+    ]);
+    return (await cluster.apply(keeping(rules))).warnings;
+  };
+  assert.deepEqual(await warningsOf('last: 4'), []);
+  assert.deepEqual(await warningsOf('last: 1'), [
+    'volume shop_data has 3 backups at offsite, and "keep" covers 1; its next backup deletes the others',
+  ]);
+});

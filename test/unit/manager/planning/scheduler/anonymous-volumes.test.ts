@@ -1,0 +1,199 @@
+/** A project's task returns to the anonymous volumes of its slot. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { hasHome } from '../../../../../src/manager/planning/scheduler/volume-affinity.ts';
+import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { taskState } from '../../../../../src/worker/runtime/docker/state.ts';
+import { FakeCluster } from '../../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import {
+  current,
+  DAY_MS,
+  database,
+  listing,
+  place,
+  places,
+  removeNode,
+  report,
+  specWith,
+} from '../../../../support/fixtures/volumes.ts';
+
+const options = { source: '', labels: { [PROJECT_LABEL]: 'true' } };
+
+test('after a crash, before the node has reported them', () => {
+  const cluster = database(options);
+  const { id, status } = current(cluster);
+  const container = { containerId: 'c', pid: 0, exitCode: 1 };
+  cluster.apply([
+    {
+      kind: 'report-task',
+      id,
+      nodeId: cluster.node('n3').id,
+      status: { ...status, state: 'failed', container },
+    },
+  ]);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});
+
+test('after an update and a stop, and it waits out a drain unless its affinity is preferred', () => {
+  const cluster = database(options);
+  report(cluster, 'n3', listing([`${anonymousPrefix(current(cluster))}-ab`]));
+  for (const change of [() => cluster.updateImage('app:2'), () => cluster.scale(0), () => cluster.scale(1)]) {
+    change();
+    cluster.advance(60_000);
+  }
+  assert.deepEqual(places(cluster), ['n3']);
+  cluster.setNode('n3', 'ready', 'drain');
+  cluster.advance(DAY_MS);
+  assert.deepEqual(places(cluster), []);
+  assert.match(current(cluster).status.error, /no data of volume swarmd-anonymous-svc-1-\* on 2 nodes/);
+  place(cluster, { volumeAffinity: 'preferred' });
+  cluster.advance(DAY_MS);
+  assert.deepEqual(places(cluster), ['n1']);
+});
+
+test('a task without any leaves a drained node', () => {
+  const cluster = database({ ...options, task: makeTaskSpec({}) });
+  cluster.setNode('n3', 'ready', 'drain');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n1']);
+});
+
+test('after an update, although the node reports none, as of a task from before its upgrade', () => {
+  const cluster = database(options);
+  cluster.updateImage('app:2');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});
+
+test("an image's volume binds before its node reports it, even if another has an older copy; a provider's does not", () => {
+  for (const [owner, copies, expected] of [
+    ['svc', [], 'n3'],
+    ['svc', ['swarmd-anonymous-svc-1-ab'], 'n3'],
+    ['provider', [], 'n1'],
+  ] as const) {
+    const cluster = database({ ...options, task: makeTaskSpec({}) });
+    report(cluster, 'n2', listing([...copies]));
+    const { id, status } = current(cluster);
+    const { container } = taskState(id, {
+      Id: 'c',
+      State: { Running: true, Pid: 1 },
+      Config: { Labels: { 'com.docker.swarm.service.id': 'svc' } },
+      HostConfig: {},
+      NetworkSettings: {},
+      Mounts: [{ Type: 'volume', Name: `swarmd-anonymous-${owner}-1-ab`, Destination: '/data' }],
+    } as never);
+    cluster.apply([
+      { kind: 'report-task', id, nodeId: cluster.node('n3').id, status: { ...status, container } },
+    ]);
+    for (const state of ['down', 'ready'] as const) {
+      cluster.setNode('n3', state);
+      cluster.advance(3_600_000);
+    }
+    assert.deepEqual(places(cluster), [expected]);
+  }
+});
+
+test("rebalancing spares a slot's first task, before the node has reported them", () => {
+  const clusters = [database(options), database({ ...options, task: makeTaskSpec({}) })];
+  assert.deepEqual(
+    clusters.map((cluster) => hasHome(cluster.store, current(cluster))),
+    [true, false],
+  );
+});
+
+test('a newly mounted volume of another node does not draw the task away from them', () => {
+  const cluster = database(options);
+  report(cluster, 'n3', listing([`${anonymousPrefix(current(cluster))}-ab`]));
+  const other = specWith({ name: 'other', placement: { volumeAffinity: 'required' } });
+  cluster.create(other, 'other');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster, 'other'), ['n1']);
+  cluster.update((spec) => ({ ...spec, task: other.task ?? spec.task }));
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+  assert.match(
+    cluster
+      .active()
+      .map(({ status }) => status.error)
+      .join(),
+    /must be on one node, but are on host-n1 and host-n3/,
+  );
+  place(cluster, { constraints: ['node.id==n1'] });
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n1']);
+});
+
+test('the removal of their node names them', () => {
+  const cluster = database(options);
+  const name = `${anonymousPrefix(current(cluster))}-ab`;
+  report(cluster, 'n3', listing([name, 'swarmd-anonymous-gone-1-ab']));
+  assert.deepEqual(removeNode(cluster, 'n3'), {
+    volumes: [{ name, services: [cluster.service().spec.name] }],
+  });
+});
+
+test('a task that may have started unreported binds the next one, until its node tells otherwise', () => {
+  for (const [extra, whileDown] of [
+    [{}, []],
+    [{ task: makeTaskSpec({}) }, ['n1']],
+  ] as const) {
+    const cluster = new FakeCluster({ nodes: 2 });
+    cluster.setNode('n1', 'ready', 'pause');
+    cluster.fate = ({ nodeId }) => (nodeId === 'n2' ? 'hang' : 'run');
+    cluster.create(specWith({ ...options, ...extra }));
+    cluster.advance(1_000);
+    cluster.setNode('n1', 'ready', 'active');
+    cluster.setNode('n2', 'down');
+    cluster.advance(3_600_000);
+    assert.deepEqual(places(cluster), whileDown);
+    cluster.setNode('n2', 'ready', 'drain');
+    cluster.advance(60_000);
+    assert.deepEqual(places(cluster), ['n1']);
+  }
+});
+
+test('a start-first update starts no task beside one whose image is still unknown', () => {
+  const cluster = new FakeCluster({ nodes: 2 });
+  cluster.fate = () => 'hang';
+  cluster.create(specWith({ ...options, task: makeTaskSpec({}) }));
+  cluster.update((spec) => ({ ...spec, update: { ...spec.update, order: 'start-first' } }));
+  cluster.advance(1_000);
+  cluster.updateImage('app:2');
+  cluster.advance(1_000);
+  assert.deepEqual(
+    cluster.active().map(({ spec }) => spec.container.image),
+    ['app:2'],
+  );
+});
+
+test('it follows them to their rejoined machine, although another node has an older copy', () => {
+  const cluster = database(options);
+  const names = [`${anonymousPrefix(current(cluster))}-ab`];
+  report(cluster, 'n1', listing(names, 'other'));
+  report(cluster, 'n3', listing(names, 'engine'));
+  cluster.setNode('n3', 'down');
+  cluster.advance(60_000);
+  const former = cluster.node('n3');
+  const object = { ...former, id: 'n4', status: { ...former.status, state: 'ready' } } as typeof former;
+  cluster.apply([{ kind: 'create', table: 'node', object }]);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n4']);
+});
+
+test('it takes no older copy when the former node of their rejoined machine is removed', () => {
+  const cluster = database(options);
+  const names = [`${anonymousPrefix(current(cluster))}-ab`];
+  report(cluster, 'n1', listing(names, 'other'));
+  report(cluster, 'n3', listing(names, 'engine'));
+  cluster.setNode('n3', 'down');
+  cluster.advance(60_000);
+  const former = cluster.node('n3');
+  const object = { ...former, id: 'n4', status: { ...former.status, state: 'ready' } } as typeof former;
+  cluster.apply([{ kind: 'create', table: 'node', object }]);
+  cluster.removeNode('n3');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), []);
+  assert.match(current(cluster).status.error, /each have a version/);
+});
