@@ -5,6 +5,7 @@
  */
 import { type Random, randomBelow } from '../../src/base/random.ts';
 import { seededRandom } from '../support/fakes/seeded-random.ts';
+import type { Feature } from './mix/features.ts';
 
 /** A seeded random source with convenience methods. */
 export class Dice {
@@ -111,6 +112,8 @@ export interface Draws {
   readonly faultEveryMs: number;
   /** How long the survivor of a forced new cluster has been cut off, which makes its state as old as a backup. */
   readonly survivorLagMs?: number;
+  /** The mix favours these features instead of a drawn theme, and uses few others. */
+  readonly theme?: readonly Feature[];
   /** The mix backs up, copies and moves volumes. */
   readonly movesData?: boolean;
   /** Nodes of the mix run short of disk, inodes or memory. */

@@ -12,6 +12,7 @@ import { systemRandom } from '../../src/base/random.ts';
 import { brokenVariants } from './broken.ts';
 import { faultKinds } from './draws.ts';
 import { MIX_EVENTS } from './mix/mix.ts';
+import { mutantNamed } from './mix/mutants/all.ts';
 import { describeFailure } from './report.ts';
 import { optionsOf, runSeeds, type SeedJob } from './seed-pool.ts';
 import { freshSeed, simulate, type SimulationResult } from './simulation.ts';
@@ -55,9 +56,10 @@ if (values.broken !== undefined && broken === null)
 const named = values.faults?.split(',');
 const unknown = named?.find((name) => !faultKinds.some((kind) => kind === name));
 if (unknown !== undefined) usage(`there is no fault ${unknown}; --faults takes ${faultKinds.join(', ')}`);
+const mix = values.mix || mutantNamed(broken) !== undefined;
 const job: SeedJob = {
-  events: count('events', values.events ?? String(values.mix ? MIX_EVENTS : 20_000)),
-  mix: values.mix,
+  events: count('events', values.events ?? String(mix ? MIX_EVENTS : 20_000)),
+  mix,
   broken,
   faults: named === undefined ? null : faultKinds.filter((kind) => named.includes(kind)),
   managers: values.managers === undefined ? null : count('managers', values.managers),

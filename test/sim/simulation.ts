@@ -13,9 +13,11 @@ import { ClusterChecks } from './cluster-checks.ts';
 import { ClusterMachines } from './cluster-machines.ts';
 import { convergenceProblems, isFull } from './convergence.ts';
 import { Dice, type Draws, drawWith, mixDraws } from './draws.ts';
+import { Exemptions } from './exemptions.ts';
 import { Faults } from './faults/faults.ts';
 import { Frameworks } from './frameworks/models.ts';
 import { Mix } from './mix/mix.ts';
+import { mutantNamed } from './mix/mutants/all.ts';
 import { ResumeChecks } from './resume-checks.ts';
 import type { World } from './world/manager-host.ts';
 import { Network } from './world/network.ts';
@@ -87,6 +89,7 @@ class Simulation {
   readonly #faults: Faults;
   readonly #world: World;
   readonly #resumeChecks = new ResumeChecks((what) => this.#fail(what));
+  readonly #exemptions = new Exemptions();
   #trail = 0;
   #convergedMs: number | null = null;
   #unjudged = 0;
@@ -95,6 +98,7 @@ class Simulation {
     this.#options = options;
     this.draws = drawWith(options.seed, {
       ...(options.mix === true && mixDraws(options.seed)),
+      ...mutantNamed(options.broken)?.stake,
       ...options.draws,
     });
     const dice = new Dice(options.seed ^ 0x5bd1e995);
@@ -111,7 +115,14 @@ class Simulation {
     this.#mix =
       options.mix === true
         ? new Mix(
-            { time: this.time, dice: dice.fork(), draws: this.draws, violation, note },
+            {
+              time: this.time,
+              dice: dice.fork(),
+              draws: this.draws,
+              violation,
+              note,
+              exemptions: this.#exemptions,
+            },
             () => this.machines,
           )
         : null;
@@ -236,6 +247,7 @@ class Simulation {
         ...this.#releases?.seen,
         ...this.#frameworks?.seen,
         ...this.#mix?.ledger.seen,
+        ...this.#exemptions.seen,
         convergedMs: this.#convergedMs,
         unjudged: this.#unjudged,
         faults: Object.fromEntries(this.#faults.counts),
@@ -342,6 +354,11 @@ class Simulation {
   }
 
   #fail(what: string): void {
+    // A mutant often breaks something else first. The run goes on, until the promise in question breaks.
+    if (mutantNamed(this.#options.broken)?.violation.test(what) === false) {
+      this.#remember(`IGNORED ${what}`);
+      return;
+    }
     if (this.problems.length < 20) this.problems.push(what);
     this.failedAt ??= this.time.events;
     this.#remember(`VIOLATION ${what}`);

@@ -12,6 +12,7 @@ export class Totals {
   #slowestMs = 0;
   readonly #faults = new Map<string, number>();
   readonly #facts = new Map<string, number>();
+  readonly #exempt = new Map<string, number>();
 
   add({ events, problems, facts }: SimulationResult): void {
     if (problems.length === 0) this.clean += 1;
@@ -22,7 +23,8 @@ export class Totals {
     for (const [kind, times] of Object.entries(faults as Record<string, number>))
       count(this.#faults, kind, times);
     for (const [name, value] of Object.entries(facts))
-      if (typeof value === 'number' && !SINGLE.has(name)) count(this.#facts, name, value);
+      if (typeof value === 'number' && !SINGLE.has(name))
+        count(name.startsWith('exempt.') ? this.#exempt : this.#facts, name, value);
   }
 
   /** A few lines about all runs. */
@@ -32,6 +34,7 @@ export class Totals {
       `${this.clean} seeds clean, ${this.failed} failed; ${this.#events} events in ${seconds.toFixed(1)} s: ${speed} events/s`,
       `faults: ${list(this.#faults)}`,
       `seen: ${list(this.#facts)}; slowest convergence ${this.#slowestMs} ms`,
+      `exemptions: ${list(this.#exempt) || 'none'}`,
     ].join('\n');
   }
 }

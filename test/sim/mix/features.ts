@@ -1,5 +1,5 @@
 /** The subset of settings and actions that one seed uses. */
-import type { Dice } from '../draws.ts';
+import type { Dice, Draws } from '../draws.ts';
 import {
   type ServiceKind,
   serviceKinds,
@@ -49,7 +49,7 @@ export const actionNames = [
 ] as const;
 export type ActionName = (typeof actionNames)[number];
 
-type Feature = ServiceKind | ServiceSetting | ActionName;
+export type Feature = ServiceKind | ServiceSetting | ActionName;
 
 export interface Features {
   /** Those that are used more often than the others. */
@@ -116,15 +116,10 @@ const dataFeatures: readonly string[] = [...Object.keys(dataSettings), ...dataAc
 const controllerFeatures = [...Object.keys(controllerSettings), 'removeTask'] as readonly Feature[];
 
 /** One theme, and a random subset of everything. */
-export function drawFeatures(
-  dice: Dice,
-  isRecovery = false,
-  movesData = false,
-  hasPressure = false,
-  hasControllers = false,
-  hasObjects = false,
-): Features {
-  const drawn = dice.pick(movesData ? dataThemes : isRecovery ? recoveryThemes : themes) ?? [];
+export function drawFeatures(dice: Dice, draws: Draws): Features {
+  const { movesData, hasPressure, hasControllers, hasObjects } = draws;
+  const isRecovery = draws.survivorLagMs !== undefined;
+  const drawn = draws.theme ?? dice.pick(movesData ? dataThemes : isRecovery ? recoveryThemes : themes) ?? [];
   const theme: readonly Feature[] = [
     ...drawn,
     ...(hasPressure ? (['pressure'] as const) : []),
@@ -136,7 +131,7 @@ export function drawFeatures(
       .filter((feature) => movesData || !dataFeatures.includes(feature))
       .filter((feature) => hasPressure || feature !== 'pressure')
       .filter((feature) => hasControllers || !controllerFeatures.includes(feature))
-      .filter((feature) => theme.includes(feature) || dice.chance(permille));
+      .filter((feature) => theme.includes(feature) || dice.chance(draws.theme ? 30 : permille));
   return {
     theme,
     kinds: some(Object.keys(serviceKinds) as ServiceKind[], 300),

@@ -6,13 +6,16 @@ import type { Change } from '../../../src/manager/state/actions.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
+import type { Exemptions } from '../exemptions.ts';
 import type { Machine, World } from '../world/manager-host.ts';
 import type { Container } from '../world/runtime.ts';
 
 /** Above what crash loops can use up in one run. */
 const TASKS_MAX = 4_000;
 
-export type MixWorld = Pick<World, 'time' | 'dice' | 'draws' | 'violation' | 'note'>;
+export type MixWorld = Pick<World, 'time' | 'dice' | 'draws' | 'violation' | 'note'> & {
+  readonly exemptions: Exemptions;
+};
 
 /** Outlives the task and its service. */
 export interface TaskRecord {
@@ -99,6 +102,11 @@ export class Ledger {
 
   count(what: string): void {
     this.seen[what] = (this.seen[what] ?? 0) + 1;
+  }
+
+  /** Whether one of the named conditions excuses a breach. See `Exemptions.apply`. */
+  exempt(conditions: Readonly<Record<string, boolean>>): boolean {
+    return this.world.exemptions.apply(conditions);
   }
 
   covers(volume: string): boolean {

@@ -1,10 +1,10 @@
 /** Fixed seeds of the mix keep every promise, and put each one to the test. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mixDefects } from '../broken.ts';
 import { describeFailure } from '../report.ts';
 import { simulate } from '../simulation.ts';
 import { MIX_EVENTS } from './mix.ts';
+import { dataMutants } from './mutants/data.ts';
 
 /** A seed keeps its features when the product changes, but not its course. Several therefore aim at each occasion. */
 const SEEDS = [
@@ -114,11 +114,11 @@ test('the promises hold in mixes of settings, actions and faults', async (t) => 
     );
 });
 
-for (const broken of Object.keys(mixDefects) as (keyof typeof mixDefects)[])
+for (const broken of Object.keys(dataMutants) as (keyof typeof dataMutants)[])
   test(`the mix catches the defect ${broken}`, async () => {
     for (const seed of DATA_SEEDS) {
       const { problems } = await simulate({ seed, broken, ...options });
-      if (problems.some((one) => mixDefects[broken].test(one))) return;
+      if (problems.some((one) => dataMutants[broken].violation.test(one))) return;
     }
     assert.fail('no seed finds it');
   });

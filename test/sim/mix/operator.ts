@@ -54,14 +54,7 @@ export class Operator {
     this.#dice = ledger.world.dice;
     this.#ledger = ledger;
     this.#machines = machines;
-    this.#features = drawFeatures(
-      this.#dice,
-      ledger.world.draws.survivorLagMs !== undefined,
-      ledger.world.draws.movesData,
-      ledger.world.draws.hasPressure,
-      ledger.world.draws.hasControllers,
-      ledger.world.draws.hasObjects,
-    );
+    this.#features = drawFeatures(this.#dice, ledger.world.draws);
     this.#dataActions = dataActions({
       ledger,
       machines,

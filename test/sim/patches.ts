@@ -1,0 +1,74 @@
+/**
+ * The means to patch a defect into the code under test. Each returns the function that undoes it. None depends on
+ * the text of the source, so a mutant outlasts a restructuring.
+ */
+import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import type { Planner } from '../../src/manager/state/planner.ts';
+import type { Follower, StateView } from '../../src/manager/state/view.ts';
+import type { TableName, Tables } from '../../src/model/objects.ts';
+
+type Undo = () => void;
+
+/** By table, what a planner sees in place of each object. */
+export type Distortion = { readonly [T in TableName]?: (object: Tables[T], view: StateView) => Tables[T] };
+
+/** Replaces a method of a class until the run ends. */
+export function patch<T extends object, K extends keyof T & string>(
+  prototype: T,
+  method: K,
+  replace: (old: T[K]) => T[K],
+): Undo {
+  const old = prototype[method];
+  prototype[method] = replace(old);
+  return () => {
+    prototype[method] = old;
+  };
+}
+
+export function together(...undos: readonly Undo[]): Undo {
+  return () => {
+    for (const undo of undos.toReversed()) undo();
+  };
+}
+
+/** Wraps the planners with these names, or all of them. */
+export function wrapPlanners(names: readonly string[] | 'all', wrap: (plan: Planner) => Planner): Undo {
+  const chosen = (names === 'all' ? planners.map(({ name }) => name) : names).map((name) => {
+    const planner = planners.find((each) => each.name === name);
+    if (planner === undefined) throw new Error(`there is no planner ${name}`);
+    return planner as { plan: Planner };
+  });
+  return together(...chosen.map((planner) => patch(planner, 'plan', wrap)));
+}
+
+/** Gives planners a distorted view of the state. */
+export function planWith(names: readonly string[] | 'all', distortion: Distortion): Undo {
+  return wrapPlanners(names, (plan) => (view, context) => plan(distorted(view, distortion), context));
+}
+
+function distorted(view: StateView, distortion: Distortion): StateView {
+  // Planners compare objects by identity, so each object is distorted once.
+  const objects = new Map<object, unknown>();
+  const followers = new Map<unknown, Follower>();
+  const seen = <T extends TableName>(table: T, object: Tables[T]): Tables[T] =>
+    objects.getOrInsertComputed(object, () => distortion[table]?.(object, view) ?? object) as Tables[T];
+  const changed: StateView = {
+    index: view.index,
+    get: (table, id) => {
+      const object = view.get(table, id);
+      return object && seen(table, object);
+    },
+    all: (table) => [...view.all(table)].map((object) => seen(table, object)),
+    count: (table) => view.count(table),
+    byName: (table, name) => {
+      const object = view.byName(table, name);
+      return object && seen(table, object);
+    },
+    tasksOfService: (id) => [...view.tasksOfService(id)].map((task) => seen('task', task)),
+    tasksOfNode: (id) => [...view.tasksOfNode(id)].map((task) => seen('task', task)),
+    outcome: (key) => view.outcome(key),
+    derived: (create) =>
+      followers.getOrInsertComputed(create, () => create(changed)) as ReturnType<typeof create>,
+  };
+  return changed;
+}
