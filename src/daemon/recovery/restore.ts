@@ -14,7 +14,6 @@ import { SUPPORTED_FEATURE_LEVEL, ACCESS_LEVEL, LEVEL_0_3 } from '../../base/fea
 import type { Random } from '../../base/random.ts';
 import { storedRecord } from '../../manager/records/audit/records.ts';
 import { unknownDescription } from '../../manager/cluster/membership/join.ts';
-import { RESTORED } from '../../manager/cluster/membership/node-claims.ts';
 import { newRaftId } from '../../manager/cluster/membership/raft-id.ts';
 import { recovering } from '../../manager/planning/replacement/recovery.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../manager/state/codec.ts';
@@ -24,6 +23,7 @@ import { LOCAL_ADMIN } from '../../model/access/caller.ts';
 import { auditCaller, type StoredAuditRecord } from '../../model/audit/record.ts';
 import { newId, type NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
+import { RESTORED } from '../../model/status/texts.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
 import { generatePrivateKey } from '../../pki/key-pair.ts';
 import { createSigningRequest } from '../../pki/signing-request.ts';

@@ -7,9 +7,9 @@ import { type MemberRun, type MemberStatus, podContainers } from '../../model/po
 import { findCondition } from '../../model/status/conditions.ts';
 import { lastExitOf } from '../../model/status/restarts.ts';
 import {
-  EXIT_UNCONFIRMED,
   exitIn,
   failedMemberIn,
+  isExitUnconfirmed,
   isNodeChangedError,
   isPullError,
 } from '../../model/status/texts.ts';
@@ -93,7 +93,7 @@ function stateOf(task: Task, { state, run }: MemberStatus, hasInit: boolean): Me
 export function containersOfPod({ task, template: { template }, state, isReady }: Pod): Containers {
   const inits = listAt(template, 'spec', 'initContainers');
   // Without its engine, a node knows that a container has exited, but `members` does not say which.
-  const isCurrent = state === 'active' && !isUnreachable(task) && task.status.error !== EXIT_UNCONFIRMED;
+  const isCurrent = state === 'active' && !isUnreachable(task) && !isExitUnconfirmed(task.status);
   const read = (container: unknown, isInit: boolean) => {
     const name = textAt(container, 'name');
     const own = memberName(task, name);

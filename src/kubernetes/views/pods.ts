@@ -11,8 +11,8 @@ import {
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
-import { TASK_DEADLINE_ERROR } from '../../model/status/job-status.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
+import { TASK_DEADLINE_ERROR } from '../../model/status/texts.ts';
 import { foundNoNode, hasEnded, hasFailed } from '../../model/task-state.ts';
 import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import type { StateView } from '../../manager/state/view.ts';

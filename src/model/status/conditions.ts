@@ -9,14 +9,14 @@
 import type { Task } from '../objects.ts';
 import {
   AWAITS_NODE_MESSAGE,
-  AWAITS_PORT_MESSAGE,
   awaitsDependency,
   dependencyReasonOf,
   type FilterReason,
   filtersIn,
   isNodeChangedError,
-  pendingReasonOf,
   progressIn,
+  type RecordedWait,
+  waitIn,
   warningsOf,
 } from './texts.ts';
 import { awaitsRestart, crashingMember } from './restarts.ts';
@@ -63,6 +63,8 @@ export type TaskCondition =
   | Condition<'Warning', 'TaskWarning'>;
 
 export type TaskReason = TaskCondition['reason'];
+
+type WaitingReason = Extract<TaskCondition, { type: 'Waiting' }>['reason'];
 
 /** The overall health of a service. Its message is a predicate of the service's name: `runs 0 of 2 tasks`. */
 export type HealthCondition = (
@@ -215,16 +217,30 @@ function delayCondition(task: Task): TaskCondition | null {
   return { type: 'Waiting', reason: 'BackingOff', message };
 }
 
-function stateCondition(
-  { state, message, error, container }: Task['status'],
-  waitsFor?: string,
-): TaskCondition | null {
+/** The public reason of each wait that a status records. */
+const RECORDED_REASONS: Readonly<Record<RecordedWait, WaitingReason>> = {
+  place: 'AwaitingPredecessor',
+  subnet: 'AwaitingPredecessor',
+  'volume-user': 'AwaitingVolume',
+  'volume-operation': 'AwaitingVolume',
+  provider: 'AwaitingProvider',
+  gang: 'AwaitingGang',
+  port: 'AwaitingPort',
+};
+
+function recordedCondition(status: Task['status']): TaskCondition | null {
+  const wait = waitIn(status);
+  return wait === null ? null : { type: 'Waiting', reason: RECORDED_REASONS[wait], message: status.message };
+}
+
+function stateCondition(status: Task['status'], waitsFor?: string): TaskCondition | null {
+  const { state, message, error, container } = status;
   switch (state) {
     case 'pending':
       if (waitsFor !== undefined)
         return { type: 'Blocked', reason: 'Unschedulable', message: waitsFor, filters: [] };
       return error === ''
-        ? { type: 'Waiting', reason: pendingReasonOf(message), message }
+        ? (recordedCondition(status) ?? { type: 'Waiting', reason: 'Scheduling', message })
         : { type: 'Blocked', reason: 'Unschedulable', message: error, filters: filtersIn(error) };
     case 'new':
       if (awaitsDependency({ state, message })) {
@@ -240,9 +256,7 @@ function stateCondition(
       return error === '' ? null : { type: 'Blocked', reason: 'Retrying', message: error };
     case 'starting':
       if (error !== '') return { type: 'Blocked', reason: 'NotReady', message: error };
-      return message.startsWith(AWAITS_PORT_MESSAGE)
-        ? { type: 'Waiting', reason: 'AwaitingPort', message }
-        : null;
+      return recordedCondition(status);
     case 'failed':
       return {
         type: 'Failed',

@@ -1,6 +1,7 @@
 /** The runs of a job that has `spec.job`, and their results (ADR 120). */
 import type { JobFailure, JobRecord, Service, Task } from '../objects.ts';
 import { hasFailed, isLive } from '../task-state.ts';
+import { exceededDeadline } from './texts.ts';
 
 export interface JobResult extends Omit<JobRecord, 'settings'> {
   readonly active: number;
@@ -14,12 +15,9 @@ export const JOB_FAILURE_MESSAGES: Readonly<Record<JobFailure, string>> = {
   FailedIndexes: 'some of its indexes have no attempt left',
 };
 
-/** The `eviction` of a task that has run for longer than `taskDeadlineMs`. */
-export const TASK_DEADLINE_ERROR = 'the task was active for longer than its deadline';
-
 /** Whether the task counts as a failed attempt. One that was removed or displaced while it ran does not. */
 export function isFailedAttempt(task: Task): boolean {
-  return hasFailed(task) || task.eviction === TASK_DEADLINE_ERROR;
+  return hasFailed(task) || exceededDeadline(task);
 }
 
 export function tasksOfRun(tasks: Iterable<Task>, iteration: number): Task[] {

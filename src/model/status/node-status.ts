@@ -27,6 +27,3 @@ export interface NodeStatus extends DownReason {
   /** Address of the node as other nodes reach it (no port). */
   readonly address: string;
 }
-
-/** The status message of a node whose daemon announced a restart. It is a stored format. */
-export const RESTARTING_MESSAGE = 'its daemon restarts';

@@ -15,6 +15,7 @@ import type { ClusterNode, Service, Task } from '../objects.ts';
 import { type RolloutVerdict, rolloutVerdict, jobProgress } from './rollout-verdict.ts';
 import {
   AWAITS_NODE_MESSAGE,
+  exceededDeadline,
   failedTaskIn,
   isPortWarning,
   isRouterPortWarning,
@@ -37,7 +38,7 @@ import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
 import { stableService } from '../canary/status.ts';
 import { isSpared } from '../workload/identity.ts';
-import { runFailure, TASK_DEADLINE_ERROR } from './job-status.ts';
+import { runFailure } from './job-status.ts';
 import { rolloutStall } from './rollout-status.ts';
 import { pendingCause } from './task-origin.ts';
 import { isGlobal, isJob } from '../workload/service-mode.ts';
@@ -163,8 +164,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     const isWanted = versions.includes(task.specVersion) || isSpared(service.spec, task);
     const isCurrent = isWanted && runs.includes(task.jobIteration);
     const hasEnded = state !== 'running' && isTerminalState(state);
-    const hasFailed =
-      hasEnded && (task.eviction === TASK_DEADLINE_ERROR || findCondition(task, 'Failed') !== undefined);
+    const hasFailed = hasEnded && (exceededDeadline(task) || findCondition(task, 'Failed') !== undefined);
     if (hasFailed) evidence.failed.push(task);
     // One that failed during its restart delay still has its slot, whatever its node's clock says.
     const isRecent =

@@ -1,12 +1,15 @@
 /**
  * The status texts that carry information: the functions that write them and the only functions that parse them.
  *
- * Tasks, updates and nodes store their status as text, and older managers and workers write nothing else. Other code uses the
- * reason codes of conditions.ts. These texts are a stored format and must not be reworded.
+ * Tasks, updates and nodes store their status as text, and older managers and workers write nothing else.
+ * Other code branches on the values that are decoded here, or on the reason codes of conditions.ts.
+ * These texts are a stored format and must not be reworded.
  */
+import type { Task, TaskStatus } from '../objects.ts';
 import type { PortConfig } from '../spec.ts';
 import type { TaskState } from '../task-state.ts';
 import { publishedPortName, routerPortName } from '../validation/names.ts';
+import type { NodeStatus } from './node-status.ts';
 
 /** The phrase that identifies each scheduler filter in the status of an unschedulable task. */
 export const filterPhrases = {
@@ -98,29 +101,70 @@ export const AWAITS_NODE_MESSAGE = 'waiting for its node, which is down';
 /** Prefix of the status of a starting task that has not opened its routed ports. */
 export const AWAITS_PORT_MESSAGE = 'waiting for it to listen on port';
 
-/** What a pending task without an error is waiting for. */
-export function pendingReasonOf(
-  message: string,
-): 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'AwaitingGang' | 'Scheduling' {
-  if (message === AWAITS_GANG_MESSAGE) return 'AwaitingGang';
-  if (message === AWAITS_PLACE_MESSAGE) return 'AwaitingPredecessor';
-  if (message.startsWith(AWAITS_PROVIDER_MESSAGE)) return 'AwaitingProvider';
-  if (message.startsWith(VOLUME_HELD_MESSAGE)) return 'AwaitingVolume';
-  return message.startsWith(AWAITS_VOLUME_MESSAGE) ? 'AwaitingVolume' : 'Scheduling';
+/** A wait that the scheduler or a node has recorded in a task's status. */
+export type RecordedWait =
+  | 'place'
+  | 'volume-user'
+  | 'volume-operation'
+  | 'provider'
+  | 'gang'
+  | 'subnet'
+  | 'port';
+
+/** The wait that the status records; null if it records none that code tells apart. */
+export function waitIn({ state, message, error }: TaskStatus): RecordedWait | null {
+  if (state === 'preparing' && error === AWAITS_SUBNET_ERROR) return 'subnet';
+  if (message === AWAITS_PLACE_MESSAGE) return 'place';
+  if (message === AWAITS_GANG_MESSAGE) return 'gang';
+  if (message.startsWith(AWAITS_VOLUME_MESSAGE)) return 'volume-user';
+  if (message.startsWith(VOLUME_HELD_MESSAGE)) return 'volume-operation';
+  if (message.startsWith(AWAITS_PROVIDER_MESSAGE)) return 'provider';
+  return message.startsWith(AWAITS_PORT_MESSAGE) ? 'port' : null;
 }
 
 /** Prefix of the error of a task that the managers rejected because its node changed. */
 export const NODE_CHANGED = 'assigned node no longer';
 
-/** The status of a task whose claim outlasts its node. The status' time is when the leader noticed the removal. */
-export const NODE_REMOVED_MESSAGE = 'its node was removed, and may still run it';
-
 export function isNodeChangedError(error: string): boolean {
   return error.startsWith(NODE_CHANGED);
 }
 
+/** The status of a task whose claim outlasts its node. */
+export const NODE_REMOVED_MESSAGE = 'its node was removed, and may still run it';
+
+/** When the leader noticed that the task's node was removed; null if the status does not record that. */
+export function nodeRemovedAt({ message, at }: TaskStatus): number | null {
+  return message === NODE_REMOVED_MESSAGE ? at : null;
+}
+
+/** The `eviction` of a task that has run for longer than `taskDeadlineMs`. */
+export const TASK_DEADLINE_ERROR = 'the task was active for longer than its deadline';
+
+export function exceededDeadline({ eviction }: Task): boolean {
+  return eviction === TASK_DEADLINE_ERROR;
+}
+
+/** The status message of a node whose daemon announced a restart. */
+export const RESTARTING_MESSAGE = 'its daemon restarts';
+
+export function announcedRestart({ message }: NodeStatus): boolean {
+  return message === RESTARTING_MESSAGE;
+}
+
+/** The status message of a node that a restored cluster has not heard from. */
+export const RESTORED = 'the cluster was restored from a snapshot; this node has not been heard of since';
+
+export function isDownSinceRestore({ state, reason, message }: NodeStatus): boolean {
+  // A restore by version 0.1.0 stored only the message.
+  return state === 'down' && (reason === 'Restored' || message === RESTORED);
+}
+
 /** The error of a task between the exit of its container and the engine's report of the outcome. */
 export const EXIT_UNCONFIRMED = 'its container has exited; waiting for the engine to report the exit code';
+
+export function isExitUnconfirmed({ error }: TaskStatus): boolean {
+  return error === EXIT_UNCONFIRMED;
+}
 
 /** Whether a task's error says that its node cannot get an image. */
 export function isPullError(error: string): boolean {
@@ -134,6 +178,11 @@ export const READ_OUTPUT_HINT = 'its output may say more';
 export function exitIn(error: string): { readonly code: number; readonly reason: string } | null {
   const match = /^task: non-zero exit \((-?\d+)\)(?:: (.*))?$/s.exec(error);
   return match === null ? null : { code: Number(match[1]), reason: match[2] ?? '' };
+}
+
+/** Whether a failed task's error says that it was killed for a lack of memory. */
+export function isOutOfMemoryError(error: string): boolean {
+  return exitIn(error)?.reason.includes('out of memory') === true;
 }
 
 /** The init container or sidecar that a failed task's error blames; null if it is the main container. */
@@ -299,6 +348,10 @@ export function isRejectionText(message: string): boolean {
 
 /** Begins the error of a task whose health check fails. */
 export const UNHEALTHY_ERROR = 'unhealthy container';
+
+export function isUnhealthyError(error: string): boolean {
+  return error.startsWith(UNHEALTHY_ERROR);
+}
 
 const CHECK_OUTPUT = new RegExp(
   `(?:${UNHEALTHY_ERROR}|probe failed|hook failed|not ready)[^:]{0,64}: (.+)`,

@@ -1,6 +1,6 @@
 /** The service label with which a task may fail its health check until that first passes (ADR 98). */
 import type { Task } from '../objects.ts';
-import { UNHEALTHY_ERROR } from '../status/texts.ts';
+import { isUnhealthyError } from '../status/texts.ts';
 
 export const SLOW_START_LABEL = 'swarmd.slow-start';
 
@@ -12,5 +12,5 @@ export function mayStartSlowly({ serviceAnnotations }: Task, { state }: Task['st
 /** Whether the task's health check has used up its retries, and only the label keeps it running. */
 export function isOverdue(task: Task): boolean {
   const { status } = task;
-  return mayStartSlowly(task, status) && status.error.startsWith(UNHEALTHY_ERROR);
+  return mayStartSlowly(task, status) && isUnhealthyError(status.error);
 }

@@ -122,3 +122,27 @@ test('a completed lock file knows the platform of each package it adds', () => {
     libc: ['musl'],
   });
 });
+
+test('the manager and the model branch on the wording of a status only in status/texts.ts', () => {
+  const exceptions = [
+    'src/model/status/texts.ts',
+    // It decodes the API errors of 0.1.0, which have no details.
+    'src/model/unsupported.ts',
+    // In OAuth, `error` is a code.
+    'src/manager/access/oidc/',
+  ];
+  const files = text.filter(
+    ({ path }) => /^src\/(manager|model)\//.test(path) && !exceptions.some((one) => path.startsWith(one)),
+  );
+  const status = String.raw`\b(?:message|error|eviction|waitsFor)\b`;
+  // An empty text or a space is no wording.
+  const wording = String.raw`(?:[A-Z][A-Z_]+\b|['\x60][^'\x60 ]|/)`;
+  const branches = [
+    String.raw`(?<!typeof )${status} [!=]== ${wording}`,
+    String.raw`\b[A-Z][A-Z_]+ [!=]== [\w.?]*${status}`,
+    String.raw`${status}\??\.(?:startsWith|endsWith|includes|indexOf|search|match|matchAll)\(${wording}`,
+    String.raw`\.(?:test|exec)\([\w.?]*${status}\)`,
+    String.raw`switch \([\w.?]*${status}\)`,
+  ];
+  assert.deepEqual(find(files, new RegExp(branches.join('|'))), []);
+});

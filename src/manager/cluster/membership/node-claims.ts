@@ -7,6 +7,7 @@
 import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { nodeFatesRequestSchema } from '../../../model/validation/rpc-schema.ts';
+import { isDownSinceRestore } from '../../../model/status/texts.ts';
 import type { RpcConnection, RpcContext } from '../../../rpc/types.ts';
 import { hostOf } from '../dispatcher/responses.ts';
 import type { StateView } from '../../state/view.ts';
@@ -23,9 +24,6 @@ export const DUPLICATE_METHOD = 'node.duplicate';
 
 /** Time for a daemon to respond to the probe. */
 export const HOLDER_PROBE_MS = 2_000;
-
-/** The status message of a node that a restored cluster has not heard from. */
-export const RESTORED = 'the cluster was restored from a snapshot; this node has not been heard of since';
 
 /** `gone`: removed, or replaced for good. `member`: it may return. `unknown`: the state has no trace of it. */
 export type NodeFate = 'gone' | 'member' | 'unknown';
@@ -103,9 +101,6 @@ export function nodeFates(view: StateView, params: unknown): NodeFate[] {
   return nodeIds.map((id: unknown): NodeFate => {
     const node = view.get('node', String(id));
     if (node === undefined) return cluster?.blockedNodes.some((one) => one.id === id) ? 'gone' : 'unknown';
-    const { state, reason, message } = node.status;
-    // A restore by version 0.1.0 stored only the message.
-    const wasRestoredOver = state === 'down' && (reason === 'Restored' || message === RESTORED);
-    return wasRestoredOver || node.rpcAddress === rpcAddress ? 'gone' : 'member';
+    return isDownSinceRestore(node.status) || node.rpcAddress === rpcAddress ? 'gone' : 'member';
   });
 }

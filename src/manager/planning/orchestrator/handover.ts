@@ -6,11 +6,7 @@ import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { attachesAtCreate, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
-import {
-  AWAITS_PLACE_MESSAGE,
-  AWAITS_SUBNET_ERROR,
-  AWAITS_VOLUME_MESSAGE,
-} from '../../../model/status/texts.ts';
+import { waitIn } from '../../../model/status/texts.ts';
 import {
   compareTaskStates,
   foundNoNode,
@@ -141,17 +137,16 @@ function newProviders(builder: PlanBuilder, view: StateView, old: Task, draft: T
 
 /** Whether the task gets no address, subnet, disk or node while the old tasks have theirs. */
 export function needsPlace({ context }: PlanBuilder, view: StateView, task: Task): boolean {
-  const { state, message, error } = task.status;
+  const { state, error } = task.status;
   if (state === 'new') return error !== '';
   const node = view.get('node', task.nodeId);
   // An older node attaches the disk while it prepares the task.
   if (node !== undefined && reportedLevel(node) < LEVEL_0_3 && attachesAtCreate(task.spec)) return true;
-  if (state === 'preparing') return error === AWAITS_SUBNET_ERROR;
+  const wait = waitIn(task.status);
+  if (state === 'preparing') return wait === 'subnet';
   // The error may be older than the room that there is now. A group needs more room than its task.
   if (foundNoNode(task)) return view.derived(sharerIndex).includesTask(task) || !fitsNow(view, task, context);
-  return (
-    state === 'pending' && (message === AWAITS_PLACE_MESSAGE || message.startsWith(AWAITS_VOLUME_MESSAGE))
-  );
+  return state === 'pending' && (wait === 'place' || wait === 'volume-user');
 }
 
 /** Whether `task` would wait for a recovery, for a lost node, or for another service's task that is not going to stop. */

@@ -15,7 +15,7 @@ import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isOfProject } from '../../../model/stack/project.ts';
 import { isFailedAttempt } from '../../../model/status/job-status.ts';
 import { isUpdating } from '../../../model/status/service-status.ts';
-import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
+import { NODE_REMOVED_MESSAGE, nodeRemovedAt } from '../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isStopped } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
@@ -77,7 +77,7 @@ function outlastsNode(builder: PlanBuilder, view: StateView, task: Task): boolea
   const { nowMs } = builder.context;
   if (goneAt(view, task, builder.context) <= nowMs) return false;
   let { status } = task;
-  if (status.message !== NODE_REMOVED_MESSAGE) {
+  if (nodeRemovedAt(status) === null) {
     status = { ...status, at: nowMs, message: NODE_REMOVED_MESSAGE };
     patchTask(builder, task, { status });
   }

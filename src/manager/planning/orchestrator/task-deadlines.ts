@@ -1,7 +1,7 @@
 /** Fails the tasks that have been on their node for longer than their service's `taskDeadlineMs`. */
-import { TASK_DEADLINE_ERROR } from '../../../model/status/job-status.ts';
 import { holdsPlace, isReleased } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
+import { TASK_DEADLINE_ERROR } from '../../../model/status/texts.ts';
 import { replaceTasks, stopTask } from '../replacement/replace.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';

@@ -8,9 +8,9 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
 import { awaitsNode, holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
+import { nodeRemovedAt } from '../../../model/status/texts.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
@@ -58,8 +58,8 @@ export function goneAt(view: StateView, task: Task, time: PlanTime, successor: T
     return needsProof(view, task) || needsProof(view, successor) ? Infinity : -Infinity;
   if (node !== undefined) return fenceEndsAt(view, node, task, time) ?? Infinity;
   // The reaper notes when it finds the node removed. The node has had no contact since.
-  const { message, at } = task.status;
-  return message === NODE_REMOVED_MESSAGE ? surelyDueAt(at, fenceMs(view, task, at), time) : Infinity;
+  const at = nodeRemovedAt(task.status);
+  return at === null ? Infinity : surelyDueAt(at, fenceMs(view, task, at), time);
 }
 
 /** Whether both go by nodes, or both by stable identities. The task's own service may be gone. */

@@ -17,7 +17,7 @@ import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builde
 import { byCreation, isCreatedByUpdate, slotKey } from '../orchestrator/slots.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
-import { VOLUME_HELD_MESSAGE } from '../../../model/status/texts.ts';
+import { waitIn } from '../../../model/status/texts.ts';
 
 /** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
 export interface UpdateProgress {
@@ -151,7 +151,7 @@ export function readProgress(
     let turnAt = isWithWorker(task) ? 0 : roomAt;
     if (task.desiredState === 'ready' && task.status.state === 'ready') turnAt = preparedAt;
     else if (isPrepulled(task)) turnAt = Math.max(turnAt, preparedAt);
-    if (task.status.message.startsWith(VOLUME_HELD_MESSAGE)) turnAt = nowMs;
+    if (waitIn(task.status) === 'volume-operation') turnAt = nowMs;
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)

@@ -7,7 +7,7 @@ import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { TaskView } from '../../../../src/model/status/conditions.ts';
-import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/job-status.ts';
+import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
 import { isUnpullable } from '../../world/runtime.ts';
 import { isWanted, type Ledger, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { healthViewOf } from '../../../../src/manager/calls/views/services.ts';

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ClusterNode, Service, Task } from '../../../../src/model/objects.ts';
-import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/job-status.ts';
+import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
 import { isWanted } from '../ledger.ts';
 import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
 

@@ -3,8 +3,8 @@
  * - A task is marked as removed only on request, and as late only once its time is over. Other promises allow both stops.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
-import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/job-status.ts';
 import { isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
 
 export function withheld(ledger: Ledger): PromiseCheck {
   /** The true time at which each task's deadline began, since a leader's clock may go back. */

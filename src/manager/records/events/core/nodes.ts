@@ -2,7 +2,8 @@
 import { chain, roughDuration } from '../../../../model/history/event.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import type { Labels } from '../../../../model/spec.ts';
-import { type DownReason, RESTARTING_MESSAGE } from '../../../../model/status/node-status.ts';
+import { type DownReason } from '../../../../model/status/node-status.ts';
+import { announcedRestart } from '../../../../model/status/texts.ts';
 import { changedKeys } from './spec-changes.ts';
 import { brief, emit, type Entry, type Subject } from './entry.ts';
 import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
@@ -84,7 +85,7 @@ function stateEvent(entry: Entry, subject: Subject, before: ClusterNode, { statu
       `${name} ready${isBack ? ` again after ${roughDuration(entry.at - since)}` : ''}`,
     );
   } else if (state === 'disconnected') {
-    if (message === RESTARTING_MESSAGE) emit(entry, subject, 'restarting', `${name} restarting`);
+    if (announcedRestart(status)) emit(entry, subject, 'restarting', `${name} restarting`);
     else emit(entry, subject, 'disconnected', `${name} disconnected: ${message}`);
   } else if (state === 'down' && reason === 'Left') emit(entry, subject, 'left', downText(name, status));
   else if (state === 'down') {

@@ -8,7 +8,12 @@ import {
   lastExitOf,
   newlyExited,
 } from '../../../../model/status/restarts.ts';
-import { EXIT_UNCONFIRMED, exitIn, withoutNodeCounts } from '../../../../model/status/texts.ts';
+import {
+  exitIn,
+  isExitUnconfirmed,
+  isOutOfMemoryError,
+  withoutNodeCounts,
+} from '../../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isTerminalState } from '../../../../model/task-state.ts';
 import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
 import {
@@ -166,7 +171,7 @@ function statusEvents(entry: Entry, subject: Subject, before: Task | null, task:
 /** A task that has exited is briefly reported as unhealthy, which only takes it out of routing. */
 function isUnhealthy({ status }: Task): boolean {
   const isEnding = status.members !== undefined && status.error === '';
-  return status.healthy === false && status.error !== EXIT_UNCONFIRMED && !isEnding;
+  return status.healthy === false && !isExitUnconfirmed(status) && !isEnding;
 }
 
 /** What keeps the task from starting, apart from the usual steps. */
@@ -185,7 +190,7 @@ function endEvent(entry: Entry, subject: Subject, { status, eviction }: Task): v
     const attributes = {
       error: failureText(error),
       ...(exit !== null && { exitCode: String(exit.code) }),
-      ...(exit?.reason.includes('out of memory') === true && { oom: 'true' }),
+      ...(isOutOfMemoryError(error) && { oom: 'true' }),
     };
     emit(entry, subject, 'failed', message, { attributes, output: entry.outputs?.get(subject.objectId) });
   } else if (state === 'complete') emit(entry, subject, 'completed', message);

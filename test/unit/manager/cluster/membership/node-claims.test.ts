@@ -6,10 +6,10 @@ import {
   DUPLICATE_METHOD,
   nodeFates,
   rejectDuplicate,
-  RESTORED,
 } from '../../../../../src/manager/cluster/membership/node-claims.ts';
 import type { StateView } from '../../../../../src/manager/state/view.ts';
 import type { ClusterNode } from '../../../../../src/model/objects.ts';
+import { RESTORED } from '../../../../../src/model/status/texts.ts';
 import type { RpcConnection } from '../../../../../src/rpc/types.ts';
 import { formerNodes } from '../../../../../src/worker/core/former-nodes.ts';
 import { aCluster, aNode } from '../../../../support/fixtures/builders.ts';
