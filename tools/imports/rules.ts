@@ -37,6 +37,11 @@ export const managerGroups: readonly string[] = [
 const LEAVES = ['base/**', 'model/**'];
 const STATE = [...LEAVES, 'manager/state/**'];
 const ORCHESTRATION = [...STATE, 'manager/planning/{orchestrator,replacement}/**'];
+/** The scheduler, and the files that tell it where a task's data is and record where it goes. */
+const PLACEMENT = [
+  'manager/planning/scheduler/**',
+  'manager/planning/volumes/{binding,locations,records}.ts',
+];
 const PLANNERS = [...STATE, 'manager/planning/*/**'];
 /** The components of a node depend only on each other's types; src/daemon wires them together. */
 const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
@@ -98,7 +103,6 @@ export const importRules: readonly ImportRule[] = [
       'manager/state/**',
       'manager/admission/**',
       'manager/planning/allocator/**',
-      'manager/planning/scheduler/**',
       'manager/records/samples/core/**',
       'manager/controllers/certificates/core/**',
       'manager/controllers/follow/core/**',
@@ -136,7 +140,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/planning/preemption/**',
       'manager/planning/dependencies/takeovers.ts',
     ],
-    mayImport: [...ORCHESTRATION, 'manager/planning/scheduler/**'],
+    mayImport: [...ORCHESTRATION, ...PLACEMENT],
     pure: true,
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
@@ -145,6 +149,7 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...PLANNERS, 'manager/admission/volume-origins.ts'],
     pure: true,
   },
+  { files: PLACEMENT, mayImport: [...STATE, ...PLACEMENT], pure: true },
   {
     files: ['manager/records/audit/{tables,difference,records,retention}.ts', 'manager/records/stacks/**'],
     mayImport: [...STATE, 'stacks/plan/**'],

@@ -16,7 +16,7 @@ import { shownNode } from '../access/shown.ts';
 import { listOf } from '../access/visibility.ts';
 import { nodeStopWarnings } from '../planning/forecast/stop-warnings.ts';
 import { removalWarnings } from '../planning/replacement/holds.ts';
-import { removeNodeVolumes } from '../planning/scheduler/volume-records.ts';
+import { removeNodeVolumes } from '../planning/volumes/records.ts';
 import { summarizeCluster } from '../records/summary/summarize.ts';
 import type { Action } from '../state/actions.ts';
 import { levelOf } from '../state/feature-levels.ts';

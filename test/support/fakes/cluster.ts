@@ -31,7 +31,7 @@ import { planReplicated } from '../../../src/manager/planning/orchestrator/repli
 import { planUnreachable } from '../../../src/manager/planning/orchestrator/unreachable.ts';
 import { planSchedules, scheduled } from '../../../src/manager/planning/orchestrator/schedules.ts';
 import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
-import { planVolumeRecords } from '../../../src/manager/planning/scheduler/volume-records.ts';
+import { planVolumeRecords } from '../../../src/manager/planning/volumes/records.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { earlier, type Plan, type Planner, type PlanContext } from '../../../src/manager/state/planner.ts';
 import { Store } from '../../../src/manager/state/store.ts';

@@ -6,7 +6,7 @@ import { parseAnonymous } from '../../../model/stack/project.ts';
 import { warningNote } from '../../../model/status/texts.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
 import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
-import { volumeWarnings } from '../../planning/scheduler/volume-records.ts';
+import { volumeWarnings } from '../../planning/volumes/records.ts';
 import type { StateView } from '../../state/view.ts';
 
 /**

@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../model/ids.ts';
 import type { Cluster, ClusterNode } from '../../../model/objects.ts';
 import { nodeCertificateLifetimeMs } from '../../../pki/certificate-authority.ts';
-import { removeNodeVolumes } from '../../planning/scheduler/volume-records.ts';
+import { removeNodeVolumes } from '../../planning/volumes/records.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 

@@ -26,7 +26,7 @@ import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { holdStart } from '../../planning/orchestrator/hold.ts';
 import { newPlanBuilder } from '../../planning/orchestrator/plan-builder.ts';
 import { changePins } from '../../planning/orchestrator/rejoined.ts';
-import { ownerOf } from '../../planning/scheduler/volume-data.ts';
+import { ownerOf } from '../../planning/volumes/locations.ts';
 import { volumeGroup, volumesOn } from '../../planning/volumes/group.ts';
 import { nodeRemoval } from '../../cluster/membership/removal.ts';
 import type { Action } from '../../state/actions.ts';

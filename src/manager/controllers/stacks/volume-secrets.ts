@@ -12,7 +12,7 @@ import type { StackTarget } from '../../../model/stack/api.ts';
 import { splitVersion } from '../../../stacks/plan/file-versions.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { lazy } from '../../admission/proposed-state.ts';
-import { locatesData } from '../../planning/scheduler/volume-data.ts';
+import { locatesData } from '../../planning/volumes/locations.ts';
 import { definitionOf, objectPartsOf, revisionOf, revisionsOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';

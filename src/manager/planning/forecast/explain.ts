@@ -31,8 +31,8 @@ import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
-import { volumeBinding } from '../scheduler/volume-affinity.ts';
-import { hasLostData } from '../scheduler/volume-data.ts';
+import { volumeBinding } from '../volumes/binding.ts';
+import { hasLostData } from '../volumes/locations.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { groupRefusals } from '../sharing/place-groups.ts';

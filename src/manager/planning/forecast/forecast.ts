@@ -12,7 +12,7 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { hasEnded, isActive } from '../../../model/task-state.ts';
 import { slotKey, slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
 import { drainHold } from '../replacement/budgets.ts';
-import { volumeWarnings } from '../scheduler/volume-records.ts';
+import { volumeWarnings } from '../volumes/records.ts';
 import type { Action, Refusal } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { hostnameOf } from '../../state/hostname.ts';

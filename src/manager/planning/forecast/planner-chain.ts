@@ -18,7 +18,7 @@ import { planRolloutProgress } from '../update/availability.ts';
 import { planRecovery } from '../replacement/recovery.ts';
 import { planStarts } from '../replacement/starts.ts';
 import { planScheduling } from '../scheduler/scheduler.ts';
-import { planVolumeRecords } from '../scheduler/volume-records.ts';
+import { planVolumeRecords } from '../volumes/records.ts';
 import { emptyPlan, type Planner } from '../../state/planner.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { planUpdates } from '../update/updates.ts';

@@ -19,7 +19,7 @@ import { isPrepared } from './handover.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
 import { reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { hasHome } from '../scheduler/volume-affinity.ts';
+import { hasHome } from '../volumes/binding.ts';
 import { newMemo } from '../../state/memo.ts';
 import type { StateView } from '../../state/view.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';

@@ -22,7 +22,7 @@ import { preparePipeline } from '../scheduler/pipeline.ts';
 import { recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
-import { hasHome } from '../scheduler/volume-affinity.ts';
+import { hasHome } from '../volumes/binding.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { isDue } from '../../state/deadline.ts';

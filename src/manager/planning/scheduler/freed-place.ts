@@ -10,7 +10,7 @@ import type { NodeInfo } from './node-info.ts';
 import { preparePipeline } from './pipeline.ts';
 import { draftSuccessor } from './successor-fit.ts';
 import { clusterUsage } from './usage.ts';
-import { volumeBinding } from './volume-affinity.ts';
+import { volumeBinding } from '../volumes/binding.ts';
 
 /** The successor that `old` gets once the hold has ended. */
 export function afterUpdate(held: Service, old: Task): Task {

@@ -7,7 +7,7 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { gangKey } from './gangs.ts';
 import { versionKey } from './node-info.ts';
-import { hasKnownVolumes } from './volume-affinity.ts';
+import { hasKnownVolumes } from '../volumes/binding.ts';
 
 /** The priority of a service's tasks. Services that share with each other run together, so all have the highest of theirs. */
 export function effectivePriority(view: StateView, id: ServiceId): number {

@@ -12,7 +12,7 @@ import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { preparePipeline } from './pipeline.ts';
 import { clusterUsage } from './usage.ts';
-import { volumeBinding } from './volume-affinity.ts';
+import { volumeBinding } from '../volumes/binding.ts';
 import { startsFirst } from '../../../model/workload/rollout-limits.ts';
 
 /** Counts the service's tasks that are being replaced, by node id. Skips the task `without`. */

@@ -22,7 +22,7 @@ import { hostPortKeys, type NodeInfo } from './node-info.ts';
 import { preparePipeline } from './pipeline.ts';
 import { effectivePriority } from './queue.ts';
 import { clusterUsage } from './usage.ts';
-import { volumeBinding } from './volume-affinity.ts';
+import { volumeBinding } from '../volumes/binding.ts';
 
 /** What a task of the service's spec in the slot of `old` would look like. */
 export function draftSuccessor(service: Service, old: Task, nowMs: number): Task {

@@ -19,7 +19,7 @@ import { nodesText } from '../scheduler/filters.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { describeWait, type VolumeBinding, volumeBinding } from '../scheduler/volume-affinity.ts';
+import { describeWait, type VolumeBinding, volumeBinding } from '../volumes/binding.ts';
 import { earlier, type PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { type Groups, type Member, memberName, usableTask } from '../replacement/groups.ts';

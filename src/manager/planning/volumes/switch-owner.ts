@@ -12,8 +12,8 @@ import type { StateView } from '../../state/view.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { hasSlotLeft } from '../../state/anonymous-volumes.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
-import { locatesData, ownerOf } from '../scheduler/volume-data.ts';
-import { writeRecord } from '../scheduler/volume-records.ts';
+import { locatesData, ownerOf } from './locations.ts';
+import { writeRecord } from './records.ts';
 import { recordsOn } from './group.ts';
 
 /** Former owners that a volume remembers, for the specs that a rollback may bring back. */

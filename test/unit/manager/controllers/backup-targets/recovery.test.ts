@@ -5,7 +5,7 @@ import { withoutFormerMachines } from '../../../../../src/manager/controllers/ba
 import { newVolume } from '../../../../../src/manager/controllers/volumes/core/adoption.ts';
 import { nextDue } from '../../../../../src/manager/controllers/volumes/core/due.ts';
 import { planUpkeep } from '../../../../../src/manager/controllers/volumes/core/upkeep.ts';
-import { retireRecord } from '../../../../../src/manager/planning/scheduler/volume-records.ts';
+import { retireRecord } from '../../../../../src/manager/planning/volumes/records.ts';
 import { defaultRestartPolicy } from '../../../../../src/model/defaults.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';

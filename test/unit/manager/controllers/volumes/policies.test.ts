@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { put } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { planForgetting } from '../../../../../src/manager/controllers/volumes/core/retention.ts';
-import { planAbandonment } from '../../../../../src/manager/planning/scheduler/volume-abandon.ts';
+import { planAbandonment } from '../../../../../src/manager/planning/volumes/abandon.ts';
 import { backupsOf } from '../../../../../src/manager/state/managed-volumes.ts';
 import { utcText } from '../../../../../src/model/cron.ts';
 import type { BackupTarget } from '../../../../../src/model/volumes/objects.ts';

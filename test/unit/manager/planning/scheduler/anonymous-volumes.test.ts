@@ -1,7 +1,7 @@
 /** A project's task returns to the anonymous volumes of its slot. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hasHome } from '../../../../../src/manager/planning/scheduler/volume-affinity.ts';
+import { hasHome } from '../../../../../src/manager/planning/volumes/binding.ts';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { taskState } from '../../../../../src/worker/runtime/docker/state.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { assignedTask } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
-import { planAbandonment } from '../../../../../src/manager/planning/scheduler/volume-abandon.ts';
+import { planAbandonment } from '../../../../../src/manager/planning/volumes/abandon.ts';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { existingVolumes, nodesOfMachine } from '../../../../../src/manager/state/volume-index.ts';
 import { specWarnings } from '../../../../../src/model/workload/warnings.ts';
 import { planScheduling } from '../../../../../src/manager/planning/scheduler/scheduler.ts';
-import { planVolumeRecords } from '../../../../../src/manager/planning/scheduler/volume-records.ts';
+import { planVolumeRecords } from '../../../../../src/manager/planning/volumes/records.ts';
 import type { Scope } from '../../../../../src/manager/state/planner.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
 import { makeService, makeTask, planContext } from '../../../../support/fixtures/planner.ts';

@@ -6,7 +6,7 @@ import { eventsOf } from '../../../../../src/manager/api/events.ts';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { forecastNodes } from '../../../../../src/manager/planning/forecast/forecast.ts';
 import { planRebalancing } from '../../../../../src/manager/planning/orchestrator/rebalance.ts';
-import { volumeWarnings } from '../../../../../src/manager/planning/scheduler/volume-records.ts';
+import { volumeWarnings } from '../../../../../src/manager/planning/volumes/records.ts';
 import { defaultServiceSpec } from '../../../../../src/model/defaults.ts';
 import { VOLUME_WAIT_MS } from '../../../../../src/model/placement/local-volumes.ts';
 import type { Task } from '../../../../../src/model/objects.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { planScheduling } from '../../../../../src/manager/planning/scheduler/scheduler.ts';
-import { planVolumeRecords } from '../../../../../src/manager/planning/scheduler/volume-records.ts';
+import { planVolumeRecords } from '../../../../../src/manager/planning/volumes/records.ts';
 import type { Store } from '../../../../../src/manager/state/store.ts';
 import type { NodeId, TaskId, VolumeId } from '../../../../../src/model/ids.ts';
 import { NEW_META } from '../../../../../src/model/meta.ts';

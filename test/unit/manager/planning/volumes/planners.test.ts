@@ -11,7 +11,7 @@ import { drainedGroups, drainMoves, retryMoves } from '../../../../../src/manage
 import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.ts';
 import { relocationRefusal, usersStopped } from '../../../../../src/manager/planning/volumes/hold.ts';
 import { switchOwner } from '../../../../../src/manager/planning/volumes/switch-owner.ts';
-import { planAbandonment } from '../../../../../src/manager/planning/scheduler/volume-abandon.ts';
+import { planAbandonment } from '../../../../../src/manager/planning/volumes/abandon.ts';
 import { rollBackOrPause } from '../../../../../src/manager/planning/update/failure-action.ts';
 import { automaticRollback } from '../../../../../src/manager/planning/update/start.ts';
 import type { Action } from '../../../../../src/manager/state/actions.ts';

@@ -31,7 +31,7 @@ import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { holdsPlace, isTerminalState } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
-import { requiredOf } from './filters.ts';
+import { requiredOf } from '../scheduler/filters.ts';
 import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from '../../state/volume-index.ts';
 
 /** After this long, a node has certainly reported a volume that a task created. */

@@ -39,7 +39,7 @@ import {
   placedAt,
   recordedVolumes,
   requiredData,
-} from './volume-data.ts';
+} from './locations.ts';
 import {
   currentHolder,
   existingVolumes,
@@ -55,7 +55,7 @@ import { openOperationOf } from '../../state/managed-volumes.ts';
 import { possibleRivals } from '../../state/volume-doubts.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
-import { requiredOf } from './filters.ts';
+import { requiredOf } from '../scheduler/filters.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { hostnameOf } from '../../state/hostname.ts';

@@ -8,9 +8,9 @@ import { localVolumes, removedId, volumeName } from '../../../model/placement/lo
 import { compareTaskStates, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
-import { holderOf, locatesData, recordedVolumes } from './volume-data.ts';
+import { holderOf, locatesData, recordedVolumes } from './locations.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
-import { recordEmptyStart, retireRecord } from './volume-records.ts';
+import { recordEmptyStart, retireRecord } from './records.ts';
 
 /** The volume on one machine. */
 interface Copy {
