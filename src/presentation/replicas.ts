@@ -1,7 +1,7 @@
 /** A service's task counts as text. */
 import type { ServiceView } from '../model/api.ts';
 import { isExternal } from '../model/network/selector.ts';
-import { isOfProject } from '../model/stack/project.ts';
+import { traitsOf } from '../model/workload/traits.ts';
 
 /** `3/5`, `3/5 (max 2 per node)`, `1/1 (3/5 completed)`. */
 export function replicasText(service: ServiceView): string {
@@ -15,7 +15,7 @@ export function replicasText(service: ServiceView): string {
   if (
     service.runsOnce === true ||
     (mode.kind === 'replicated' &&
-      isOfProject(service.spec) &&
+      traitsOf(service.spec).finishesOnExit &&
       completed > 0 &&
       running + completed <= desired)
   )

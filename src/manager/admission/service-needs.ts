@@ -17,7 +17,8 @@ import { NeighbourNames } from './neighbour-names.ts';
 import { mayOverlap, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { foreignReferences, indirectAccess, inVolumes } from './references.ts';
-import { anonymousPattern, isOfProject } from '../../model/stack/project.ts';
+import { anonymousPattern } from '../../model/stack/project.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
 
 export class ServiceNeeds {
   readonly #state: ProposedState;
@@ -113,7 +114,7 @@ export class ServiceNeeds {
   #anonymousOwners(volume: string): Service[] {
     if (!mayOverlap(volume, anonymousPattern())) return [];
     return [...this.#state.view.all('service')].filter(
-      ({ id, spec }) => isOfProject(spec) && mayOverlap(volume, anonymousPattern(id)),
+      ({ id, spec }) => traitsOf(spec).keepsAnonymousVolumes && mayOverlap(volume, anonymousPattern(id)),
     );
   }
 

@@ -2,9 +2,10 @@
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { barePath, isPod } from '../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
-import { anonymousPrefix, isOfProject, parseAnonymous } from '../../model/stack/project.ts';
+import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
 import { holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
@@ -12,7 +13,7 @@ import { lastMovedFirst, liveVolumes } from './managed-volumes.ts';
 
 /** The nodes that have anonymous volumes of the task's slot. */
 export function anonymousHolders(view: StateView, task: Task): readonly ClusterNode[] {
-  if (!isOfProject(task.serviceAnnotations)) return [];
+  if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return [];
   const prefix = anonymousPrefix(task);
   const reporters = view.derived(volumeIndex).reporters.get(prefix);
   // A node's report takes seconds, but the volumes exist as soon as their container does.
@@ -40,12 +41,16 @@ function hadContainer({ status }: Task): boolean {
 function declaresLasting({ serviceAnnotations, spec }: Task): boolean {
   const isLasting = (one: Mount): boolean =>
     barePath(one) !== null && (one.volume?.driver ?? one.volume?.scope) === undefined;
-  return isOfProject(serviceAnnotations) && !isPod(spec) && spec.container.mounts.some(isLasting);
+  return (
+    traitsOf(serviceAnnotations).keepsAnonymousVolumes &&
+    !isPod(spec) &&
+    spec.container.mounts.some(isLasting)
+  );
 }
 
 /** Whether a successor with this spec may take over anonymous volumes of the task. Only a container tells its image's. */
 export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task): boolean {
-  if (!isOfProject(spec) || isPod(spec.task)) return false;
+  if (!traitsOf(spec).keepsAnonymousVolumes || isPod(spec.task)) return false;
   return (
     !hadContainer(task) ||
     task.spec.container.mounts.some((one) => barePath(one) !== null) ||

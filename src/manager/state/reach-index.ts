@@ -17,7 +17,7 @@ import {
   type ServiceOffer,
 } from '../../model/network/reach.ts';
 import { type ClusterNode, STACK_LABEL } from '../../model/objects.ts';
-import { isOfProject } from '../../model/stack/project.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
@@ -113,7 +113,8 @@ export class ReachIndex implements Follower {
         const network = view.byName('network', `${stack}_default`);
         if (network?.spec.labels[STACK_LABEL] !== stack) return [];
         const { spec } = network;
-        if (spec.driver !== 'overlay' || spec.internal || spec.ingress || isOfProject(spec)) return [];
+        if (spec.driver !== 'overlay' || spec.internal || spec.ingress || traitsOf(spec).actsAsBridge)
+          return [];
         const own = view.get('grant', stack);
         const reach = reachOf(own === undefined ? wide : [own, ...wide], stack);
         return [[network.id, { reach, encrypted: isEncrypted(spec) }] as const];

@@ -7,10 +7,11 @@ import {
   nodeBoundVolumes,
   volumeName,
 } from '../../model/placement/local-volumes.ts';
-import { anonymousPrefix, isOfProject, parseAnonymous } from '../../model/stack/project.ts';
+import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
 import { isTemplate } from '../../model/task-template.ts';
 import type { ManagedVolume, VolumeOperation } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
 import { anonymousHolders } from './anonymous-volumes.ts';
 import { liveVolumes, openOperationOf, volumesByKey } from './managed-volumes.ts';
 import { sharerIndex } from './sharer-index.ts';
@@ -22,7 +23,7 @@ import { hostnameOf } from './hostname.ts';
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
   const names = localVolumes(task).map(({ name }) => name);
-  return isOfProject(task.serviceAnnotations) ? [...names, anonymousPrefix(task)] : names;
+  return traitsOf(task.serviceAnnotations).keepsAnonymousVolumes ? [...names, anonymousPrefix(task)] : names;
 }
 
 /** {@link mountKeys} on a given node, which adds the volumes that are named after it. */

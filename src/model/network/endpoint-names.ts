@@ -1,15 +1,15 @@
 /** The DNS names of a task that cannot be derived from its service, slot and ID. */
 import type { ClusterNode, Task } from '../objects.ts';
-import { isOfProject } from '../stack/project.ts';
 import { expandTemplate, taskTemplateData } from '../task-template.ts';
 import type { EndpointRecord } from '../session/messages.ts';
+import { traitsOf } from '../workload/traits.ts';
 
 /**
  * A default host name that is known before the container exists, for a project's task that may be on the ingress network
  * too. A program that mounts a socket keeps the container's id, by which it may ask the engine about itself.
  */
 export function earlyHostname({ id, spec, networks, serviceAnnotations }: Task): string | undefined {
-  if (!isOfProject(serviceAnnotations) || networks.length < 2) return undefined;
+  if (!traitsOf(serviceAnnotations).resolvesOwnNames || networks.length < 2) return undefined;
   const { hostname, mounts } = spec.container;
   return hostname !== undefined || mounts.some(({ source = '' }) => source.endsWith('.sock'))
     ? undefined

@@ -6,6 +6,7 @@ import { BASE_FEATURE_LEVEL, LEVEL_0_3 } from '../../base/feature-level.ts';
 /** Marks a service that `up` deployed. It is a label of the service, so adding it replaces no task. */
 export const PROJECT_LABEL = 'swarmd.project';
 
+/** Whether the object belongs to a project. To learn how it behaves, ask `traitsOf` for a trait. */
 export function isOfProject({ labels }: Pick<Annotations, 'labels'>): boolean {
   return labels[PROJECT_LABEL] === 'true';
 }

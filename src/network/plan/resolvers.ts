@@ -16,9 +16,9 @@ import type { TaskNetworking } from '../../worker/types.ts';
 import { NODE_DNS_PORT, resolverMac } from './dns.ts';
 import { bareAddress, bridgeName } from './family.ts';
 import { VXLAN_OVERHEAD_BYTES, WIREGUARD_OVERHEAD_BYTES } from './types.ts';
-import { isOfProject } from '../../model/stack/project.ts';
 import { NAMESPACE_LABEL } from '../../model/network/reach.ts';
 import { canonicalName, serviceNames } from '../../model/network/name-claims.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
 
 type Networks = ReadonlyMap<string, AssignedNetwork>;
 
@@ -74,7 +74,7 @@ export function dnsClients(
       networkIds: joined.map(({ id }) => id),
       stack: stackOf(task),
       ...(namespace !== undefined && { namespace }),
-      ...(isOfProject(task.serviceAnnotations) && { own: ownNames(task, networks) }),
+      ...(traitsOf(task.serviceAnnotations).resolvesOwnNames && { own: ownNames(task, networks) }),
       upstreams: upstreamsOf(own, joined, networks, isContainer ? engineServers : null),
     };
   });

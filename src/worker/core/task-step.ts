@@ -12,7 +12,6 @@
 import { assertNever } from '../../base/assert.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import type { TaskStatus } from '../../model/objects.ts';
-import { isOfProject } from '../../model/stack/project.ts';
 import { compareTaskStates, hasEnded, isTerminalState, type TaskState } from '../../model/task-state.ts';
 import {
   isBefore,
@@ -36,6 +35,7 @@ import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
 import { isPod } from '../../model/pod.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 import { sharedBundles } from '../../model/stack/sent-files.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
 
 /** The next step of a task. */
 export type Advance =
@@ -351,7 +351,7 @@ function withStatus(
   const keepsNote =
     (state === 'complete' || state === 'failed') &&
     local.task !== null &&
-    isOfProject(local.task.serviceAnnotations);
+    traitsOf(local.task.serviceAnnotations).keepsWarningsOnExit;
   const note =
     observed?.note === undefined || (isTerminalState(state) && !keepsNote) ? '' : ` (${observed.note})`;
   const { healthy: _, portFaults: _faults, ...kept } = local.status;

@@ -89,11 +89,31 @@ test('no source carries an unfinished mark', () => {
   assert.deepEqual(find(text, unfinishedMark), []);
 });
 
+const projectTest = /\b(isOfProject|PROJECT_LABEL)\b|['"`]swarmd\.project['"`]/;
+
+test("the cluster's code asks for a trait, and never tests the label of a project", () => {
+  const mayTest = [
+    // These read files and run commands. They set the label, and work on a project as a whole.
+    'src/cli/',
+    'src/stacks/',
+    // It asks whether a stack is a project, to deploy it as `up` would.
+    'src/manager/controllers/follow/project.ts',
+    'src/model/stack/project.ts',
+    'src/model/workload/traits.ts',
+  ];
+  const files = readSources('src/**/*.{ts,tsx}').filter(
+    ({ path }) => !mayTest.some((start) => path.startsWith(start)),
+  );
+  assert.deepEqual(find(files, projectTest), [], 'use or add a trait in src/model/workload/traits.ts');
+});
+
 test('the searches find what they look for', () => {
   const sample = (line: string): SourceFile[] => [{ path: 'sample.ts', text: line }];
   assert.equal(find(sample(`test.${'skip'}('x', () => {});`), skipMark).length, 1);
   assert.equal(find(sample(`test('x', { ${'todo'}: true }, () => {});`), skipMark).length, 1);
   assert.equal(find(sample(`// ${'TO' + 'DO'}: later`), unfinishedMark).length, 1);
+  for (const line of ['isOfProject(spec)', 'labels[PROJECT_LABEL]', "labels['swarmd.project']"])
+    assert.equal(find(sample(line), projectTest).length, 1);
 });
 
 test('package-lock.json has an entry for every optional package, so that npm ci accepts it', () => {

@@ -7,7 +7,7 @@ import { containersOf, isPod } from '../../../model/pod.ts';
 import type { Labels } from '../../../model/meta.ts';
 import { prerequisitesOf, withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import { isOfProject, predatesProjects } from '../../../model/stack/project.ts';
+import { predatesProjects } from '../../../model/stack/project.ts';
 import { hasEnded, isLive, isStopped } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
@@ -22,6 +22,7 @@ import { INTERRUPTED, removeOneOff } from './one-off.ts';
 import { changeService, restarted, stopped, withLabels } from './change.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { unwrap } from '../../flags/values.ts';
 
 interface Flags {
@@ -87,10 +88,10 @@ async function announceLoss(
       (one) =>
         one.serviceId === task.serviceId &&
         one.slot === task.slot &&
-        isOfProject(one.serviceAnnotations) &&
+        traitsOf(one.serviceAnnotations).keepsAnonymousVolumes &&
         (one === task || one.status.container !== undefined),
     );
-    if (!isOfProject(spec) || (stops && !isAdopted))
+    if (!traitsOf(spec).keepsAnonymousVolumes || (stops && !isAdopted))
       return 'it has containers from "stack deploy" or from an earlier version';
     if (old.has(task.nodeId)) return 'its node has an earlier version';
     if (stops && spec.mode.kind === 'replicated' && isLive(task) && task.slot > spec.mode.replicas)

@@ -14,7 +14,7 @@ import type { StateView } from '../../state/view.ts';
 import type { ApiContext } from '../context.ts';
 import { Serving } from './routes.ts';
 import { selectionStatusOf, selectorHealth } from './selectors.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { serviceVolumeConditions } from '../../state/volume-conditions.ts';
 
 export type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
@@ -80,7 +80,8 @@ export function taskCountsOf(
     if (task.status.state === 'complete') completedSlots.add(isSlotted ? task.slot : task.id);
   }
   let completed = completedSlots.size;
-  const mayFinish = completed > 0 && service.spec.mode.kind === 'replicated' && isOfProject(service.spec);
+  const mayFinish =
+    completed > 0 && service.spec.mode.kind === 'replicated' && traitsOf(service.spec).finishesOnExit;
   if (goal === 'running' && (mayFinish || runsOnce(view, service))) {
     // The completed tasks of earlier changes are history.
     completed = slotsOf(view, service).filter(

@@ -19,10 +19,11 @@ import {
 } from '../../../model/placement/local-volumes.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import { isOfProject, parseAnonymous, PIN, withPins } from '../../../model/stack/project.ts';
+import { parseAnonymous, PIN, withPins } from '../../../model/stack/project.ts';
 import type { BackupSource } from '../../../model/volumes/target.ts';
 import type { BackupTarget, ManagedVolume, VolumeBackup } from '../../../model/volumes/objects.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { holdStart } from '../../planning/orchestrator/hold.ts';
 import { newPlanBuilder } from '../../planning/orchestrator/plan-builder.ts';
 import { changePins } from '../../planning/orchestrator/rejoined.ts';
@@ -72,7 +73,8 @@ export function withoutFormerMachines(
   const moments = new Set(store.all('managedVolume').flatMap((one) => momentNotes(store, one)));
   const builder = newPlanBuilder({ nowMs, random });
   for (const service of store.all('service'))
-    if (isOfProject(service.spec)) changePins(builder, store, service, repinning(service, own, ties));
+    if (traitsOf(service.spec).pinFollowsData)
+      changePins(builder, store, service, repinning(service, own, ties));
   apply(builder.actions);
   apply(requireData(store));
   for (const { id } of former) apply(nodeRemoval(store, id, nowMs));
@@ -232,10 +234,11 @@ function serviceNotes({ id, spec, pendingDelete }: Service, own: ClusterNode, ti
   if (pendingDelete) return [];
   const notes: string[] = [];
   const path = immovablePath(spec);
+  const { pinFollowsData } = traitsOf(spec);
+  // Such a service is still pinned to its former machine, until `up` pins it again.
+  const next = pinFollowsData ? ', then run "swarmd up"' : '';
   if (path !== undefined)
-    notes.push(
-      `uses ${path} of its former machine, which no backup has; put it in place${isOfProject(spec) ? ', then run "swarmd up"' : ''}`,
-    );
+    notes.push(`uses ${path} of its former machine, which no backup has; put it in place${next}`);
   if (ties.anonymous.get(id)?.isSaved === false)
     notes.push(
       `had anonymous volumes without a backup; ${ties.followers.has(id) || isGlobal({ spec }) ? 'they start empty' : 'run "swarmd up" to start without them'}`,
@@ -246,7 +249,7 @@ function serviceNotes({ id, spec, pendingDelete }: Service, own: ClusterNode, ti
     notes.push(`writes volume ${name}, which is not local: the former cluster must not use it any more`);
   // The manager has yet to describe its platform and its engine.
   const texts = spec.task.placement.constraints.filter(
-    (one) => !/^\s*(engine|node\.platform)\./i.test(one) && !(isOfProject(spec) && one.startsWith(PIN)),
+    (one) => !/^\s*(engine|node\.platform)\./i.test(one) && !(pinFollowsData && one.startsWith(PIN)),
   );
   const constraints = parseConstraints(texts);
   if (constraints.ok && !constraintsHold(constraints.value, own))

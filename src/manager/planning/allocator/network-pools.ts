@@ -13,7 +13,7 @@ import { leasesOf, type NetworkLeases } from './leases.ts';
 import { isOverlay } from './network-allocation.ts';
 import { formatIpv4, type Ipv4Block, parseAttachmentAddress, parseBlock, parseIpv4 } from './ipv4.ts';
 import { pairedAddress, pairedIpv4 } from './ipv6.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 /** Allocates the addresses of one network, and formats them as attachments. */
 export class NetworkPool {
@@ -49,10 +49,10 @@ export class NetworkPool {
       ),
     );
     this.#pool = new AddressPool(leases, subnet, range?.ok === true ? range.value : subnet, fixed);
-    const isProject = isOverlay(network) && isOfProject(network.spec);
-    const implied = isProject && !fixed.has(subnet.first + 1) ? subnet.first + 1 : null;
+    const isBridge = isOverlay(network) && traitsOf(network.spec).actsAsBridge;
+    const implied = isBridge && !fixed.has(subnet.first + 1) ? subnet.first + 1 : null;
     const reserved = gateway === undefined ? implied : parseIpv4(gateway);
-    if (reserved !== null && this.#pool.takeExactly(reserved) === 'taken' && isProject)
+    if (reserved !== null && this.#pool.takeExactly(reserved) === 'taken' && isBridge)
       this.#hostGateway = reserved;
   }
 

@@ -10,9 +10,9 @@ import { isInMesh } from './connected-services.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import type { NetworkPool } from './network-pools.ts';
 import { isExternal } from '../../../model/network/selector.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
 import { parseBlock } from './ipv4.ts';
 import { hasStaticAddress } from '../../../model/workload/exclusivity.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 /** The VIPs that a service keeps, and the networks on which it needs a new one. */
 export interface VirtualIpNeed {
@@ -45,7 +45,7 @@ const SMALL_RANGE_PREFIX = 27;
 
 /** Whether the service's names lead to its tasks on a project's network. It keeps a VIP that clients may already know. */
 function isReachedDirectly({ spec }: Service, network: Network): boolean {
-  if (!isOfProject(network.spec) || spec.selector !== undefined) return false;
+  if (!traitsOf(network.spec).omitsVirtualIps || spec.selector !== undefined) return false;
   const range = parseBlock(network.spec.ipRange ?? network.spec.subnet ?? '');
   if (range.ok && range.value.prefixLength >= SMALL_RANGE_PREFIX) return true;
   return spec.task.networks.some((one) => one.target === network.id && hasStaticAddress(one));

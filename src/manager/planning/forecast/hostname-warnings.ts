@@ -6,9 +6,9 @@ import { canonicalName } from '../../../model/network/name-claims.ts';
 import { NAMESPACE_LABEL } from '../../../model/network/reach.ts';
 import { isLinkable } from '../../../model/network/pod-link.ts';
 import type { Service } from '../../../model/objects.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import type { StateView } from '../../state/view.ts';
 import { publishesIngress, usesIngressNetwork } from '../allocator/connected-services.ts';
 
@@ -39,7 +39,9 @@ function isReachedOnIngress(view: StateView, service: Service): boolean {
   const name = canonicalName(ingressHostname(service));
   return (
     // A network that is not stored yet comes with the service.
-    spec.task.networks.every(({ target }) => isOfProject(view.get('network', target)?.spec ?? spec)) &&
+    spec.task.networks.every(
+      ({ target }) => traitsOf(view.get('network', target)?.spec ?? spec).actsAsBridge,
+    ) &&
     ![...view.all('service')].some(
       (other) => other.id !== id && canonicalName(ingressHostname(other)) === name,
     )

@@ -19,7 +19,8 @@ import { resumesFailure } from '../update/start.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
-import { isOfProject, parseAnonymous } from '../../../model/stack/project.ts';
+import { parseAnonymous } from '../../../model/stack/project.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { copyWarnings, policyWarnings } from '../update/policy-warnings.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 
@@ -156,7 +157,9 @@ function withoutRoom(view: StateView, evicted: readonly Task[], nowMs: number): 
 /** `stack deploy` takes away the label that makes anonymous volumes last. */
 function anonymousVolumeWarnings(view: StateView, services: readonly Service[]): string[] {
   const leaving = services.filter(
-    ({ id, spec }) => !isOfProject(spec) && isOfProject(view.get('service', id)?.spec ?? spec),
+    ({ id, spec }) =>
+      !traitsOf(spec).keepsAnonymousVolumes &&
+      traitsOf(view.get('service', id)?.spec ?? spec).keepsAnonymousVolumes,
   );
   if (leaving.length === 0) return [];
   const reported = [...view.all('node')].flatMap(({ description }) => description.volumes?.local ?? []);

@@ -9,10 +9,10 @@
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { barePath, outlastsEngine } from '../../../model/pod.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { awaitsNode, compareTaskStates, isLive, isUp } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { isExclusive } from '../replacement/claims.ts';
 import { withCompanions } from '../replacement/companions.ts';
 import { isPrepared } from './handover.ts';
@@ -108,6 +108,7 @@ function isBound(view: StateView, task: Task): boolean {
     overlapObstacle(service.spec) !== null ||
     hasHome(view, task) ||
     // A pod's anonymous volumes end with its task, and under Compose they outlast an outage of the engine.
-    (isOfProject(service.spec) && task.spec.container.mounts.some((one) => barePath(one) !== null))
+    (traitsOf(service.spec).keepsAnonymousVolumes &&
+      task.spec.container.mounts.some((one) => barePath(one) !== null))
   );
 }

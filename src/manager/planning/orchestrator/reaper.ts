@@ -12,7 +12,6 @@ import type { ServiceId } from '../../../model/ids.ts';
 import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
 import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
 import { isFailedAttempt } from '../../../model/status/job-status.ts';
 import { isUpdating } from '../../../model/status/service-status.ts';
 import { NODE_REMOVED_MESSAGE, nodeRemovedAt } from '../../../model/status/texts.ts';
@@ -32,6 +31,7 @@ import { finishPlan, newPlanBuilder, patchTask, wakeBy, type PlanBuilder } from 
 import { awaitsDependants } from './removal-order.ts';
 import { byCreation, isCreatedByUpdate, slotKey } from './slots.ts';
 import { isCanary } from '../../../model/canary/status.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 export function planReaping(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -127,7 +127,8 @@ function recordsOnlyRun(view: StateView, { finished, slot, status }: Task, servi
   if (isOneOff(service.spec)) return true;
   if (finished !== true || isGlobal(service)) return false;
   const isPod = view.derived(kubernetesIndex).ownerOf(service.spec.name)?.kind === 'Pod';
-  if (isPod || isOfProject(service.spec)) return status.state === 'complete' || status.state === 'failed';
+  if (isPod || traitsOf(service.spec).finishesOnExit)
+    return status.state === 'complete' || status.state === 'failed';
   return slot > 0 && status.state === 'complete' && runsOnce(view, service);
 }
 

@@ -8,13 +8,7 @@
  */
 import type { Service } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import {
-  isOfProject,
-  isPinnedTo,
-  withPins,
-  anonymousPattern,
-  parseAnonymous,
-} from '../../../model/stack/project.ts';
+import { isPinnedTo, withPins, anonymousPattern, parseAnonymous } from '../../../model/stack/project.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
@@ -28,6 +22,7 @@ import { hasSlotLeft, lastUserOf } from '../../state/anonymous-volumes.ts';
 import { isOutdatedOn } from '../../state/volume-holds.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isPerSlotRecord, localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 export function planRejoined(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -36,7 +31,7 @@ export function planRejoined(view: StateView, context: PlanContext): Plan {
     successors.getOrInsertComputed(id, () => engineSuccessor(view, id)?.id ?? id);
   // A new node marks no service.
   for (const service of context.scope?.nodes.size === 0 ? servicesOf(view, context) : view.all('service')) {
-    if (service.pendingDelete || !isOfProject(service.spec)) continue;
+    if (service.pendingDelete || !traitsOf(service.spec).pinFollowsData) continue;
     const moved = (spec: TaskSpec): TaskSpec =>
       withPins(spec, (id) => ownerAfter(view, service, id) ?? successorOf(id));
     if (!changePins(builder, view, service, moved)) continue;

@@ -6,13 +6,13 @@
  */
 import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
 import { isActive, isUnreachable, isUp } from '../../../model/task-state.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { canarySlotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 /** A slot, represented by its running task or else its newest. */
 interface Entry {
@@ -47,7 +47,12 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
   entries.sort(byKeepPriority);
   const { mode } = service.spec;
   // `up` has chosen the service's node by this slot's data.
-  if (isOfProject(service.spec) && mode.kind === 'replicated' && mode.replicas === 1 && entries[0]?.isRunning)
+  if (
+    traitsOf(service.spec).keepsFirstReplica &&
+    mode.kind === 'replicated' &&
+    mode.replicas === 1 &&
+    entries[0]?.isRunning
+  )
     return entries.map(({ slot }) => slot);
   const { placement } = service.spec.task;
   const isPacked = strategyOf(view, placement) === 'binpack';

@@ -3,9 +3,10 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
-import { isOfProject, withPins } from '../../../model/stack/project.ts';
+import { withPins } from '../../../model/stack/project.ts';
 import { isDesired } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { anonymousHolders, lastUser } from '../../state/anonymous-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { engineSuccessor } from '../../state/volume-index.ts';
@@ -15,7 +16,8 @@ import { newTask } from '../replacement/task-factory.ts';
 /** For a service that is about to be stored. */
 export function leftAnonymousWarnings(view: StateView, next: Service): string[] {
   const before = view.get('service', next.id)?.spec ?? next.spec;
-  if (!isOfProject(next.spec) || isGlobal(next) || deepEqual(before.task, next.spec.task)) return [];
+  if (!traitsOf(next.spec).keepsAnonymousVolumes || isGlobal(next) || deepEqual(before.task, next.spec.task))
+    return [];
   const slots = [...view.tasksOfService(next.id)].filter(isDesired).map(({ slot }) => slot);
   const left = (slots.length > 0 ? slots : [1]).flatMap((slot) => holdersLeft(view, next, slot));
   if (left.length === 0) return [];

@@ -24,7 +24,7 @@ import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { anonymousPrefix, isOfProject } from '../../../model/stack/project.ts';
+import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { anonymousHolders, hasKnownPast, lastUser } from '../../state/anonymous-volumes.ts';
 import { constraintsOf, requiredOf } from '../scheduler/filters.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
@@ -35,6 +35,7 @@ import { currentHolder, isRejoined, volumeIndex } from '../../state/volume-index
 import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import { holdsTasks } from '../../../model/volumes/objects.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
 import { doubtOf, doubtText } from '../../state/volume-doubts.ts';
 
@@ -82,7 +83,8 @@ export function hasHome(view: StateView, task: Task): boolean {
 
 /** Whether the placement of the task may differ from that of the other tasks of its service. */
 export function hasKnownVolumes(view: StateView, task: Task): boolean {
-  if (isOfProject(task.serviceAnnotations) || managedFor(view, task).length > 0) return true;
+  if (traitsOf(task.serviceAnnotations).keepsAnonymousVolumes || managedFor(view, task).length > 0)
+    return true;
   return localVolumes(task).some(({ name, isPerSlot }) => isPerSlot || view.derived(volumeIndex).has(name));
 }
 
@@ -295,7 +297,7 @@ function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null
 /** Binds a project's task to the anonymous volumes of its slot, unless a constraint excludes their node. */
 function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | null {
   const { view, task } = search;
-  if (!isOfProject(task.serviceAnnotations)) return null;
+  if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return null;
   const copiesOn = (nodeId: string): { name: string; info: NodeInfo }[] => {
     const info = view.derived(clusterUsage).get(nodeId);
     return info !== undefined && constraintsHold(requiredOf(task), info.node)
@@ -321,7 +323,7 @@ function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | n
   if (last === undefined) return null;
   const mayHaveData =
     ['failed', 'complete'].includes(last.status.state) ||
-    !isOfProject(last.serviceAnnotations) ||
+    !traitsOf(last.serviceAnnotations).keepsAnonymousVolumes ||
     last.specVersion !== task.specVersion;
   return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(lastId), false) : null;
 }

@@ -5,9 +5,10 @@ import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
-import { isOfProject, withPins } from '../../../model/stack/project.ts';
+import { withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
@@ -37,7 +38,7 @@ function tieOf(view: StateView, { nodeId, users }: VolumeGroup): string | null {
     const { spec } = service;
     const path = immovablePath(spec);
     // The engine would create a project's missing directory, empty.
-    if (path !== undefined && (!isLost(source) || isOfProject(spec)))
+    if (path !== undefined && (!isLost(source) || traitsOf(spec).createsHostPaths))
       return `${spec.name} also uses ${path} of node ${hostname}, which cannot move: remove that from the service first`;
     if (isLost(source)) continue;
     if (isGlobal(service)) return `${spec.name} is a global service, which has its own volumes on each node`;
@@ -118,7 +119,7 @@ function misfit(view: StateView, { users, nodeId }: VolumeGroup, info: NodeInfo)
     for (const user of users) {
       const { spec } = user.service;
       const pinned = withPins(user.task.spec, (id) =>
-        id === nodeId && isOfProject(spec) ? info.node.id : id,
+        id === nodeId && traitsOf(spec).pinFollowsData ? info.node.id : id,
       );
       const task = withoutInnerAffinities({ ...user.task, spec: pinned }, users);
       const runs = liveTasks(view, user).length > 0;

@@ -4,9 +4,10 @@ import type { ClusterNode, Service, Task, VolumeLocation } from '../../../model/
 import { nodeBoundVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 import { containersOf } from '../../../model/pod.ts';
 import { isTemplate } from '../../../model/task-template.ts';
-import { isOfProject, isPinnedTo, parseAnonymous } from '../../../model/stack/project.ts';
+import { isPinnedTo, parseAnonymous } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { liveVolumes, managedVolumesOn } from '../../state/managed-volumes.ts';
 import { newMemo } from '../../state/memo.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
@@ -69,7 +70,8 @@ function usersOn(view: StateView, nodeId: NodeId, names: readonly string[]): Lin
     const key = `${service.spec.name} ${slot}`;
     const { links } = users.getOrInsertComputed(key, () => {
       const task = draftOf(view, service, slot);
-      const pin = isOfProject(service.spec) && isPinnedTo(task.spec, nodeId) ? [`${service.id} pin`] : [];
+      const pin =
+        traitsOf(service.spec).pinFollowsData && isPinnedTo(task.spec, nodeId) ? [`${service.id} pin`] : [];
       return { service, task, links: new Set([key, ...pin, ...mountKeys(task)]) };
     });
     for (const link of more) links.add(link);

@@ -5,7 +5,6 @@ import { placementCheck } from '../../../model/placement/requirements.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import {
-  isOfProject,
   type NodeInventory,
   parseAnonymous,
   PIN,
@@ -14,6 +13,7 @@ import {
 import { isActive } from '../../../model/task-state.ts';
 import { asksForNodes, hostTies, nodeVolumes, replicasOf } from './ties.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 export interface ProjectFacts {
   readonly nodes: readonly ClusterNode[];
@@ -115,7 +115,7 @@ function keptData(
       ),
     );
   // While it was no part of the project, the service may have run elsewhere, on volumes that end with their task.
-  const left = isOfProject(before.spec) ? [] : holders(true);
+  const left = traitsOf(before.spec).keepsAnonymousVolumes ? [] : holders(true);
   const written = hostPaths(before.spec).filter(
     ({ path, isWritten }) => isWritten && hostPaths(spec).some((one) => one.path === path),
   );

@@ -4,8 +4,7 @@ import { mkdir, opendir, readdir, readlink, stat, symlink } from 'node:fs/promis
 import { join } from 'node:path';
 import { systemErrorCode } from '../../../base/errors.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
-import { isOneOff } from '../../../model/stack/one-off.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 const PREFIX = 'path:';
 
@@ -13,7 +12,7 @@ const directoryOf = (dataDir: string, stack: string): string => join(dataDir, 'b
 
 /** Each record is a link, which is created atomically. Its prefix keeps programs from following it. */
 export async function recordBoundPaths(dataDir: string, { serviceAnnotations, spec }: Task): Promise<void> {
-  if (!isOfProject(serviceAnnotations) && !isOneOff(serviceAnnotations)) return;
+  if (!traitsOf(serviceAnnotations).recordsHostPaths) return;
   const directory = directoryOf(dataDir, serviceAnnotations.labels[STACK_LABEL] ?? '');
   for (const { type, source = '', readOnly } of spec.container.mounts) {
     if (type !== 'bind' || readOnly) continue;

@@ -12,7 +12,6 @@ import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { barePath } from '../../../model/pod.ts';
 import { isBound } from '../../../model/network/port-addresses.ts';
 import { isOneOff, ONE_OFF_LABEL } from '../../../model/stack/one-off.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
 import type { SecretId } from '../../../model/ids.ts';
 import type {
   FileReference,
@@ -36,6 +35,7 @@ import type { TaskNetworking, TaskSetup } from '../../types.ts';
 import { earlyHostname } from '../../../model/network/endpoint-names.ts';
 import { INGRESS_ENGINE_PREFIX } from '../../../model/network/engine-names.ts';
 import { exposedPorts } from '../../../model/network/expose.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 /** Labels that identify swarmd's containers. */
 export const TASK_LABEL = 'swarmd.task';
@@ -277,7 +277,7 @@ function ownHosts(task: Task, { networking }: TaskSetup): string[] {
   if (!networking.attachments.some((one) => one.address === address)) return [];
   if (domainname !== undefined) return [`${hostname}.${domainname} ${hostname}:${address}`];
   const isOverridden = hosts.flatMap(extraHosts).some((entry) => entry.startsWith(`${hostname}:`));
-  const isEarly = networking.isPaired === true && isOfProject(task.serviceAnnotations);
+  const isEarly = networking.isPaired === true && traitsOf(task.serviceAnnotations).resolvesOwnNames;
   return isEarly && !isOverridden ? [`${hostname}:${address}`] : [];
 }
 

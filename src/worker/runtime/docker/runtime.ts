@@ -20,7 +20,7 @@ import type { ContainerStatus, NodeDescription, Task } from '../../../model/obje
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
 import { warningNote } from '../../../model/status/texts.ts';
 import { isNamedVolume } from '../../../model/workload/volumes.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { awaitsClient, containerAddress, DockerChannels } from './channels.ts';
@@ -281,7 +281,7 @@ export class DockerRuntime implements Runtime {
     Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
     if (storage.warnings.length > 0)
       bare.body.Labels = { ...bare.body.Labels, [NOTE_LABEL]: storage.warnings.map(warningNote).join('; ') };
-    if (isOfProject(task.serviceAnnotations) && setup.pod === undefined)
+    if (traitsOf(task.serviceAnnotations).keepsAnonymousVolumes && setup.pod === undefined)
       await this.#keepAnonymousVolumes(task, bare.body, signal);
     const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
     await this.#trackVolumes(task, named);

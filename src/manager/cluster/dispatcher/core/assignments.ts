@@ -21,7 +21,6 @@ import {
 } from '../../../../model/task-state.ts';
 import { isEncrypted } from '../../../../model/defaults.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../model/ids.ts';
-import { isOfProject } from '../../../../model/stack/project.ts';
 import { networkNamesOf } from '../../../../model/network/name-claims.ts';
 import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../../../model/objects.ts';
 import { configIdsOf, secretIdsOf } from '../../../../model/file-references.ts';
@@ -56,6 +55,7 @@ import { reachIndex } from '../../../state/reach-index.ts';
 import { ownerRecordOf } from './reach-records.ts';
 import { servesWhileStarting } from './starting-endpoints.ts';
 import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
+import { traitsOf } from '../../../../model/workload/traits.ts';
 
 /** Whether the task can be sent to its node: it is assigned, and the node is attached to all its networks. */
 export function isDispatchable(view: StateView, task: Task): boolean {
@@ -232,7 +232,7 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
     vni: network.vni,
     internal: network.spec.internal,
     ingress: network.spec.ingress,
-    ...(isOfProject(network.spec) && { project: true as const }),
+    ...(traitsOf(network.spec).actsAsBridge && { project: true as const }),
     ...(reach && { reach }),
     ...(encrypted ? { encrypted: true as const } : {}),
     // Networks other than overlays route through an external gateway.

@@ -5,16 +5,20 @@
 import type { Task } from '../../../../model/objects.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { Follower, StateView } from '../../../state/view.ts';
-import { isOfProject } from '../../../../model/stack/project.ts';
 import { isServing } from '../../../../model/task-state.ts';
 import { reverseIndex } from '../../../state/reverse-index.ts';
 import { selectorsOfTask } from '../../../state/selector-index.ts';
 import { unpublishedPorts } from '../../../../model/routes/task-ports.ts';
+import { traitsOf } from '../../../../model/workload/traits.ts';
 
 /** Routes, selectors and probes are swarmd's own, and keep their meaning. */
 function isCandidate(task: Task): boolean {
   const { status, serviceAnnotations, spec, endpointSpec } = task;
-  if (status.state !== 'starting' || task.desiredState !== 'running' || !isOfProject(serviceAnnotations))
+  if (
+    status.state !== 'starting' ||
+    task.desiredState !== 'running' ||
+    !traitsOf(serviceAnnotations).servesWhileStarting
+  )
     return false;
   const isRouted = endpointSpec !== undefined && unpublishedPorts(endpointSpec).length > 0;
   return spec.runtime === 'docker' && spec.container.probes === undefined && !isRouted;

@@ -1,0 +1,77 @@
+/**
+ * The table of traits: every way in which a workload behaves differently because of the command that created it.
+ *
+ * Code asks for the trait that it depends on, and never tests a label. A trait can then become a setting, or apply to
+ * another kind of workload, by a change to this file alone. Traits are derived from labels, and never stored.
+ */
+import type { Labels } from '../meta.ts';
+import { isOneOff } from '../stack/one-off.ts';
+import { isOfProject } from '../stack/project.ts';
+
+/** How a service and its tasks, or a network, behave. */
+export interface Traits {
+  /** A slot's anonymous volumes outlast its task, and the next task of the slot mounts them. */
+  readonly keepsAnonymousVolumes: boolean;
+  /** A replica that has exited and is not restarted counts as completed, and does not run again. */
+  readonly finishesOnExit: boolean;
+  /** The status of a task that has exited keeps its runtime's warnings, which `up` prints. */
+  readonly keepsWarningsOnExit: boolean;
+  /** Tasks that are not healthy yet get traffic while the service has no ready task. */
+  readonly servesWhileStarting: boolean;
+  /** A task's own host name and service names resolve to its own address, from its first moment. */
+  readonly resolvesOwnNames: boolean;
+  /** A `node.id` constraint follows the service's data: to a machine's new id, and through a move or restore. */
+  readonly pinFollowsData: boolean;
+  /** A scale-down to one replica keeps the lowest running slot, by whose data `up` chose the node. */
+  readonly keepsFirstReplica: boolean;
+  /** A missing host path is created empty, so a task on another node would start without its files. */
+  readonly createsHostPaths: boolean;
+  /** The node remembers the host paths that tasks could write, so that `up` can find the data later. */
+  readonly recordsHostPaths: boolean;
+  /** Of a network: a host has its first address, and its members also reach each other's ingress addresses. */
+  readonly actsAsBridge: boolean;
+  /** Of a network: a service gets no virtual IP where the range is small or the service has a fixed address. */
+  readonly omitsVirtualIps: boolean;
+}
+
+/** What `service create`, `stack deploy` and Kubernetes' manifests create. */
+const SWARM: Traits = {
+  keepsAnonymousVolumes: false,
+  finishesOnExit: false,
+  keepsWarningsOnExit: false,
+  servesWhileStarting: false,
+  resolvesOwnNames: false,
+  pinFollowsData: false,
+  keepsFirstReplica: false,
+  createsHostPaths: false,
+  recordsHostPaths: false,
+  actsAsBridge: false,
+  omitsVirtualIps: false,
+};
+
+/** What `up` creates. It has Compose's meaning (ADR 96, ADR 97). */
+const PROJECT: Traits = {
+  keepsAnonymousVolumes: true,
+  finishesOnExit: true,
+  keepsWarningsOnExit: true,
+  servesWhileStarting: true,
+  resolvesOwnNames: true,
+  pinFollowsData: true,
+  keepsFirstReplica: true,
+  createsHostPaths: true,
+  recordsHostPaths: true,
+  actsAsBridge: true,
+  omitsVirtualIps: true,
+};
+
+/** What `compose run` creates: a job that may write its project's directories (ADR 99). */
+const ONE_OFF: Traits = { ...SWARM, recordsHostPaths: true };
+
+/**
+ * The traits of a service's or a network's spec, or of a task's `serviceAnnotations`. A task keeps the traits that its
+ * service had when the task was created. The result is a shared row, so a call allocates nothing.
+ */
+export function traitsOf(owner: { readonly labels: Labels }): Traits {
+  if (isOfProject(owner)) return PROJECT;
+  return isOneOff(owner) ? ONE_OFF : SWARM;
+}
