@@ -1,7 +1,7 @@
 /**
  * What each release stored opens whole: a data directory, a locked one, a saved snapshot and worker records. And back:
  * the release reads this version's worker records, and refuses a manager's log without harming it.
- * @needs hosts release
+ * @needs hosts release restic
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
@@ -176,7 +176,7 @@ async function dataTests(release: Release): Promise<void> {
 
   test('worker records of the release read the same', async () => {
     const expected = await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load();
-    assert.equal(expected.tasks.length, isFirst ? 5 : 6);
+    assert.equal(expected.tasks.length, { '0.1.0': 5, '0.2.0': 6, '0.3.0': 7 }[release]);
     assert.deepEqual(await new WorkerStore(manager.dataDir, silentLogger).load(), expected);
   });
 

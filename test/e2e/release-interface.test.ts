@@ -1,6 +1,6 @@
 /**
  * Nothing of a release's interface is missing, and its command line and typed client work with this daemon.
- * @needs hosts release
+ * @needs hosts release restic
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -31,29 +31,43 @@ import { dockerRoutes, servedInterface } from './lib/served-interface.ts';
 
 const current = await currentInterface();
 
+type Edit = readonly [before: string, after: string];
+
+function prepend(addition: string, text: string): Edit {
+  return [text, `${addition} ${text}`];
+}
+
 /** A release that had one more of everything: the comparisons must find each of these missing today. */
 function richerCopy(release: Release, target: string): string {
   const shape = `'cluster.inspect': { ${release === '0.1.0' ? 'about' : 'summary'}:`;
-  return editedCopy(releaseTree(release), target, [
-    [
-      '  registerCompletion(program, run);',
-      "program.sub('lost', '').value('--gone <x>', process.env.SWARMD_GONE ?? '');",
+  const command = "program.sub('lost', '').value('--gone <x>', process.env.SWARMD_GONE ?? '');";
+  const dockerRoute: Edit = ["'GET /swarm':", "'GET /gone': 'cluster.inspect', 'GET /swarm':"];
+  const lostCommand: Edit = ['  registerCompletion(program, run);', command];
+  const goneKey: Edit = ["known: ['max_moves',", "known: ['gone', 'max_moves',"];
+  const ofLayout: Record<Release, readonly Edit[]> = {
+    '0.1.0': [lostCommand, goneKey],
+    // Every operation is in the table of permissions.
+    '0.2.0': [
+      lostCommand,
+      goneKey,
+      dockerRoute,
+      prepend("'cluster.gone': ['viewer', 'read'],", "'cluster.inspect': ['viewer',"),
     ],
+    // Commands are loaded on demand, and settings and methods have one declaration each.
+    '0.3.0': [
+      prepend(command, '  withConfigFile(withConnectionFlags(program), run.cli);'),
+      prepend("gone: { key: 'gone', value: integer(1, 2) },", "maxMoves: { key: 'max_moves',"),
+      dockerRoute,
+      prepend("'cluster.gone': onManager('viewer', 'read'),", "'cluster.inspect': onManager<"),
+      prepend("'cluster.gone': { run: () => null, visibility: 'public' },", "'cluster.inspect': { run:"),
+    ],
+  };
+  return editedCopy(releaseTree(release), target, [
+    ...ofLayout[release],
     ['export const metricDefinitions = {', "export const metricDefinitions = { swarmd_gone: gauge(''),"],
-    ["known: ['max_moves',", "known: ['gone', 'max_moves',"],
     ['{ Mode: text, Ports:', '{ Gone: list(text), Mode: text, Ports:'],
     ['"scripts": {', '"scripts": { "gone": "",'],
     ['export function connectApi', 'export const gone = 1;\nexport function connectApi'],
-    // From 0.2.0 on, every operation is in the table of permissions.
-    ...(release === '0.1.0'
-      ? []
-      : [
-          [
-            "'cluster.inspect': ['viewer',",
-            "'cluster.gone': ['viewer', 'read'], 'cluster.inspect': ['viewer',",
-          ] as const,
-          ["'GET /swarm':", "'GET /gone': 'cluster.inspect', 'GET /swarm':"] as const,
-        ]),
     [shape, `'cluster.gone': { summary: '', parameters: {} }, ${shape}`],
     ["    nodes: view.count('node'),", "nodes: view.count('node'), gone: 1,"],
     [
@@ -99,10 +113,14 @@ function interfaceTests(release: Release): void {
     const ports = ['ServiceSpec', 'StackDefinition.properties.services.items'].map(
       (spec) => `.components.schemas.${spec}.properties.routes.items.properties.targetPort.minimum`,
     );
-    const since020 = [`${ports[0]} 1`, `${name}{0,62}$`, `${ports[1]} 1`];
+    const formerBounds: Record<Release, readonly string[]> = {
+      '0.1.0': [`${least} 1`],
+      '0.2.0': [`${ports[0]} 1`, `${name}{0,62}$`, `${ports[1]} 1`],
+      '0.3.0': [],
+    };
     assert.deepEqual(
       missingFacts(served.released, served.current),
-      release === '0.1.0' ? [`description: ${least} 1`] : since020.map((fact) => `description: ${fact}`),
+      formerBounds[release].map((fact) => `description: ${fact}`),
     );
     for (const port of ports) assert.ok(served.current['description']?.includes(`${port} 0`));
     assert.ok(served.current['description']?.includes(`${least} 0`));
@@ -135,8 +153,8 @@ function interfaceTests(release: Release): void {
   });
 
   test('lists print the same with the command line of the release', async () => {
-    const later = release === '0.1.0' ? [] : ['grant', 'quota'];
-    for (const list of ['node', 'service', 'stack', 'network', ...later]) {
+    const later = { '0.1.0': [], '0.2.0': ['grant', 'quota'], '0.3.0': ['grant', 'quota', 'backup-target'] };
+    for (const list of ['node', 'service', 'stack', 'network', ...later[release]]) {
       const outputs: string[] = [];
       for (const command of [swarmdCommand, commandOf(released)]) {
         manager.command = command;

@@ -13,8 +13,12 @@ import { commandOf, type Release, releases, releaseTree } from '../support/relea
 import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
-import { assertProjectIsCorrected, deployProject, upProject } from './lib/earlier-project.ts';
-import { assertManifestsAreAdopted, deployManifests } from './lib/earlier-manifests.ts';
+import { assertProjectKeepsItsData, deployProject, upProject } from './lib/earlier-project.ts';
+import {
+  assertManifestsAreAdopted,
+  assertWaitingPodStarts,
+  deployManifests,
+} from './lib/earlier-manifests.ts';
 import { Engine } from './lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from './lib/images.ts';
@@ -128,7 +132,7 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
   await startCluster(release);
   const hasUp = release !== '0.1.0';
   if (hasUp) await deployProject(managers[0]);
-  if (hasUp) await deployManifests(managers[0]);
+  if (hasUp) await deployManifests(managers[0], release);
   const ports = release === '0.1.0' ? [8080] : [8080, 80];
   const urls = [hosts[0], hosts[3]].flatMap(({ address }) =>
     ports.map((port) => `http://${address}:${port}/`),
@@ -162,7 +166,9 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
     if (hasUp && daemon === worker) {
       // The new client, with older managers.
       managers[0].command = swarmdCommand;
-      assert.match(await upProject(managers[0]), /swarmd\.project: \(not set\) -> true/);
+      const diff = await upProject(managers[0]);
+      if (release === '0.2.0') assert.match(diff, /swarmd\.project: \(not set\) -> true/);
+      else assert.doesNotMatch(diff, / -> /);
     }
   }
   await waitFor(
@@ -173,7 +179,7 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
   await writer;
   await load.stop(30_000);
 
-  if (hasUp) await assertManifestsAreAdopted(managers[0]);
+  if (hasUp) await assertManifestsAreAdopted(managers[0], release);
   assert.deepEqual(await placement(), placed);
   for (const manager of managers) {
     const stored = new Set((await manager.call('config.list', { stack: null })).map(({ spec }) => spec.name));
@@ -191,7 +197,8 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
   // The comparison notices a restart, and the upgraded cluster still replaces tasks.
   await managers[0].run('service', 'update', '-d', '--force', 'sleeper');
   await waitFor('a replaced task', async () => !isDeepStrictEqual(await placement(), placed));
-  if (hasUp) await assertProjectIsCorrected(managers[0]);
+  if (hasUp) await assertProjectKeepsItsData(managers[0], release);
+  if (hasUp && release !== '0.2.0') await assertWaitingPodStarts(managers[0]);
 }
 
 for (const release of releases)

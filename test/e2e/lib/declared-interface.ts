@@ -25,13 +25,8 @@ export type Facts = Readonly<Record<string, readonly string[]>>;
 
 const createProgram = await loadProgram();
 const program = createProgram({ cli: new TestCli().cliEnv(), exitCode: 0 });
-/** Releases up to 0.2.0 have a key table for each of these, such as `rebalanceKeys`. */
-const optionKeys = allEntries.flatMap(({ path, value }) =>
-  value?.kind === 'options'
-    ? [[`${path.at(-1)}Keys`, { known: Object.values(value.members).map(({ key }) => key) }] as const]
-    : [],
-);
-/** Key tables of those releases that are now implicit in a reader, each with a service that has the mapping at `%`. */
+
+/** Key tables of 0.2.0 that are now implicit in a reader, each with a service that has the mapping at `%`. */
 const MAPPINGS = {
   affinityKeys: 'deploy: { placement: { x-affinities: [%] } }',
   artifactKeys: 'x-artifacts: [%]',
@@ -44,14 +39,28 @@ const MAPPINGS = {
   probeKeys: 'x-probes: { startup: % }',
   probesKeys: 'x-probes: %',
 };
-const readerKeys = Object.entries(MAPPINGS).map(
-  ([name, text]) => [name, { known: knownKeys(text) }] as const,
-);
+
+/** Every key table of 0.3.0 or later, with those that earlier releases declared, such as `rebalanceKeys`. */
+function keyTables(
+  declared: object,
+  entries: typeof allEntries,
+  load: typeof loadText,
+): Record<string, object> {
+  const ofOptions = entries.flatMap(({ path, value }) =>
+    value?.kind === 'options'
+      ? [[`${path.at(-1)}Keys`, { known: Object.values(value.members).map(({ key }) => key) }] as const]
+      : [],
+  );
+  const ofReaders = Object.entries(MAPPINGS).map(
+    ([name, text]) => [name, { known: knownKeys(load, text) }] as const,
+  );
+  return { ...declared, ...Object.fromEntries([...ofOptions, ...ofReaders]) };
+}
 
 /** The keys that the loader lists when it refuses an unknown one. */
-function knownKeys(service: string): string[] {
+function knownKeys(load: typeof loadText, service: string): string[] {
   try {
-    loadText(`services: { a: { image: a, ${service.replace('%', '{ no-such-key: 1 }')} } }`);
+    load(`services: { a: { image: a, ${service.replace('%', '{ no-such-key: 1 }')} } }`);
     return [];
   } catch (error) {
     return /no-such-key"\. Known keys: (.+)\./.exec((error as Error).message)?.[1]?.split(', ') ?? [];
@@ -64,13 +73,14 @@ const current = {
   client,
   dockerSchema,
   metricDefinitions,
-  composeKeys: { ...composeKeys, ...Object.fromEntries([...optionKeys, ...readerKeys]) },
+  composeKeys: keyTables(composeKeys, allEntries, loadText),
 };
 type Modules = typeof current;
 
-/** A release's CLI. 0.1.0 has `makeProgram`, and calls the `CliEnv` `outside`. */
+/** A release's CLI. 0.1.0 has `makeProgram` and calls the `CliEnv` `outside`; 0.2.0 has `createProgram`. */
 interface ReleasedCli {
-  createProgram: typeof createProgram;
+  loadProgram: typeof loadProgram;
+  createProgram?: typeof createProgram;
   makeProgram(run: { outside: unknown; exitCode: number }): SwarmdCommand;
   TestCli: new () => TestCli & { outside(): unknown };
 }
@@ -88,16 +98,24 @@ export async function releasedInterface(tree: string, release: Release): Promise
   return factsOf(tree, {
     program: isFirst
       ? released.makeProgram({ outside: new ReleasedTestCli().outside(), exitCode: 0 })
-      : released.createProgram({ cli: new ReleasedTestCli().cliEnv(), exitCode: 0 }),
+      : (released.createProgram ?? (await released.loadProgram()))({
+          cli: new ReleasedTestCli().cliEnv(),
+          exitCode: 0,
+        }),
     TestCli: ReleasedTestCli,
     metricDefinitions: (await importFrom<Modules>(tree, 'src/model/metrics.ts')).metricDefinitions,
     client: await importFrom(tree, 'src/http/client.ts'),
     dockerSchema: await importFrom(tree, 'src/http/docker/schema.ts'),
-    composeKeys: await importFrom(
-      tree,
-      isFirst ? 'src/stack/service-keys.ts' : 'src/compose/service/keys.ts',
-    ),
+    composeKeys: await releasedKeyTables(tree, release),
   });
+}
+
+async function releasedKeyTables(tree: string, release: Release): Promise<Record<string, object>> {
+  if (release === '0.1.0') return await importFrom(tree, 'src/stack/service-keys.ts');
+  if (release === '0.2.0') return await importFrom(tree, 'src/compose/service/keys.ts');
+  const settings = await importFrom<{ allEntries: typeof allEntries }>(tree, 'src/model/settings/entries.ts');
+  const { load } = await importFrom<{ load: typeof loadText }>(tree, 'test/support/fixtures/stack-files.ts');
+  return keyTables(await importFrom(tree, 'src/stacks/compose/service/keys.ts'), settings.allEntries, load);
 }
 
 /** The facts of `before` that `after` lacks, each with its part. */

@@ -1,7 +1,8 @@
-/** A Compose project that the `up` of 0.2.0 deploys on two nodes, and what later ones must make of it. */
+/** A Compose project that the `up` of a release deploys on two nodes, and what later ones must make of it. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Release } from '../../support/release.ts';
 import { waitFor } from '../../support/wait.ts';
 import type { Daemon } from './daemon.ts';
 import type { Host } from './hosts.ts';
@@ -11,8 +12,8 @@ function fileOf(manager: Daemon): string {
   return join((manager.place as Host).directory, 'compose.yaml');
 }
 
-export function upProject(manager: Daemon): Promise<string> {
-  return manager.run('up', '-f', fileOf(manager), '--resolve-image', 'never');
+export function upProject(manager: Daemon, ...flags: readonly string[]): Promise<string> {
+  return manager.run('up', '-f', fileOf(manager), '--resolve-image', 'never', ...flags);
 }
 
 /** The seed ends only at its second start: 0.2.0 would repeat it for ever. */
@@ -44,10 +45,13 @@ networks:
     await manager.run('exec', name, 'sh', '-c', `echo ${name} | tee /data/row /anonymous/row`);
 }
 
-export async function assertProjectIsCorrected(manager: Daemon): Promise<void> {
-  const diff = await upProject(manager);
-  assert.match(diff, /networks: \[shop_default\] -> \[shop_default\.v2\]/);
-  assert.match(diff, /condition: any -> on-failure/);
+/** The next `up` replaces the tasks of 0.2.0 by itself; those of a later release are replaced by force. */
+export async function assertProjectKeepsItsData(manager: Daemon, release: Release): Promise<void> {
+  if (release === '0.2.0') {
+    const diff = await upProject(manager);
+    assert.match(diff, /networks: \[shop_default\] -> \[shop_default\.v2\]/);
+    assert.match(diff, /condition: any -> on-failure/);
+  } else await upProject(manager, '--force-recreate');
   for (const name of ['shop_db', 'shop_app'])
     assert.equal(await manager.run('exec', name, 'cat', '/data/row', '/anonymous/row'), `${name}\n${name}\n`);
   assert.match(await manager.run('exec', 'shop_app', 'ping', '-c1', 'db'), /from 192\.168\.77\.10/);

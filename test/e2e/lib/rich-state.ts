@@ -1,12 +1,13 @@
 /** A one-node cluster of a release that holds every kind of object. */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Framework } from '../../../src/client/index.ts';
 import { TestRepository } from '../../support/git-repository.ts';
 import { commandOf, importFrom, type Release, releaseTree } from '../../support/release.ts';
 import { waitFor } from '../../support/wait.ts';
 import { Daemon } from './daemon.ts';
+import { deployPods } from './earlier-manifests.ts';
 import { Engine } from './engine.ts';
 import type { Host, TestBed } from './hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from './images.ts';
@@ -95,10 +96,8 @@ export async function subscribeFramework(manager: Daemon, release: Release): Pro
 }
 
 /** Adds the kinds of objects that came with 0.2.0. Returns a token. */
-async function addLaterObjects(manager: Daemon, release: Release): Promise<string> {
+async function addObjectsOf020(manager: Daemon, release: Release): Promise<string> {
   const host = manager.place as Host;
-  const provider = host.spawn([process.execPath, '--input-type=commonjs', '-e', PROVIDER], 'provider');
-  await waitFor('the identity provider', () => host.fetch(ISSUER));
   for (const line of [
     `oidc set --issuer ${ISSUER} --client-id swarmd --group staff=viewer`,
     'join-token create --name rack --uses 3 --label rack=1 worker',
@@ -111,7 +110,6 @@ async function addLaterObjects(manager: Daemon, release: Release): Promise<strin
     'swarm update --acme-email ops@example.com --acme-accept-terms --acme-directory https://127.0.0.1:9001/dir',
   ])
     await manager.run(...line.split(' '));
-  await provider.stop();
   await subscribeFramework(manager, release);
   const repository = new TestRepository(join(host.directory, 'blog'));
   repository.commit('First edition', { 'compose.yml': blogCompose(1) });
@@ -124,6 +122,19 @@ async function addLaterObjects(manager: Daemon, release: Release): Promise<strin
     JSON.stringify(await manager.call('route.list', { stack: null, service: null })).includes('"retryAt"'),
   );
   return (await manager.call('identity.create', { name: 'ci', role: 'deployer', stacks: ['blog'] })).token;
+}
+
+/** Adds the kinds of objects that came with 0.3.0. */
+async function addObjectsOf030(manager: Daemon): Promise<void> {
+  const target = join(manager.place.directory, 'backups');
+  mkdirSync(target);
+  const rule = `--issuer ${ISSUER} --audience swarmd --claim repository=acme/blog --role deployer --stack blog`;
+  await manager.run('oidc', 'trust', 'set', 'pipeline', ...rule.split(' '));
+  await manager.run('backup-target', 'create', 'offsite', target, '--no-cluster');
+  await Promise.all([
+    manager.run('volume', 'backup', '--to', 'offsite', 'blog_all_pages'),
+    deployPods(manager),
+  ]);
 }
 
 /** Starts the release on the bed's first host, deploys the stack `shop`, and waits until nothing changes any more. */
@@ -161,7 +172,12 @@ export async function startRichRelease(bed: TestBed, release: Release): Promise<
     return updateStatus?.state !== 'updating';
   });
   if (release === '0.1.0') return { manager, engine, token: null };
-  return { manager, engine, token: await addLaterObjects(manager, release) };
+  const provider = host.spawn([process.execPath, '--input-type=commonjs', '-e', PROVIDER], 'provider');
+  await waitFor('the identity provider', () => host.fetch(ISSUER));
+  const token = await addObjectsOf020(manager, release);
+  if (release !== '0.2.0') await addObjectsOf030(manager);
+  await provider.stop();
+  return { manager, engine, token };
 }
 
 /** Stops a daemon as an upgrade does, so that its tasks are not replaced while it starts again. */

@@ -20,6 +20,7 @@ const OBJECTS: Readonly<Record<string, string>> = {
 
 /** The parameters of methods that only read, where the method's name does not determine them. */
 const READS: Readonly<Record<string, object>> = {
+  'backup-target.inspect': { name: 'offsite' },
   'certificate.root': {},
   'cluster.summary': { nodes: true, services: true, tasks: { ended: true } },
   'event.list': { sinceMs: 1 },
