@@ -45,6 +45,7 @@ export const SLOW: readonly string[] = [
   'test/unit/formats/bad-input.test.ts',
   'test/unit/formats/public-',
   'test/unit/manager/records/history/properties.test.ts',
+  'test/unit/manager/state/task-rows.test.ts',
   'test/unit/repo/shared-data.test.ts',
 ];
 

@@ -23,9 +23,9 @@ import { TaskRowReader, TaskRowWriter } from './task-rows.ts';
 const packr = new Packr({ useRecords: true, useToJSON: false });
 const unpackr = new Unpackr({ useRecords: true, mapsAsObjects: true, int64AsType: 'number' });
 
-/** `level` is the cluster's feature level. It does not change whether the result is within {@link BATCH_BYTES_MAX}. */
+/** `level` is the cluster's feature level. A batch that fits at the base level fits at every level. */
 export function encodeBatch(batch: Batch, level = BASE_FEATURE_LEVEL): Uint8Array {
-  const writer = new TaskRowWriter();
+  const writer = new TaskRowWriter(level);
   const actions = batch.actions.map((action) => {
     if (action.kind !== 'create' || action.table !== 'task') return action;
     const row = writer.write(action.object);
@@ -126,12 +126,13 @@ export function* checkpointPieces(contents: StoreContents): Generator<Uint8Array
 
 /** Encodes `{ format, ...contents }` one member at a time. The format is the cluster's feature level. */
 function* checkpointParts({ tables, ...others }: StoreContents): Generator<Uint8Array, undefined> {
-  const members = Object.entries({ format: levelOf(tables.cluster[0]), ...others });
+  const level = levelOf(tables.cluster[0]);
+  const members = Object.entries({ format: level, ...others });
   yield head(MAP_32, members.length + 1);
   for (const member of members) yield* member.map((part: unknown) => packr.pack(part));
   yield packr.pack('tables');
   yield head(MAP_32, Object.keys(tables).length);
-  const tasks = new TaskRowWriter();
+  const tasks = new TaskRowWriter(level);
   for (const [table, objects] of Object.entries(tables) as [string, readonly object[]][]) {
     yield packr.pack(table);
     yield head(ARRAY_32, objects.length);

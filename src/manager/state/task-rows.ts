@@ -1,16 +1,25 @@
 /**
  * Delta encoding for tasks, which within a service differ in little but id, slot and node.
  *
- * A row is `[base, members, ...values]`: the position of an earlier task, a bitmask of the members that differ from it
- * (in the order of `taskMembers`), and their values, with `undefined` for an absent member.
- * Invariant: decoding returns what was encoded, and a decoded task shares its unchanged members with its base.
+ * A row is `[base, changed, ...values]`: the position of an earlier task, the members that differ from that
+ * task, and their values, with `undefined` for an absent member. `changed` has two forms:
+ * - A number is a bitmask of the first 32 of `taskMembers`. It is signed, so bit 31 makes it negative.
+ * - In a wide row it is `[mask, ...positions]`, with the positions of the later members that differ. For
+ *   example, `[7, [0b11, 33], 'id', 2, true]` is task 7 with another id, slot and 34th member.
+ *
+ * Invariants:
+ * 1. Decoding returns what was encoded, and a decoded task shares its unchanged members with its base.
+ * 2. Below feature level 9 no row is wide: a task that would need a wide row is written in full.
+ * 3. No reader drops a member. 0.3.0 refuses a wide row, because `changed` is not a number, and later
+ *    versions refuse a position that they do not know.
  */
-import { ok, refuse, type Result } from '../../base/result.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
+import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
 import type { Task } from '../../model/objects.ts';
 
-/** The order defines the bits, so add new members at the end. */
-const taskMembers = [
+/** Rows name a member by its position here, so add new members at the end. */
+export const taskMembers = [
   'id',
   'slot',
   'nodeId',
@@ -50,9 +59,10 @@ type Missing = Exclude<keyof Task, (typeof taskMembers)[number]>;
 const nothingIsMissing: Missing extends never ? true : Missing = true;
 void nothingIsMissing;
 
-/** Shifts wrap at 32, so a 33rd member would be stored as the first. Fails to compile before that. */
-const maskHasRoom: '32' extends keyof typeof taskMembers ? never : true = true;
-void maskHasRoom;
+/** JavaScript's bit operators work on 32 bits, and a shift by 32 wraps around to the first. */
+const MASK_BITS = 32;
+
+type Members = Record<string, unknown>;
 
 /** The first task with a given spec is written in full, later ones as rows. */
 export type TaskRow = Task | readonly unknown[];
@@ -61,35 +71,52 @@ export type TaskRow = Task | readonly unknown[];
 export class TaskRowWriter {
   /** The last task written for each spec. A service's tasks share one spec object. */
   readonly #bases = new Map<Task['spec'], { number: number; readonly values: unknown[] }>();
+  readonly #allowsWideRows: boolean;
+  readonly #members: readonly (keyof Task)[];
   #count = 0;
 
+  /** `level` is the cluster's feature level. */
+  constructor(level: number, members: readonly (keyof Task)[] = taskMembers) {
+    this.#allowsWideRows = level >= LEVEL_0_4;
+    this.#members = members;
+  }
+
   write(task: Task): TaskRow {
+    const members = this.#members;
     const base = this.#bases.get(task.spec);
     const number = this.#count++;
     if (base === undefined) {
-      this.#bases.set(task.spec, { number, values: taskMembers.map((member) => task[member]) });
+      this.#bases.set(task.spec, { number, values: members.map((member) => task[member]) });
       return task;
     }
-    let members = 0;
+    let mask = 0;
+    let positions: number[] | undefined;
     const row: unknown[] = [base.number, 0];
-    for (let bit = 0; bit < taskMembers.length; bit++) {
-      const value = task[taskMembers[bit] as keyof Task];
-      const earlier = base.values[bit];
+    for (let position = 0; position < members.length; position++) {
+      const value = task[members[position] as keyof Task];
+      const earlier = base.values[position];
       if (earlier === value) continue;
-      base.values[bit] = value;
+      base.values[position] = value;
       if (deepEqual(earlier, value)) continue;
-      members |= 1 << bit;
+      if (position < MASK_BITS) mask |= 1 << position;
+      else (positions ??= []).push(position);
       row.push(value);
     }
     base.number = number;
-    row[1] = members;
+    if (positions !== undefined && !this.#allowsWideRows) return task;
+    row[1] = positions === undefined ? mask : [mask, ...positions];
     return row;
   }
 }
 
-/** Reads what a {@link TaskRowWriter} wrote, in the same order. */
+/** Reads what a {@link TaskRowWriter} wrote at any level, in the same order. */
 export class TaskRowReader {
   readonly #tasks: Task[] = [];
+  readonly #members: readonly (keyof Task)[];
+
+  constructor(members: readonly (keyof Task)[] = taskMembers) {
+    this.#members = members;
+  }
 
   read(row: TaskRow): Result<Task> {
     const task = isRow(row) ? this.#apply(row) : ok(row);
@@ -97,21 +124,31 @@ export class TaskRowReader {
     return task;
   }
 
-  #apply([base, members, ...values]: readonly unknown[]): Result<Task> {
+  #apply([base, changed, ...values]: readonly unknown[]): Result<Task> {
     const earlier = this.#tasks[base as number];
-    if (earlier === undefined || typeof members !== 'number')
-      return refuse(`a task builds on task ${String(base)}, which is missing`);
-    const task: Record<string, unknown> = { ...earlier };
+    if (earlier === undefined) return refuse(`a task builds on task ${String(base)}, which is missing`);
+    const isWide = Array.isArray(changed);
+    const mask: unknown = isWide ? changed[0] : changed;
+    if (typeof mask !== 'number') return refuse('a task does not say which of its members have changed');
+    const task: Members = { ...earlier };
     let at = 0;
-    for (let bit = 0; bit < taskMembers.length && members >> bit !== 0; bit++) {
-      if ((members & (1 << bit)) === 0) continue;
-      const member = taskMembers[bit] as string;
-      const value = values[at++];
-      if (value === undefined) delete task[member];
-      else task[member] = value;
+    for (let bit = 0; bit < MASK_BITS && mask >> bit !== 0; bit++)
+      if ((mask & (1 << bit)) !== 0) setMember(task, this.#members[bit] as string, values[at++]);
+    if (isWide) {
+      for (const position of changed.slice(1) as unknown[]) {
+        const member = typeof position === 'number' ? this.#members[position] : undefined;
+        if (member === undefined)
+          return refuse(`a task has member ${String(position)}, which this swarmd does not know`);
+        setMember(task, member, values[at++]);
+      }
     }
     return ok(task as unknown as Task);
   }
+}
+
+function setMember(task: Members, member: string, value: unknown): void {
+  if (value === undefined) delete task[member];
+  else task[member] = value;
 }
 
 function isRow(row: TaskRow): row is readonly unknown[] {

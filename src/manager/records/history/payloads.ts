@@ -86,7 +86,7 @@ export function encodeObjects(
   objects: readonly RecordedObject[],
   level: number,
 ): Payload {
-  const tasks = new TaskRowWriter();
+  const tasks = new TaskRowWriter(level);
   return pack(
     [[0, 0, objects.map((object) => creation(table, object, tasks))]] satisfies StoredEntry[],
     level,
@@ -94,7 +94,7 @@ export function encodeObjects(
 }
 
 export function encodeChanges(records: readonly EntryRecord[], level: number): Payload {
-  const tasks = new TaskRowWriter();
+  const tasks = new TaskRowWriter(level);
   return pack(
     records.map(
       ({ index, atMs, changes }): StoredEntry => [

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
+import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { isNewerDataError } from '../../../../src/base/stored-format.ts';
 import { LevelRaiser } from '../../../../src/manager/cluster/membership/feature-level-raiser.ts';
@@ -99,7 +100,8 @@ test('every object kind has a level, and no entry is above the supported level',
   assert.deepEqual(Object.keys(featureTable.tables).toSorted(), tableNames.toSorted());
   const { tables, actions, features, supported } = featureTable;
   const levels = [...Object.values(tables), ...Object.values(actions), ...features.map(({ level }) => level)];
-  assert.equal(Math.max(...levels), supported);
+  // Wide task rows are an encoding, which has no entry in the table.
+  assert.equal(Math.max(...levels, LEVEL_0_4), supported);
 });
 
 test('level 1 is exactly what 0.1.0 can apply: anything new needs a higher level', () => {

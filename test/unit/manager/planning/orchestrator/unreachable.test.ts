@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { taskCountsOf } from '../../../../../src/manager/calls/views/services.ts';
 import { withHolds } from '../../../../../src/manager/planning/replacement/holds.ts';
+import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import { TaskRowReader, TaskRowWriter } from '../../../../../src/manager/state/task-rows.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { ClusterNode, Task } from '../../../../../src/model/objects.ts';
@@ -218,7 +219,7 @@ test('a new task that waits for its node does not take the place of the old one'
 test('the mark, which has the highest bit of a row, is stored', () => {
   const { cluster } = cutOff({ mode: replicated(3) });
   const tasks = [...cluster.tasks(), ...cluster.tasks()];
-  const [writer, reader] = [new TaskRowWriter(), new TaskRowReader()];
+  const [writer, reader] = [new TaskRowWriter(LEVEL_0_3), new TaskRowReader()];
   assert.deepEqual(
     tasks.map((task) => reader.read(writer.write(task))),
     tasks.map((value) => ({ ok: true, value })),
