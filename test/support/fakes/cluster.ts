@@ -1,15 +1,15 @@
 /**
- * An in-memory cluster for tests of the orchestrators: the real store, planners and scheduler, a trivial allocator,
- * obedient workers and a manual clock.
+ * An in-memory cluster for tests of the planners: the real store, the control loop's chain of planners,
+ * obedient workers and a manual clock. Every iteration plans all services, not only those that changed.
  *
- * Invariants: `settle` returns only when no planner has work; time advances through every wake-up; an orchestrator that
- * plans again on its own result plans nothing (asserted at every iteration).
+ * Invariants:
+ * - `settle` returns only when no planner has work, and `advance` stops at every wake-up.
+ * - A planner that runs again on its own result finds nothing to do. The scheduler is not checked, because
+ *   its result is not visible before the iteration ends.
  */
 import assert from 'node:assert/strict';
 import type { Random } from '../../../src/base/random.ts';
 import { seededRandom } from './seeded-random.ts';
-import { planRecovery } from '../../../src/manager/planning/replacement/recovery.ts';
-import { planStarts } from '../../../src/manager/planning/replacement/starts.ts';
 import type { NodeId, ServiceId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
@@ -20,70 +20,19 @@ import {
   type TaskState,
   taskStateRank,
 } from '../../../src/model/task-state.ts';
-import { planDependencies } from '../../../src/manager/planning/dependencies/planner.ts';
+import { planners } from '../../../src/manager/planning/forecast/planner-chain.ts';
 import { holdStart } from '../../../src/manager/planning/orchestrator/hold.ts';
-import { awaitsDependency } from '../../../src/model/status/texts.ts';
-import { planGlobal } from '../../../src/manager/planning/orchestrator/global.ts';
-import { planJobs } from '../../../src/manager/planning/orchestrator/jobs.ts';
-import { planReaping } from '../../../src/manager/planning/orchestrator/reaper.ts';
-import { planRejoined } from '../../../src/manager/planning/orchestrator/rejoined.ts';
-import { planReplicated } from '../../../src/manager/planning/orchestrator/replicated.ts';
-import { planUnreachable } from '../../../src/manager/planning/orchestrator/unreachable.ts';
-import { planSchedules, scheduled } from '../../../src/manager/planning/orchestrator/schedules.ts';
-import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
-import { planVolumeRecords } from '../../../src/manager/planning/volumes/records.ts';
+import { scheduled } from '../../../src/manager/planning/orchestrator/schedules.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
-import { earlier, type Plan, type Planner, type PlanContext } from '../../../src/manager/state/planner.ts';
+import { earlier, type PlanContext } from '../../../src/manager/state/planner.ts';
 import { Store } from '../../../src/manager/state/store.ts';
-import type { StateView } from '../../../src/manager/state/view.ts';
 import { startRollback, startUpdate } from '../../../src/manager/planning/update/start.ts';
-import { planUpdates } from '../../../src/manager/planning/update/updates.ts';
 import { makeCluster, makeNode, makeService, NOW_MS, type NodeOptions } from '../fixtures/planner.ts';
-import { planCanaries, planCanaryEnds } from '../../../src/manager/planning/update/canaries.ts';
-import { preemptor } from '../../../src/manager/planning/preemption/preempt.ts';
 import { prepullingNode } from '../../../src/manager/state/prepulls.ts';
 
 /** What a worker makes of a task: where it ends up when nothing stops it. */
 export type TaskFate = 'run' | 'hang' | 'unhealthy' | Extract<TaskState, 'rejected' | 'failed' | 'complete'>;
 
-/** Moves new tasks to PENDING with the service's ports, as the allocator does. */
-function planNaiveAllocation(view: StateView, context: PlanContext): Plan {
-  const actions: Action[] = [];
-  for (const task of view.all('task')) {
-    if (task.status.state !== 'new' || taskStateRank[task.desiredState] >= taskStateRank.shutdown) continue;
-    if (awaitsDependency(task.status)) continue;
-    const status = {
-      state: 'pending',
-      at: context.nowMs,
-      message: 'pending task scheduling',
-      error: '',
-    } as const;
-    const endpointPorts = task.endpointSpec?.ports ?? [];
-    actions.push({ kind: 'patch-task', id: task.id, patch: { status, endpointPorts }, expect: null });
-  }
-  return { actions, wakeAt: null, notes: [] };
-}
-
-/** The planners under test, in the order of the control loop. */
-export const orchestratorPlanners: readonly Planner[] = [
-  planUnreachable,
-  planRejoined,
-  planVolumeRecords,
-  planRecovery,
-  planReaping,
-  planDependencies,
-  planReplicated,
-  planGlobal,
-  planJobs,
-  planSchedules,
-  planCanaries,
-  planCanaryEnds,
-  planUpdates,
-  planStarts,
-];
-
-const schedule: Planner = (view, context) => planScheduling(view, context, undefined, preemptor);
-const planners: readonly Planner[] = [...orchestratorPlanners, planNaiveAllocation, schedule];
 const TURNS_MAX = 2_000;
 
 export class FakeCluster {
@@ -96,9 +45,11 @@ export class FakeCluster {
   stopsAtOnce = true;
   /** How far each worker's clock is off. */
   readonly skewMs = new Map<string, number>();
-  planners = planners;
   /** Called after every entry. */
   afterApply: () => void = () => {};
+  /** Called when a planner finds more to do on its own result. The default fails the test. */
+  onLeftoverWork: (planner: string, actions: readonly Action[]) => void = (planner, actions) =>
+    assert.deepEqual(actions, [], `${planner} finds more to do on its own result`);
   readonly #random: Random;
   #steady: Pick<PlanContext, 'steadySinceMs'> = {};
 
@@ -207,16 +158,23 @@ export class FakeCluster {
   /** One iteration of the control loop; returns whether it changed anything, and its next wake-up time. */
   turn(): { readonly changed: boolean; readonly wakeAt: number | null } {
     let wakeAt: number | null = null;
-    const actions = this.store.tentatively(this.nowMs, (apply) => {
-      for (const planner of this.planners) {
-        const clock = { nowMs: this.nowMs, ...this.#steady };
-        const plan = planner(this.store, { ...clock, random: this.#random });
+    const { store, nowMs } = this;
+    const context: PlanContext = {
+      nowMs,
+      ...this.#steady,
+      random: this.#random,
+      committedIndex: store.index,
+    };
+    const actions = store.tentatively(nowMs, (apply, conclude) => {
+      for (const planner of planners) {
+        const plan = planner.plan(store, context);
         wakeAt = earlier(wakeAt, plan.wakeAt);
         for (const note of plan.notes) this.notes.push(note.message);
-        assert.equal(apply(plan.actions), null);
-        if (!orchestratorPlanners.includes(planner)) continue;
-        const again = planner(this.store, { ...clock, random: seededRandom(this.store.index) });
-        assert.deepEqual(again.actions, [], `${planner.name} finds more to do on its own result`);
+        if (plan.actions.length === 0) continue;
+        assert.equal((planner.concludes ? conclude : apply)(plan.actions), null, planner.name);
+        if (planner.concludes) continue;
+        const again = planner.plan(store, { ...context, random: seededRandom(store.index) });
+        if (again.actions.length > 0) this.onLeftoverWork(planner.name, again.actions);
       }
     });
     if (actions.length > 0) this.apply(actions);

@@ -1,7 +1,6 @@
 /** One change gives a service what its dependant had. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planUpdates } from '../../../../../src/manager/planning/update/updates.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import type { ServiceDependency } from '../../../../../src/model/stack/dependencies.ts';
 import { type FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
@@ -72,12 +71,11 @@ for (const [what, place] of Object.entries(places))
     ] as const)
       it(`is updated if the dependant ${how}`, () => {
         const cluster = both();
-        // `a` can count on the room only once the stop of `b` is in the state. That takes two plans, and no third.
-        if (what === 'room')
-          cluster.planners = cluster.planners.flatMap((plan) =>
-            plan === planUpdates ? [plan.bind(null), plan] : plan,
-          );
+        const unfinished: string[] = [];
+        cluster.onLeftoverWork = (planner) => unfinished.push(planner);
         deploy(cluster, { a: place(2), b: place(next) });
+        // `a` can count on the room only once the stop of `b` is in the state, which takes a second plan.
+        assert.deepEqual(unfinished, what === 'room' ? ['updates'] : []);
         assert.deepEqual(versions(cluster), ['new', 'new']);
         for (const name of ['a', 'b']) assert.equal(cluster.service(name).updateStatus?.state, 'completed');
       });

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
-import { planEnforcement } from '../../../../../src/manager/planning/orchestrator/constraint-enforcer.ts';
 import { planRebalancing } from '../../../../../src/manager/planning/orchestrator/rebalance.ts';
 import { defaultRebalanceConfig } from '../../../../../src/model/defaults.ts';
 import { endpointNames } from '../../../../../src/model/network/endpoint-names.ts';
@@ -198,22 +197,24 @@ test('a slot returns to its volume after an update, scaling and a drain', () => 
 
 test('rebalancing stops a member first, one at a time, and only within the budget', () => {
   for (const [maxUnavailable, expected] of [
-    [0, 3],
-    [1, 2],
+    [0, ['3 ready, 3 on n1']],
+    [1, ['3 ready, 3 on n1', '2 ready, 2 on n1', '3 ready, 2 on n1', '2 ready, 1 on n1', '3 ready, 1 on n1']],
   ] as const) {
     const rebalance = { ...defaultRebalanceConfig, maxMoves: 2 };
     const cluster = members({ rebalance, disruptionBudget: { maxUnavailable } });
     for (const id of ['n2', 'n3']) cluster.setNode(id, 'ready', 'pause');
     cluster.settle();
+    const steps: string[] = [];
+    const checkSlots = cluster.afterApply;
+    cluster.afterApply = () => {
+      checkSlots();
+      const nodes = ready(cluster).map(({ nodeId }) => nodeId);
+      const step = `${nodes.length} ready, ${nodes.filter((id) => id === 'n1').length} on n1`;
+      if (step !== steps.at(-1)) steps.push(step);
+    };
     for (const id of ['n2', 'n3']) cluster.setNode(id, 'ready', 'active');
     cluster.advance(10 * MINUTE);
-    cluster.apply(
-      planRebalancing(cluster.store, { ...planContext(cluster.nowMs), random: seededRandom(99) }).actions,
-    );
-    assert.equal(ready(cluster).length, expected);
-    cluster.settle();
-    assert.equal(ready(cluster).filter(({ nodeId }) => nodeId === 'n1').length, expected);
-    assert.equal(ready(cluster).length, 3);
+    assert.deepEqual(steps, expected);
   }
 });
 
@@ -261,7 +262,6 @@ test('a member that a taint evicts is replaced only once it has stopped', () => 
   };
   cluster.stopsAtOnce = false;
   cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
-  cluster.apply(planEnforcement(cluster.store, { nowMs: cluster.nowMs, random: seededRandom(9) }).actions);
   cluster.advance(5 * MINUTE);
   assert.equal(inSlot(cluster, 1).desiredState, 'ready');
   cluster.finishStopping();

@@ -2,18 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
 import { planReplicated } from '../../../../../src/manager/planning/orchestrator/replicated.ts';
 import { dirtyCheck } from '../../../../../src/manager/planning/update/dirty.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { Task, UpdateStatus } from '../../../../../src/model/objects.ts';
 import type { ServiceMode } from '../../../../../src/model/spec.ts';
 import { isTerminalState, type DesiredState, type TaskState } from '../../../../../src/model/task-state.ts';
-import {
-  FakeCluster,
-  orchestratorPlanners,
-  slotsInChange,
-  withImage,
-} from '../../../../support/fakes/cluster.ts';
+import { FakeCluster, slotsInChange, withImage } from '../../../../support/fakes/cluster.ts';
 import {
   applyAll,
   makeNode,
@@ -133,9 +129,9 @@ test('from any state every planner is total and comes to rest', () => {
     fc.property(anyWorld, (world) => {
       const store = makeStore(worldOf(world));
       const context = planContext();
-      for (const plan of orchestratorPlanners) {
+      for (const { name, plan } of planners) {
         for (let taken = 0; taken < STEPS_MAX; taken++) applyAll(store, plan(store, context).actions);
-        assert.deepEqual(plan(store, context).actions, [], plan.name);
+        assert.deepEqual(plan(store, context).actions, [], name);
       }
     }),
     { numRuns: 300 },
@@ -146,7 +142,7 @@ test('the same state, time and random numbers give the same plan', () => {
   fc.assert(
     fc.property(anyWorld, (world) => {
       const [one, two] = [makeStore(worldOf(world)), makeStore(worldOf(world))];
-      for (const plan of orchestratorPlanners) {
+      for (const { name, plan } of planners) {
         assert.deepEqual(plan(one, planContext()), plan(two, planContext()));
       }
     }),

@@ -5,13 +5,11 @@ import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
 import { eventsOf } from '../../../../../src/manager/api/events.ts';
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { forecastNodes } from '../../../../../src/manager/planning/forecast/forecast.ts';
-import { planRebalancing } from '../../../../../src/manager/planning/orchestrator/rebalance.ts';
 import { volumeWarnings } from '../../../../../src/manager/planning/volumes/records.ts';
 import { defaultServiceSpec } from '../../../../../src/model/defaults.ts';
 import { VOLUME_WAIT_MS } from '../../../../../src/model/placement/local-volumes.ts';
 import type { Task } from '../../../../../src/model/objects.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';
-import { planContext } from '../../../../support/fixtures/planner.ts';
 import {
   current,
   DAY_MS,
@@ -79,7 +77,8 @@ describe('a task returns to its data', () => {
       mode: { kind: 'replicated', replicas: 4 },
       rebalance: { maxMoves: 1, margin: 2, cooldownMs: 1_000 },
     });
-    assert.deepEqual(planRebalancing(cluster.store, planContext(cluster.nowMs)).actions, []);
+    assert.deepEqual(places(cluster), ['n3', 'n3', 'n3', 'n3']);
+    assert.equal(cluster.tasks().length, 4, 'no move was tried');
   });
 
   it('but is not held by a node where it never started', () => {

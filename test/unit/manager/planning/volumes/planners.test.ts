@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
-import { planners } from '../../../../../src/manager/planning/forecast/planner-chain.ts';
 import {
   chooseDestination,
   destinationRefusal,
@@ -56,7 +55,6 @@ const shares = [{ kind: 'network', service: 'svc' }] as const;
 class Site extends FakeCluster {
   constructor(services: Record<string, Partial<ServiceSpec>> = { svc: using(['data']) }) {
     super({ nodes: 0 });
-    this.planners = planners.map(({ plan }) => plan);
     this.apply([{ kind: 'raise-level', level: LEVEL_0_3 }]);
     const description = { featureLevel: LEVEL_0_3, fencedRuntimes: ['docker'] } as const;
     this.addNode(N3, { description });
