@@ -19,7 +19,7 @@ import {
 import { isDue } from '../../state/deadline.ts';
 import { patchTask, type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { isAvailable } from './slots.ts';
-import { fitsNow } from '../scheduler/replaced.ts';
+import { blocksReplacement, fitsNow } from '../scheduler/replaced.ts';
 import {
   addressHolders,
   couldPlace,
@@ -86,6 +86,14 @@ export function reasonToKeep(
   if (holders.every((holder) => canLeave(builder, view, holder))) return null;
   builder.blocked.add(service.id);
   return 'blocked';
+}
+
+/** Whether `task` cannot be scheduled without the place of `old`, and has its images. */
+export function mayDisplace(builder: PlanBuilder, view: StateView, old: Task, task: Task): boolean {
+  return (
+    blocksReplacement(view, old, task, builder.context) &&
+    awaitedPuller(builder, view, old, task) === undefined
+  );
 }
 
 function mayTakePlace(builder: PlanBuilder, view: StateView, old: Task, successor: Task): boolean {

@@ -7,15 +7,16 @@
  * - A pod that can restart in place stays, up or not, for as long as its node awaits the engine. So does a task that waits for its node.
  */
 import { isCanary } from '../../../model/canary/status.ts';
-import type { ClusterNode, Task } from '../../../model/objects.ts';
+import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { barePath, outlastsEngine } from '../../../model/pod.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { awaitsNode, compareTaskStates, isLive, isUp } from '../../../model/task-state.ts';
+import { handover, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
+import { awaitsNode, compareTaskStates, isLive } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isExclusive } from '../replacement/claims.ts';
 import { withCompanions } from '../replacement/companions.ts';
-import { isPrepared } from './handover.ts';
+import { advanceHandover } from './advance-handover.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
 import { reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
@@ -27,11 +28,6 @@ import { type Slot, slotsOf } from './slots.ts';
 
 /** Neither room elsewhere nor a task's exit marks the node as dirty, so it is examined again at this interval. */
 const RECHECK_MS = 3_000;
-
-export function servesWithoutRuntime(view: StateView, task: Task): boolean {
-  const runtimes = view.get('node', task.nodeId)?.description.runtimes;
-  return runtimes?.includes(task.spec.runtime) === false && task.desiredState === 'running' && isUp(task);
-}
 
 function awaitsEngine({ description }: ClusterNode, task: Task): boolean {
   if (description.isEngineAwaited !== true || task.spec.runtime !== 'docker') return false;
@@ -49,7 +45,7 @@ export function stayingTasks(builder: PlanBuilder, view: StateView, node: Cluste
   for (const task of view.tasksOfNode(node.id)) {
     const isUnknown = awaitsNode(task) && !node.description.runtimes.includes(task.spec.runtime);
     if (isUnknown || awaitsEngine(node, task)) kept.set(task, 'wait');
-    else if (servesWithoutRuntime(view, task)) undecided.add(task);
+    else if (servesWithoutRuntime(node, task)) undecided.add(task);
   }
   if (undecided.size + kept.size === 0) return kept;
   const usage = view.derived(clusterUsage);
@@ -58,7 +54,7 @@ export function stayingTasks(builder: PlanBuilder, view: StateView, node: Cluste
       const group = withCompanions(view, task);
       const stay = group.some((one) => awaitsEngine(node, one) || isBound(view, one))
         ? 'wait'
-        : nextStep(builder, view, group, slotOf(view, task));
+        : nextStep(builder, view, task, group);
       for (const one of group) {
         undecided.delete(one);
         if (stay !== null) kept.set(one, stay);
@@ -71,9 +67,8 @@ export function stayingTasks(builder: PlanBuilder, view: StateView, node: Cluste
 
 const slotsByNumber = newMemo<ReadonlyMap<number, Slot>>();
 
-function slotOf(view: StateView, task: Task): Slot | undefined {
-  const service = view.get('service', task.serviceId);
-  if (service === undefined || isCanary(service, task)) return undefined;
+function slotOf(view: StateView, service: Service, task: Task): Slot | undefined {
+  if (isCanary(service, task)) return undefined;
   return slotsByNumber(
     view,
     service.id,
@@ -82,17 +77,17 @@ function slotOf(view: StateView, task: Task): Slot | undefined {
 }
 
 /** Null if the group leaves now. */
-function nextStep(
-  builder: PlanBuilder,
-  view: StateView,
-  group: readonly Task[],
-  slot: Slot | undefined,
-): Stay | null {
-  if (slot === undefined || group.length > 1)
+function nextStep(builder: PlanBuilder, view: StateView, task: Task, group: readonly Task[]): Stay | null {
+  const service = view.get('service', task.serviceId);
+  const slot = service && slotOf(view, service, task);
+  if (service === undefined || slot === undefined || group.length > 1)
     return reserveRoom(view, builder.context, group) ? null : 'wait';
-  const successor = slot.active.findLast((one) => !group.includes(one));
-  if (successor !== undefined)
-    return successor.nodeId !== group[0]?.nodeId && isPrepared(builder, successor) ? null : 'wait';
+  // Any other task of the slot can take over, also one that an update or a move created.
+  const next = slot.active.findLast((one) => one !== task);
+  if (next !== undefined) {
+    const outcome = advanceHandover(builder, view, service, handover('engine-lost', task, next));
+    return outcome === 'completed' ? null : 'wait';
+  }
   const isGivenUp = slot.tasks.at(-1)?.finished === true;
   return !isGivenUp && reserveRoom(view, builder.context, group) ? 'place-first' : 'wait';
 }

@@ -13,11 +13,11 @@
  *    partition, whose spec may not fit the target.
  */
 import { spreadValue } from '../../../model/placement/constraint.ts';
-import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { RebalanceConfig } from '../../../model/spec.ts';
-import { foundNoNode, hasEnded, isStopped, isUp } from '../../../model/task-state.ts';
-import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { classifySlot } from '../../../model/slots/slot-state.ts';
+import { isStopped, isUp } from '../../../model/task-state.ts';
+import { mayOverlap, replaceTasks } from '../replacement/replace.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
@@ -27,21 +27,22 @@ import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { isDue } from '../../state/deadline.ts';
 import { eachService, finishPlan, newPlanBuilder, wakeBy, type PlanBuilder } from './plan-builder.ts';
+import { advanceHandover } from './advance-handover.ts';
+import { slotFacts } from './slot-facts.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isSpared, taskSpecOf } from '../../../model/workload/identity.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 
-/** Completes the moves in progress, and starts new ones. */
+/** Advances the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   for (const service of eachService(builder, view)) {
     if (service.pendingDelete || service.spec.mode.kind !== 'replicated') continue;
     if (service.spec.rebalance === undefined && !hasMoved(view, service)) continue;
     const slots = slotsOf(view, service);
-    const moving = slots.filter((slot) => slot.active.some((task) => task.movedFrom !== undefined));
     const planned = builder.actions.length;
-    const inProgress = moving.filter((slot) => followMove(builder, view, service, slot)).length;
+    const inProgress = advanceMoves(builder, view, service, slots);
     // Wait for the next iteration, whose state shows whether the finished moves failed and what they freed.
     if (builder.actions.length > planned) continue;
     const config = service.spec.rebalance;
@@ -67,26 +68,23 @@ function isUpdating(service: Service): boolean {
   return state !== undefined && state !== 'completed' && state !== 'rollback_completed';
 }
 
-/** Finishes a move that has succeeded or failed. @returns whether it is still in progress. */
-function followMove(builder: PlanBuilder, view: StateView, service: Service, slot: Slot): boolean {
-  const task = slot.active.findLast((one) => one.movedFrom !== undefined);
-  const old = task?.movedFrom === undefined ? undefined : view.get('task', task.movedFrom);
-  // Once the old task is shutting down, the move is over.
-  if (task === undefined || old === undefined || !slot.active.includes(old)) return false;
-  if (isUp(task)) {
-    stopTask(builder, view, old, 'rebalance');
-    return false;
+/** Returns the number of moves that are still in progress. */
+function advanceMoves(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  slots: readonly Slot[],
+): number {
+  const facts = slotFacts(view, service);
+  let inProgress = 0;
+  for (const slot of slots) {
+    const state = classifySlot(slot, facts);
+    if (state.kind !== 'handover' || state.cause !== 'rebalance') continue;
+    // An old task that has terminated is left to the restart policy.
+    const isCalledOff = isUpdating(service) || !isUp(state.old);
+    if (advanceHandover(builder, view, service, state, { isCalledOff }) === 'waiting') inProgress++;
   }
-  const deadline = task.meta.createdAt + UPDATE_START_DEADLINE_MS;
-  const isLate = isDue(task.meta.createdAt, UPDATE_START_DEADLINE_MS, builder.context.nowMs);
-  const isOver = hasEnded(task) || isLate || foundNoNode(task) || isUpdating(service);
-  // If the old task has terminated too, the restart policy replaces it.
-  if (isOver || !isUp(old)) {
-    stopTask(builder, view, task, 'surplus');
-    return false;
-  }
-  wakeBy(builder, deadline);
-  return true;
+  return inProgress;
 }
 
 /** Whether every slot is up, no update is in progress, and no move failed recently. */
@@ -128,10 +126,11 @@ interface Work {
 
 function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgress: number): void {
   const { usage, service, config } = work;
+  const facts = slotFacts(view, service);
   const movable = slots.flatMap((slot) => {
-    const task = slot.active.length === 1 ? slot.active[0] : undefined;
-    if (task === undefined || isSpared(service.spec, task)) return [];
-    return isUp(task) && !hasHome(view, task) ? [task] : [];
+    const state = classifySlot(slot, facts);
+    if (state.kind !== 'serving' || state.surplus.length > 0) return [];
+    return isSpared(service.spec, state.task) || hasHome(view, state.task) ? [] : [state.task];
   });
   const sample = movable[0];
   if (sample === undefined) return;

@@ -1,4 +1,5 @@
 /** Every cause for which the managers stop a task, and the protections that apply to it (ADR 89). */
+import type { HandoverCause } from '../../../model/slots/slot-state.ts';
 
 export interface Rule {
   /**
@@ -61,3 +62,24 @@ export const rules = {
 } as const satisfies Record<string, Rule>;
 
 export type StopCause = keyof typeof rules;
+
+/** How a handover ends (orchestrator/advance-handover.ts). */
+export interface HandoverRule {
+  /** When the next task takes over. */
+  readonly takesOver: 'once-up' | 'once-prepared-elsewhere' | 'by-update-order';
+  /** The outcome if the next task fails, finds no node or is not up by the start deadline. */
+  readonly ifStuck: 'completed' | 'withdrawn' | 'waiting';
+  /** Why the old task stops. Null if the planner stops it, with the other tasks of its node. */
+  readonly stopCause: StopCause | null;
+}
+
+export const handoverRules: Readonly<Record<HandoverCause, HandoverRule>> = {
+  /** The node has to become empty, with or without a successor. */
+  drain: { takesOver: 'once-up', ifStuck: 'completed', stopCause: 'drain' },
+  /** A better spread is never worth a task that serves. */
+  rebalance: { takesOver: 'once-up', ifStuck: 'withdrawn', stopCause: 'rebalance' },
+  /** The old task may serve for as long as no other could. */
+  'engine-lost': { takesOver: 'once-prepared-elsewhere', ifStuck: 'waiting', stopCause: null },
+  /** The update's failure action deals with a task that is stuck. */
+  update: { takesOver: 'by-update-order', ifStuck: 'waiting', stopCause: 'update' },
+};

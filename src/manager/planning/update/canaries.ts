@@ -14,9 +14,11 @@ import {
   stableService,
 } from '../../../model/canary/status.ts';
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
+import { bestOf, drainingTask } from '../../../model/slots/slot-state.ts';
 import { isActive, isUp } from '../../../model/task-state.ts';
 import { isDue, laterThan } from '../../state/deadline.ts';
-import { drainingTask, drainSlot } from '../orchestrator/drain.ts';
+import { drainSlot } from '../orchestrator/drain.ts';
+import { slotFacts } from '../orchestrator/slot-facts.ts';
 import {
   eachService,
   finishPlan,
@@ -35,7 +37,7 @@ import { STARTING_MESSAGE, startingStatus } from './canary-changes.ts';
 import { dirtyCheck } from './dirty.ts';
 import { failureAction } from './failure-action.ts';
 import { readProgress } from './progress.ts';
-import { clearSlot, keepBest } from './slot-step.ts';
+import { clearSlot } from './slot-step.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { Action } from '../../state/actions.ts';
 
@@ -178,13 +180,14 @@ function runCanaries(
   const { canaryStatus: _status, ...updated } = service;
   const steps = { ...builder, actions: [] as Action[] };
   for (const active of canaries.values()) {
-    const leaving = drainingTask(view, updated, active);
+    const leaving = drainingTask(active, slotFacts(view, updated));
     if (leaving !== undefined) drainSlot(steps, view, updated, active, leaving);
     else {
       superviseSlot(steps, view, updated, active);
       // A drain that was called off leaves two.
       const sound = active.filter((task) => !needsReplacement(view, task));
-      keepBest(steps, view, sound);
+      const best = bestOf(sound);
+      for (const task of sound) if (task !== best) stopTask(steps, view, task, 'surplus');
     }
   }
   const free = slots.filter(({ number }) => !canaries.has(number));

@@ -7,15 +7,15 @@
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
-import { awaitsNode, hasEnded, holdsPlace, isHeldBack, isReleased, isUp } from '../../../model/task-state.ts';
+import { classifySlot, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
+import { awaitsNode, holdsPlace, isHeldBack, isReleased } from '../../../model/task-state.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { drainingTask } from '../orchestrator/drain.ts';
-import { servesWithoutRuntime } from '../orchestrator/lost-runtime.ts';
-import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
-import { awaitedPuller, needsPlace, reasonToKeep, requestPrepull } from '../orchestrator/handover.ts';
-import { hasSettled, isWorthKeeping } from '../replacement/held-rollouts.ts';
+import { advanceHandover } from '../orchestrator/advance-handover.ts';
+import { slotFacts } from '../orchestrator/slot-facts.ts';
+import { awaitsTurn, isAvailable, type Slot } from '../orchestrator/slots.ts';
+import { mayDisplace, needsPlace, requestPrepull } from '../orchestrator/handover.ts';
+import { isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { mayOverlap, replaceTasks, startsAfter, stopTask } from '../replacement/replace.ts';
-import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../../state/view.ts';
 
 /** Creates the new task for a slot that has none yet. */
@@ -31,7 +31,7 @@ export function replaceSlot(
   const isBeside = order === 'start-first' && old.every((task) => mayOverlap(view, service, task, 'update'));
   const isKept = !isBeside && old.some((task) => isAvailable(view, task) || awaitsNode(task));
   // The slot may have a successor already, for a move from a lost engine. Two would wait for each other.
-  if (old.some((task) => servesWithoutRuntime(view, task)))
+  if (old.some((task) => servesWithoutRuntime(view.get('node', task.nodeId), task)))
     for (const task of old.filter(isHeldBack)) stopTask(builder, view, task, 'surplus');
   replaceTasks(builder, view, service, old, {
     cause: 'update',
@@ -61,14 +61,6 @@ export function prepullSlot(
     if (!isDirty(task) && needsPlace(builder, view, task)) requestPrepull(builder, view, old, task);
 }
 
-/** Whether `task` cannot be scheduled without the place of `old`, and has its images. */
-function mayDisplace(builder: PlanBuilder, view: StateView, old: Task, task: Task): boolean {
-  return (
-    blocksReplacement(view, old, task, builder.context) &&
-    awaitedPuller(builder, view, old, task) === undefined
-  );
-}
-
 /** The slot's other task whose place `task` needs, once it may take it. */
 export function blockingTask(
   builder: PlanBuilder,
@@ -77,14 +69,6 @@ export function blockingTask(
   task: Task,
 ): Task | undefined {
   return slot.active.find((old) => old !== task && mayDisplace(builder, view, old, task));
-}
-
-/** Keeps and returns one task, preferring up, then not terminated, then oldest. Stops the others. */
-export function keepBest(builder: PlanBuilder, view: StateView, tasks: readonly Task[]): Task | undefined {
-  const ordered = tasks.toSorted(byCreation);
-  const best = ordered.find(isUp) ?? ordered.find((task) => !hasEnded(task)) ?? ordered[0];
-  for (const task of ordered) if (task !== best) stopTask(builder, view, task, 'surplus');
-  return best;
 }
 
 /**
@@ -99,50 +83,10 @@ export function clearSlot(
   isDirty: (task: Task) => boolean,
   order: UpdateConfig['order'] | 'limits' | null,
 ): void {
-  // The orchestrator completes a drain.
-  if (drainingTask(view, service, slot.active) !== undefined) return;
-  // The enforcer completes a move away from a lost engine.
-  const [first, second, third] = slot.active;
-  if (
-    first &&
-    second?.desiredState === 'ready' &&
-    !third &&
-    isDirty(first) === isDirty(second) &&
-    servesWithoutRuntime(view, first)
-  )
-    return;
-  // The rebalancer completes its own moves.
-  if (
-    (order === null || order === 'limits') &&
-    slot.active.some((task) => task.movedFrom !== undefined && !isUp(task) && !isDirty(task))
-  )
-    return;
-  const keep = keepBest(
-    builder,
-    view,
-    slot.active.filter((task) => !isDirty(task)),
-  );
-  const old = keepBest(builder, view, slot.active.filter(isDirty));
-  if (keep === undefined || old === undefined) return;
-  const isInTheWay =
-    order === 'stop-first' || (order !== 'limits' && awaitedTask(view, service, slot, keep) === old);
-  // After a return to an earlier spec. A sharing group places only a slot's newest task.
-  const isWithdrawn = keep.nodeId === '' && !isUp(old) && byCreation(keep, old) < 0;
-  if (
-    hasSettled(builder, service, keep) ||
-    (!isWorthKeeping(view, service, old) && hasEnded(old)) ||
-    isWithdrawn
-  )
-    stopTask(builder, view, old, 'update');
-  else if (isInTheWay) {
-    if (reasonToKeep(builder, view, service, old, keep) === null) stopTask(builder, view, old, 'update');
-  } else if (order === 'start-first' && mayDisplace(builder, view, old, keep)) {
-    stopTask(builder, view, old, 'update');
-    builder.notes.push({
-      message: 'start-first task cannot be placed beside the old one; stopping the old one first',
-      fields: { service: service.spec.name, task: keep.id, oldTask: old.id, reason: keep.status.error },
-    });
-  }
+  const state = classifySlot(slot, slotFacts(view, service, isDirty));
+  if (state.kind === 'empty' || state.kind === 'finished') return;
+  if (state.kind !== 'handover') for (const task of state.surplus) stopTask(builder, view, task, 'surplus');
+  else if (state.cause === 'update') advanceHandover(builder, view, service, state, { order });
 }
 
 /**

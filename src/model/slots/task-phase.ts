@@ -1,0 +1,40 @@
+/**
+ * Classifies one task for its slot. Planners, counts, conditions and views switch on the result, so the
+ * compiler lists the places that a new phase affects.
+ */
+import type { Task } from '../objects.ts';
+import { awaitsRestart } from '../status/restarts.ts';
+import { awaitsNode, hasEnded, isUnreachable, isUp } from '../task-state.ts';
+
+export type TaskPhase =
+  /** It does not run yet. */
+  | 'starting'
+  | 'serving'
+  /** It runs, and fails its health check. */
+  | 'unready'
+  /** Its node is down, and it keeps its slot until the node returns or its grace ends. */
+  | 'unreachable'
+  /** It was unreachable and has been given up. Its status is the last that its node reported. */
+  | 'lost'
+  | 'ended';
+
+export function taskPhase(task: Task): TaskPhase {
+  if (isUp(task)) return 'serving';
+  if (hasEnded(task)) return 'ended';
+  if (isUnreachable(task)) return awaitsNode(task) ? 'unreachable' : 'lost';
+  return task.status.state === 'running' ? 'unready' : 'starting';
+}
+
+/** Whether users are shown the task as running. It need not be healthy, but its containers must be up. */
+export function countsAsRunning(task: Task): boolean {
+  switch (taskPhase(task)) {
+    case 'serving':
+    case 'unready':
+      return !awaitsRestart(task.status);
+    case 'starting':
+    case 'unreachable':
+    case 'lost':
+    case 'ended':
+      return false;
+  }
+}
