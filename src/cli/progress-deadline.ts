@@ -17,6 +17,7 @@ import { type Problem, taskProblem } from './output/progress.ts';
 import { crashingMember } from '../model/status/restarts.ts';
 import { isGlobal } from '../model/workload/service-mode.ts';
 import { isOverdue } from '../model/workload/slow-start.ts';
+import { updatePolicy } from '../model/workload/update-policy.ts';
 
 /** Failures in one slot, or of one container that restarts in place, that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
@@ -62,7 +63,7 @@ export class ProgressDeadline {
       const cause = own.findLast(hasFailed) ?? own.findLast(({ status }) => status.error !== '');
       return cause === undefined ? { message: limit } : taskProblem(cause, `${limit}: ${cause.status.error}`);
     }
-    if (!isUpdating(service.updateStatus) || service.spec.rollout !== undefined) {
+    if (!isUpdating(service.updateStatus) || updatePolicy(service).awaitsAvailability) {
       const alive = new Set(own.filter((task) => !hasEnded(task)).map((task) => slotOf(service, task)));
       const abandoned = own.find(
         (task) => task.finished === true && isFailedOrLost(task) && !alive.has(slotOf(service, task)),
@@ -129,11 +130,8 @@ export class ProgressDeadline {
 }
 
 /** Whether the pending tasks of a surge wait for their turn: another task is starting or stopping, which makes room. */
-function awaitsRoom({ spec, updateStatus }: ServiceView, tasks: readonly Task[]): boolean {
-  const config = { updating: spec.update, rollback_started: spec.rollback };
-  const state = updateStatus?.state;
-  if ((state !== 'updating' && state !== 'rollback_started') || config[state].maxSurge === undefined)
-    return false;
+function awaitsRoom(service: ServiceView, tasks: readonly Task[]): boolean {
+  if (!isUpdating(service.updateStatus) || !updatePolicy(service).queuesForRoom) return false;
   return tasks.some(
     ({ status, desiredState }) =>
       compareTaskStates(status.state, 'assigned') >= 0 &&

@@ -17,6 +17,7 @@ import { promotionHint } from '../presentation/canary.ts';
 import { FailureOutput } from './failure-output.ts';
 import { restartsOf } from '../model/status/restarts.ts';
 import { hasEnded, isLive, isUnreachable } from '../model/task-state.ts';
+import { policyFor } from '../model/workload/update-policy.ts';
 
 export const POLL_MS = 200;
 const FAST_POLL_MS = 50;
@@ -262,7 +263,8 @@ function isProven(tasks: readonly Task[], { provenAfterMs }: WaitOptions, nowMs:
 
 /** How long running tasks are monitored before they count as stable. Completed jobs need no monitoring. */
 function monitorMs(service: ServiceView): number {
-  return isJob(service.spec) || service.runsOnce === true ? 0 : Math.max(0, service.spec.update.monitorMs);
+  if (isJob(service.spec) || service.runsOnce === true) return 0;
+  return Math.max(0, policyFor(service.spec, 'update').monitorMs);
 }
 
 /**

@@ -5,7 +5,8 @@ import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, ServiceSpec, TaskSpec } from './spec.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from './routes/task-ports.ts';
 import { lastingPart } from './workload/live-files.ts';
-import { isSpared, taskSpecOf } from './workload/identity.ts';
+import { taskSpecOf } from './workload/identity.ts';
+import { isSpared } from './workload/update-policy.ts';
 
 /** Whether an update would keep the task, ignoring placement. Scaling, for example, leaves all tasks up to date. */
 export function isUpToDate(

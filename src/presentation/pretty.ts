@@ -29,6 +29,7 @@ import { taskSettings } from '../model/settings/task.ts';
 import { type Line, line, pairsText, withPlainLines } from './setting-lines.ts';
 import { volumePolicyText } from './volume-policy.ts';
 import { currentConditions } from '../model/summary/node.ts';
+import { policyFor } from '../model/workload/update-policy.ts';
 import { type NodeUsage, usageLines } from './host-usage.ts';
 import { manifestName } from './stack-changes.ts';
 
@@ -51,14 +52,14 @@ function render(lines: NonEmptyLines): string {
 
 function updateLine(kind: 'update' | 'rollback', spec: ServiceSpec): Line {
   const config = spec[kind];
-  const order = limitsText(spec, config) === undefined ? `, ${config.order}` : '';
-  const parallelism = config.parallelism === 0 ? 'all at once' : `${config.parallelism} at a time`;
+  const policy = policyFor(spec, kind);
+  const order = limitsText(policy) === undefined ? `, ${policy.order}` : '';
+  const parallelism = policy.parallelism === 0 ? 'all at once' : `${policy.parallelism} at a time`;
   const delay = config.delayMs === 0 ? '' : `, ${formatDuration(config.delayMs)} between`;
-  const isPatient = spec.rollout !== undefined && config.failureAction !== 'rollback';
-  return line(
-    serviceSettings[kind],
-    `${limitsText(spec, config) ?? parallelism}${delay}${order}, monitor ${formatDuration(config.monitorMs)}, on failure ${isPatient ? 'wait' : `${config.failureAction} (ratio ${config.maxFailureRatio})`}`,
-  );
+  const isPatient = policy.awaitsAvailability && policy.failureAction !== 'rollback';
+  const onFailure = isPatient ? 'wait' : `${policy.failureAction} (ratio ${policy.maxFailureRatio})`;
+  const watch = `monitor ${formatDuration(policy.monitorMs)}, on failure ${onFailure}`;
+  return line(serviceSettings[kind], `${limitsText(policy) ?? parallelism}${delay}${order}, ${watch}`);
 }
 
 const podText = ({ name, container, sidecar, mayExit }: PodContainer): string =>

@@ -1,17 +1,16 @@
 /** Describes identity, update limits, disruption budgets and growing restart delays. */
 import { formatDuration } from '../model/quantities.ts';
-import type { ServiceSpec, UpdateConfig } from '../model/spec.ts';
-import { BACKOFF_RESET_MS, hasLimits, isZero } from '../model/workload/rollout-limits.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { BACKOFF_RESET_MS } from '../model/workload/rollout-limits.ts';
 import type { DisruptionBudget, IdentityConfig } from '../model/workload/rollout.ts';
 import { restartSettings } from '../model/settings/task.ts';
 import { serviceSettings } from '../model/settings/service.ts';
+import type { UpdatePolicy } from '../model/workload/update-policy.ts';
 import { type Line, line } from './setting-lines.ts';
 
 /** The pace of an update that has limits; undefined for any other. */
-export function limitsText(spec: ServiceSpec, config: UpdateConfig): string | undefined {
-  if (!hasLimits(spec, config)) return undefined;
-  const { maxSurge = 0, maxUnavailable = (spec.identity ?? spec.rollout) && isZero(maxSurge) ? 1 : 0 } =
-    config;
+export function limitsText({ pacing, maxSurge, maxUnavailable }: UpdatePolicy): string | undefined {
+  if (pacing !== 'availability') return undefined;
   return `at most ${maxSurge} extra and ${maxUnavailable} unavailable`;
 }
 

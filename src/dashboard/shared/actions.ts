@@ -16,6 +16,7 @@ import { forecastNotes } from '../../presentation/forecast.ts';
 import { capitalized } from '../../presentation/format.ts';
 import { limitsText } from '../../presentation/rollout.ts';
 import { serviceWorkOf } from '../../model/summary/texts.ts';
+import { policyFor } from '../../model/workload/update-policy.ts';
 import type { ActionRequest, Plan } from '../views.ts';
 
 type Calls = Pick<ApiClient, 'call'>;
@@ -118,8 +119,9 @@ function promotionEffects(service: ServiceView): string[] {
 }
 
 function paceOf(spec: ServiceSpec): string {
-  const { parallelism } = spec.update;
-  return limitsText(spec, spec.update) ?? (parallelism === 0 ? 'all at once' : `${parallelism} at a time`);
+  const policy = policyFor(spec, 'update');
+  const { parallelism } = policy;
+  return limitsText(policy) ?? (parallelism === 0 ? 'all at once' : `${parallelism} at a time`);
 }
 
 function hasRun({ scheduleStatus, taskCounts }: ServiceView): boolean {

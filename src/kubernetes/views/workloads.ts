@@ -9,7 +9,7 @@ import type { Service } from '../../model/objects.ts';
 import { rolloutVerdict } from '../../model/status/rollout-verdict.ts';
 import { currentRollout, rolloutStall } from '../../model/status/rollout-status.ts';
 import { isPaused } from '../../model/status/service-status.ts';
-import { hasLimits, updateLimits } from '../../model/workload/rollout-limits.ts';
+import { policyFor, updateLimits, updatePolicy } from '../../model/workload/update-policy.ts';
 import { numberAt, textAt, unlessEmpty } from './fields.ts';
 import { NO_PODS, type PodSet, type Tally } from './pod-set.ts';
 import {
@@ -40,8 +40,9 @@ export function replicasOf({ object, service }: Omit<Workload, 'pods'>): number 
 /** Only the leader knows which new pods have been ready for `minReadySeconds`. It counts them until all have. */
 function availableOf({ object, service }: Workload, { ready, updatedReady }: Tally): number {
   const isDelayed = (numberAt(servedDocument(object), 'spec', 'minReadySeconds') ?? 0) > 0;
-  const config = service?.spec.rollout;
-  if (!isDelayed || service === undefined || config === undefined || config.paused === true) return ready;
+  if (!isDelayed || service === undefined) return ready;
+  const { awaitsAvailability, isPaused: isSuspended } = updatePolicy(service);
+  if (!awaitsAvailability || isSuspended) return ready;
   const rollout = currentRollout(service);
   return rollout?.state === 'complete'
     ? ready
@@ -90,7 +91,9 @@ function progressing(workload: Workload, replicas: number, pods: Tally, name: st
 function availability(workload: Workload, replicas: number, { ready }: Tally): Members {
   const spec = workload.service?.spec;
   const spare =
-    spec && hasLimits(spec, spec.update) ? updateLimits(spec, spec.update, replicas).unavailable : 0;
+    spec && policyFor(spec, 'update').pacing === 'availability'
+      ? updateLimits({ spec }, replicas).unavailable
+      : 0;
   const at = changedAt(workload);
   return ready >= Math.max(Math.min(1, replicas), replicas - spare)
     ? condition('Available', true, at, 'MinimumReplicasAvailable', 'Deployment has minimum availability.')

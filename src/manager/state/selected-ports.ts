@@ -3,7 +3,7 @@ import type { Task } from '../../model/objects.ts';
 import { drainingOf } from '../../model/routes/task-ports.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
 import { isUpToDate, runSameTasks } from '../../model/task-currency.ts';
-import { isSpared } from '../../model/workload/identity.ts';
+import { isSpared } from '../../model/workload/update-policy.ts';
 import { resolveTarget, selectorPortOf } from '../../model/network/selection.ts';
 import type { ExposedPort } from '../../model/network/selector.ts';
 import { selectorsOfTask } from './selector-index.ts';

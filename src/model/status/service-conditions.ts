@@ -37,7 +37,7 @@ import { dependencyHealth } from './dependency-conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
 import { stableService } from '../canary/status.ts';
-import { isSpared } from '../workload/identity.ts';
+import { isSpared } from '../workload/update-policy.ts';
 import { runFailure } from './job-status.ts';
 import { rolloutStall } from './rollout-status.ts';
 import { pendingCause } from './task-origin.ts';

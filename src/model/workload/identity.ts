@@ -46,25 +46,6 @@ export function taskSpecOf(spec: Named): TaskSpec {
   return named;
 }
 
-/**
- * Whether updates leave the task as it is: below a partition, while the rollout is paused, or until it is removed. A task
- * whose spec lacks something would never start, so it is not spared.
- */
-export function isSpared(spec: ServiceSpec, task: InSlot & { readonly spec: TaskSpec }): boolean {
-  return (
-    (keepsTemplate(spec, task) || spec.rollout?.strategy === 'on-delete') && task.spec.waitsFor === undefined
-  );
-}
-
-/** Whether the slot's next task runs the same spec again, whatever it is replaced for. */
-export function keepsTemplate(spec: ServiceSpec, task: InSlot): boolean {
-  return spec.rollout?.paused === true || isBelowPartition(spec, task);
-}
-
-export function isBelowPartition({ identity }: ServiceSpec, { slot }: InSlot): boolean {
-  return identity?.partition !== undefined && slot <= identity.partition;
-}
-
 /** Why `before` cannot be updated to `after`; null if it can. With other ordinals, two slots would share one meanwhile. */
 export function ordinalProblem(before: ServiceSpec, after: ServiceSpec): string | null {
   if ((before.identity?.firstOrdinal ?? 0) === (after.identity?.firstOrdinal ?? 0)) return null;

@@ -4,12 +4,15 @@ import { containersOf } from '../pod.ts';
 import { isGlobal } from './service-mode.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { overlapObstacle } from './exclusivity.ts';
-import { asksToOverlap } from './rollout-limits.ts';
+import { policyFor } from './update-policy.ts';
 
 function contradictions(spec: ServiceSpec): string[] {
-  const { name, task, update, rollback, canary } = spec;
+  const { name, task, canary } = spec;
   const obstacle = overlapObstacle(spec);
-  const isOverlapAsked = canary !== undefined || asksToOverlap(spec, update) || asksToOverlap(spec, rollback);
+  const isOverlapAsked =
+    canary !== undefined ||
+    policyFor(spec, 'update').asksToOverlap ||
+    policyFor(spec, 'rollback').asksToOverlap;
   const { local = [], shared = [] } = Object.groupBy(writtenSources(task), ({ isLocal }) =>
     isLocal ? 'local' : 'shared',
   );

@@ -107,6 +107,28 @@ test("the cluster's code asks for a trait, and never tests the label of a projec
   assert.deepEqual(find(files, projectTest), [], 'use or add a trait in src/model/workload/traits.ts');
 });
 
+/** A line of code that reads one of these members of a spec, directly or by destructuring. */
+function readsSetting(names: string): RegExp {
+  const member = `([sS]pec|before|after)\\)?\\??(\\.|\\[')(${names})\\b`;
+  const pattern = `\\{[^{}]*\\b(${names})\\b[^{}]*\\}(: ServiceSpec| = [\\w.?]*[sS]pec\\b)`;
+  return new RegExp(`^(?!\\s*(/?\\*|//)).*(${member}|${pattern})`);
+}
+
+test('planners learn how an update goes from its policy, not from the settings', () => {
+  const deciders = readSources('src/manager/{planning,controllers/stacks,admission}/**/*.ts');
+  assert.deepEqual(find(deciders, readsSetting('update|rollback|rollout')), []);
+  assert.deepEqual(find(readSources('src/manager/planning/update/*.ts'), readsSetting('identity')), []);
+});
+
+test('the search for settings finds each way to read one, and nothing else', () => {
+  const reads = (line: string): boolean => readsSetting('update|rollout').test(line);
+  assert.ok(reads('if (service.spec.rollout?.paused) return;'));
+  assert.ok(reads('const { mode, update } = service.spec;'));
+  assert.ok(reads('function pace({ rollout }: ServiceSpec): number {'));
+  assert.ok(!reads('const mark = task.update;'));
+  assert.ok(!reads(' * Under `spec.rollout` nothing pauses.'));
+});
+
 test('the searches find what they look for', () => {
   const sample = (line: string): SourceFile[] => [{ path: 'sample.ts', text: line }];
   assert.equal(find(sample(`test.${'skip'}('x', () => {});`), skipMark).length, 1);

@@ -31,6 +31,7 @@ import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { crashingMember, restartsOf } from '../../../model/status/restarts.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
+import { policyFor } from '../../../model/workload/update-policy.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
 const CRASHES_MAX = 3;
@@ -202,7 +203,7 @@ function monitoredUntil(
   tasks: readonly Task[],
   nowMs: number,
 ): number {
-  const { monitorMs } = spec.update;
+  const { monitorMs } = policyFor(spec, 'update');
   // The update may yet count the exit as a failure.
   const isUnderReview = ({ status }: Task): boolean =>
     status.state === 'complete' && isUpdating(updateStatus);

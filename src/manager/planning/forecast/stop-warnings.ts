@@ -3,7 +3,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { writtenSources } from '../../../model/placement/local-volumes.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
-import { isZero, startsFirst, updateLimits } from '../../../model/workload/rollout-limits.ts';
+import { isZero } from '../../../model/workload/rollout-limits.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { leaderlessWarning } from '../../../model/workload/fence-warnings.ts';
@@ -21,6 +21,7 @@ import type { StateView } from '../../state/view.ts';
 import type { DraftStore } from './forecast.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { policyFor, updateLimits } from '../../../model/workload/update-policy.ts';
 import { copyWarnings, policyWarnings } from '../update/policy-warnings.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 
@@ -64,19 +65,20 @@ function resumeWarnings(view: StateView, { id, spec, updateStatus }: Service): s
 /** Where Kubernetes would keep a Deployment's only pod until the new one is ready, and the updater does not. */
 function onlyPodWarnings(view: StateView, next: Service): string[] {
   const { id, spec } = next;
-  const { mode, rollout, update } = spec;
-  if (mode.kind !== 'replicated' || mode.replicas !== 1 || rollout?.strategy !== 'rolling') return [];
+  const { mode } = spec;
+  const { keepsOldTasks, overlaps, maxUnavailable } = policyFor(spec, 'update');
+  if (mode.kind !== 'replicated' || mode.replicas !== 1 || !keepsOldTasks) return [];
   const before = view.get('service', id)?.spec;
-  if (before === undefined || (before.rollout?.paused !== true && runSameTasks(before, spec))) return [];
+  if (before === undefined || (!policyFor(before, 'update').isPaused && runSameTasks(before, spec)))
+    return [];
   const isDirty = dirtyCheck(view, next);
   const old = [...view.tasksOfService(id)].find((task) => isAvailable(view, task) && isDirty(task));
   if (old === undefined || view.derived(kubernetesIndex).ownerOf(spec.name)?.kind !== 'Deployment') return [];
   const warning = (why: string): string[] => [
     `the only pod of ${spec.name} stops before the new one starts, because ${why}; if the new one fails, nothing serves until you roll back`,
   ];
-  if (!startsFirst(spec))
-    return writtenSources(spec.task).length > 0 ? warning('both would write its claim') : [];
-  if (isZero(update.maxUnavailable) || updateLimits(spec, update, 1).unavailable > 0) return [];
+  if (!overlaps) return writtenSources(spec.task).length > 0 ? warning('both would write its claim') : [];
+  if (isZero(maxUnavailable) || updateLimits({ spec }, 1).unavailable > 0) return [];
   const context = { nowMs: old.meta.updatedAt };
   const draft = draftSuccessor(next, old, context.nowMs);
   const fitsBeside = view.derived(clusterUsage).attempt(() => reserveRoom(view, context, [draft]));

@@ -32,6 +32,7 @@ import { awaitsDependants } from './removal-order.ts';
 import { byCreation, isCreatedByUpdate, slotKey } from './slots.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { policyFor } from '../../../model/workload/update-policy.ts';
 
 export function planReaping(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -192,7 +193,8 @@ function isCounted(service: Service, task: Task): boolean {
   const status = service.updateStatus;
   if (status === undefined || !isUpdating(status)) return false;
   // Canaries may wait for days, so only the failures that can still stop the update are kept.
-  const mayStop = task.update?.failedAt !== undefined && service.spec.update.failureAction !== 'continue';
+  const mayStop =
+    task.update?.failedAt !== undefined && policyFor(service.spec, 'update').failureAction !== 'continue';
   if (isCanary(service, task) && !mayStop) return false;
   return isCreatedByUpdate(service, status, task);
 }

@@ -31,8 +31,9 @@ import { advanceHandover } from './advance-handover.ts';
 import { slotFacts } from './slot-facts.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
-import { isSpared, taskSpecOf } from '../../../model/workload/identity.ts';
+import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
+import { isSpared } from '../../../model/workload/update-policy.ts';
 
 /** Advances the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {

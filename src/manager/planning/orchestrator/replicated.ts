@@ -4,6 +4,7 @@
  * the end of `keepOrder`; deleting a service removes all its tasks. With identity the slots are 1 to the replica count.
  */
 import type { Service, Task } from '../../../model/objects.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask, addTaskLike } from '../replacement/task-factory.ts';
 import { withSpecOf } from '../replacement/template.ts';
@@ -68,7 +69,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
 
 /** While a rollout is paused, a new slot runs what the latest of the others does. */
 function asScaled(view: StateView, service: Service, slots: readonly Slot[]): Service {
-  if (service.spec.rollout?.paused !== true) return service;
+  if (!updatePolicy(service).isPaused) return service;
   const latest = slots
     .flatMap(({ active }) => active)
     .sort(byCreation)

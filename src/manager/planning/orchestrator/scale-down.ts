@@ -13,6 +13,7 @@ import { canarySlotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 
 /** A slot, represented by its running task or else its newest. */
 interface Entry {
@@ -64,7 +65,7 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
   const placed = entries.filter((entry): entry is Placed => entry.node !== undefined);
   // Under a rollout, tasks may stay unready for good. They go first, as in Kubernetes.
   const { ready = [], unready = [] } = Object.groupBy(placed, ({ slot }) =>
-    service.spec.rollout === undefined || slot.active.some(isUp) ? 'ready' : 'unready',
+    !updatePolicy(service).awaitsAvailability || slot.active.some(isUp) ? 'ready' : 'unready',
   );
   const keys = spreadKeysOf(placement);
   return [

@@ -2,7 +2,7 @@
 import type { Service, Task } from '../../../model/objects.ts';
 import type { SlotFacts } from '../../../model/slots/slot-state.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
-import { startsFirst } from '../../../model/workload/rollout-limits.ts';
+import { startsFirst } from '../../../model/workload/update-policy.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { mayOverlap } from '../replacement/replace.ts';

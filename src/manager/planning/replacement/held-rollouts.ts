@@ -6,33 +6,30 @@
  * - Without a surge, the two generations of a slot never run at once.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { isRollback, type Service, type Task } from '../../../model/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { awaitsNode, foundNoNode, isActive, isDesired, isUp } from '../../../model/task-state.ts';
-import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
-import { asksToOverlap } from '../../../model/workload/rollout-limits.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { isDue } from '../../state/deadline.ts';
 import type { StateView } from '../../state/view.ts';
 import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, slotsOf } from '../orchestrator/slots.ts';
 
 /**
- * Whether a new task is up and, under `spec.rollout`, has been for the update's delay. Its `meta.updatedAt` is no earlier
- * than its last change of readiness, so it never counts too soon.
+ * Whether a new task has been up for the policy's settling time. Its `meta.updatedAt` is no earlier than its
+ * last change of readiness, so it never counts too soon.
  */
-export function hasSettled(builder: PlanBuilder, { spec, updateStatus }: Service, task: Task): boolean {
-  if (!isUp(task) || spec.rollout === undefined) return isUp(task);
-  const { delayMs, monitorMs } = isRollback(updateStatus) ? spec.rollback : spec.update;
-  // A member that crashes soon after its start must hold the update before it costs a second one.
-  const readyMs = spec.identity === undefined ? delayMs : Math.max(delayMs, monitorMs);
-  if (isDue(task.meta.updatedAt, readyMs, builder.context.nowMs)) return true;
-  wakeBy(builder, task.meta.updatedAt + readyMs);
+export function hasSettled(builder: PlanBuilder, service: Service, task: Task): boolean {
+  if (!isUp(task)) return false;
+  const { settlingMs } = updatePolicy(service);
+  if (settlingMs === 0 || isDue(task.meta.updatedAt, settlingMs, builder.context.nowMs)) return true;
+  wakeBy(builder, task.meta.updatedAt + settlingMs);
   return false;
 }
 
 /** Whether a rollout is in progress, or may be about to begin. A rollback holds nothing. */
-function isRolling({ spec, updateStatus }: Service): boolean {
-  return spec.rollout?.strategy === 'rolling' && (updateStatus?.state ?? 'updating') === 'updating';
+function isRolling(service: Service): boolean {
+  return updatePolicy(service).keepsOldTasks && (service.updateStatus?.state ?? 'updating') === 'updating';
 }
 
 /** Another placement alone makes a task old only during an update, since most such tasks may stay. */
@@ -79,13 +76,8 @@ export function holdCheck(
 }
 
 /** Whether the service's slots may have two generations that must not run at once. */
-export function takesTurns({ spec, updateStatus }: Service): boolean {
-  if (spec.rollout?.strategy !== 'rolling' || spec.mode.kind !== 'replicated') return false;
-  const config = isRollback(updateStatus) ? spec.rollback : spec.update;
-  return (
-    updateStatus?.completedAt === undefined &&
-    (!asksToOverlap(spec, config) || overlapObstacle(spec) !== null)
-  );
+export function takesTurns(service: Service): boolean {
+  return updatePolicy(service).generationsTakeTurns && service.updateStatus?.completedAt === undefined;
 }
 
 /** Whether the two tasks of one slot are of generations that take turns. */

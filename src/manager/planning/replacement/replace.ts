@@ -10,7 +10,7 @@ import type { OriginReason } from '../../../model/status/task-origin.ts';
 import { compareTaskStates, hasEnded, isDesired, isHeldBack } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isFailedOneShot } from '../../../model/workload/one-shot.ts';
-import { startsFirst } from '../../../model/workload/rollout-limits.ts';
+import { startsFirst } from '../../../model/workload/update-policy.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, slotKey } from '../orchestrator/slots.ts';
 import { passesOnAnonymous } from '../../state/anonymous-volumes.ts';

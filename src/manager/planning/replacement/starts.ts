@@ -3,13 +3,13 @@
  * node can prepare it. It starts once its delay has passed, its turn has come, its predecessor is gone and no claim is in its way.
  */
 import { STOP_WAIT_MS } from '../../../model/defaults.ts';
-import { isRollback, type Service, type Task } from '../../../model/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
 import { sharesLocalVolume } from '../../../model/placement/local-volumes.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { drainingOf, taskDraining } from '../../../model/routes/task-ports.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { isDesired, isHeldBack, isReleased, mayHaveStarted } from '../../../model/task-state.ts';
-import { hasLimits } from '../../../model/workload/rollout-limits.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { isDue } from '../../state/deadline.ts';
 import { slotInTurn } from '../orchestrator/identity.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
@@ -76,7 +76,7 @@ function turnCheck(view: StateView, service: Service): (task: Task) => boolean {
 
 /** Returns a predicate for the new tasks that the strategy `recreate` holds, because an outdated one may still run. */
 function recreationCheck(view: StateView, service: Service): (task: Task) => boolean {
-  if (service.spec.rollout?.strategy !== 'recreate') return () => false;
+  if (!updatePolicy(service).stopsAllFirst) return () => false;
   // One that stops for a new placement is up to date otherwise.
   const isDirty = (task: Task): boolean =>
     !isUpToDate(service, task) || (!isDesired(task) && task.specVersion !== service.specVersion);
@@ -87,10 +87,10 @@ function recreationCheck(view: StateView, service: Service): (task: Task) => boo
 }
 
 /** Whether the task waits for the earlier tasks of its slot, however long they take to stop. */
-function needsEmptySlot(view: StateView, { spec, updateStatus }: Service, task: Task): boolean {
-  if (spec.identity !== undefined || isExclusive(view, task)) return true;
-  const config = isRollback(updateStatus) ? spec.rollback : spec.update;
-  return task.update !== undefined && task.delayedStart !== undefined && hasLimits(spec, config);
+function needsEmptySlot(view: StateView, service: Service, task: Task): boolean {
+  if (service.spec.identity !== undefined || isExclusive(view, task)) return true;
+  const { pacing } = updatePolicy(service);
+  return task.update !== undefined && task.delayedStart !== undefined && pacing === 'availability';
 }
 
 /** Whether `task`, which needs an empty slot, waits for `other` in its place. */

@@ -6,6 +6,7 @@ import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependenc
 import type { TaskOrigin } from '../../../model/status/task-origin.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from '../../../model/status/texts.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { PlanContext } from '../../state/planner.ts';
@@ -44,7 +45,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
   const template = releasedTemplate(service);
   const waits =
     request.delayedStart !== undefined ||
-    spec.rollout?.strategy === 'recreate' ||
+    updatePolicy(service).stopsAllFirst ||
     takesTurns(service) ||
     mayMeetClaim(view, service, template.task);
   return {

@@ -2,7 +2,7 @@
 import type { Service, Task } from '../../../model/objects.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
-import { keepsTemplate } from '../../../model/workload/identity.ts';
+import { keepsTemplate, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { missingReference } from '../../state/missing-references.ts';
 import type { StateView } from '../../state/view.ts';
 import { keepsGeneration } from './held-rollouts.ts';
@@ -14,7 +14,7 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
   const iteration = task.jobIteration ?? 0;
   if (jobRuns.some((run) => run.iteration === iteration && run.endedAt === undefined))
     return asOfRun(view, service, iteration, task);
-  const isRestart = cause === 'ended' && spec.rollout?.strategy === 'on-delete';
+  const isRestart = cause === 'ended' && updatePolicy(service).updatesOnDelete;
   const isLoss = cause !== 'update' && cause !== 'sharing';
   return isRestart || (isLoss && keepsGeneration(service, task)) || keepsTemplate(spec, task)
     ? withSpecOf(view, service, task)

@@ -13,7 +13,7 @@ import type { StateView } from '../../state/view.ts';
 import { preparePipeline } from './pipeline.ts';
 import { clusterUsage } from './usage.ts';
 import { volumeBinding } from '../volumes/binding.ts';
-import { startsFirst } from '../../../model/workload/rollout-limits.ts';
+import { startsFirst } from '../../../model/workload/update-policy.ts';
 
 /** Counts the service's tasks that are being replaced, by node id. Skips the task `without`. */
 export function replacedTasks(

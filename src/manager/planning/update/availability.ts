@@ -1,7 +1,8 @@
-/** What `spec.rollout` adds to updates: the count of available slots, and the progress deadline (ADR 120). */
+/** For an update that awaits availability: the count of available slots, and the progress deadline. */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { RolloutStatus, Service, Task } from '../../../model/objects.ts';
 import { currentRollout } from '../../../model/status/rollout-status.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import {
   eachService,
@@ -41,7 +42,7 @@ export function planRolloutProgress(view: StateView, context: PlanContext): Plan
   const builder = newPlanBuilder(context);
   for (const service of eachService(builder, view)) {
     const { rolloutStatus: before, ...rest } = service;
-    if (service.pendingDelete || (before ?? service.spec.rollout) === undefined) continue;
+    if (service.pendingDelete || (before ?? updatePolicy(service).progressDeadlineMs) === undefined) continue;
     const rolloutStatus = nextStatus(builder, view, service);
     if (!deepEqual(before, rolloutStatus))
       updateService(builder, rolloutStatus === undefined ? rest : { ...rest, rolloutStatus });
@@ -50,10 +51,9 @@ export function planRolloutProgress(view: StateView, context: PlanContext): Plan
 }
 
 function nextStatus(builder: PlanBuilder, view: StateView, service: Service): RolloutStatus | undefined {
-  const { spec, specVersion, dependencyStatus } = service;
-  const { paused, progressDeadlineMs } = spec.rollout ?? {};
-  if (progressDeadlineMs === undefined || paused === true || dependencyStatus?.hold !== undefined)
-    return undefined;
+  const { specVersion, dependencyStatus } = service;
+  const { isPaused, progressDeadlineMs } = updatePolicy(service);
+  if (progressDeadlineMs === undefined || isPaused || dependencyStatus?.hold !== undefined) return undefined;
   const known = currentRollout(service);
   if (known?.state === 'complete') return known;
   const { nowMs } = builder.context;

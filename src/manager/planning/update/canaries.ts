@@ -16,6 +16,7 @@ import {
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import { bestOf, drainingTask } from '../../../model/slots/slot-state.ts';
 import { isActive, isUp } from '../../../model/task-state.ts';
+import { policyFor } from '../../../model/workload/update-policy.ts';
 import { isDue, laterThan } from '../../state/deadline.ts';
 import { drainSlot } from '../orchestrator/drain.ts';
 import { slotFacts } from '../orchestrator/slot-facts.ts';
@@ -155,14 +156,14 @@ function afterFailures(
   const failed = [...view.tasksOfService(service.id)].filter(
     (task) => !isActive(task) && task.update?.failedAt !== undefined,
   );
-  const config = { ...service.spec.update, delayMs: 0, monitorMs: Infinity };
-  const progress = readProgress(builder, service, update, config, [...marked, ...failed], new Set(), false);
+  const policy = { ...policyFor(service.spec, 'update'), restMs: 0, monitorMs: Infinity };
+  const progress = readProgress(builder, service, update, policy, [...marked, ...failed], new Set(), false);
   return failureAction(
     builder,
     view,
     service,
     { ...update, slots: canaryCount(service.spec) },
-    config,
+    policy,
     progress,
   );
 }
@@ -208,7 +209,7 @@ function haveSettled(
   canaries: Canaries,
 ): boolean {
   const { nowMs } = builder.context;
-  const { monitorMs } = spec.update;
+  const { monitorMs } = policyFor(spec, 'update');
   let isSettled = true;
   for (const active of canaries.values()) {
     const task = active.find((one) => isUp(one) && !needsReplacement(view, one));

@@ -15,9 +15,10 @@ import type { StateView } from '../../state/view.ts';
 import { nodeVerdict, type NodeVerdict } from '../orchestrator/global.ts';
 import { isOccupied, type Slot, slotsOf } from '../orchestrator/slots.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from '../../../model/routes/task-ports.ts';
-import { isSpared, taskSpecOf } from '../../../model/workload/identity.ts';
+import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
+import { isSpared, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { missesNewFiles } from './live-files.ts';
 
 type SpecDifference = 'none' | 'placement' | 'more';
@@ -83,9 +84,8 @@ export function isDirtySlot(slot: Slot, isDirty: (task: Task) => boolean): boole
 /** The slots that the updater may change. A global service's slots count only on nodes where it should run. */
 export function updatableSlots(view: StateView, service: Service): Slot[] {
   const slots = slotsOf(view, service).filter(isOccupied);
-  const { mode, identity } = service.spec;
-  // Ordered removal keeps the slots above the replica count for a while.
-  if (identity !== undefined && mode.kind === 'replicated')
+  const { mode } = service.spec;
+  if (updatePolicy(service).skipsSurplusSlots && mode.kind === 'replicated')
     return slots.filter(({ number }) => number <= mode.replicas);
   return mode.kind === 'global' ? withVerdict(view, service, slots, 'run') : slots;
 }

@@ -1,7 +1,7 @@
 /** Applies an update's failure action. */
 import { assertDefined } from '../../../base/assert.ts';
 import { isRollback, type Service, type UpdateStatus } from '../../../model/objects.ts';
-import type { UpdateConfig } from '../../../model/spec.ts';
+import type { UpdatePolicy } from '../../../model/workload/update-policy.ts';
 import { updateFailureText } from '../../../model/status/texts.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
@@ -36,16 +36,16 @@ export function failureAction(
   view: StateView,
   service: Service,
   status: UpdateStatus,
-  config: UpdateConfig,
+  policy: UpdatePolicy,
   progress: UpdateProgress,
 ): Service | null {
   const slots = Math.max(1, status.slots ?? 1);
-  if (progress.failures === 0 || progress.failures / slots <= config.maxFailureRatio) return null;
-  if (config.failureAction === 'continue') return null;
+  if (progress.failures === 0 || progress.failures / slots <= policy.maxFailureRatio) return null;
+  if (policy.failureAction === 'continue') return null;
   const task = assertDefined(progress.lastFailed, 'an update that counts failures knows one').id;
   const fields = { service: service.spec.name, task, failures: progress.failures, slots };
   const rollback = isRollback(status);
-  if (config.failureAction === 'rollback' && !rollback) {
+  if (policy.failureAction === 'rollback' && !rollback) {
     const rolledBack = automaticRollback(service, task, builder.context.nowMs);
     if (rolledBack !== null) {
       const next = rollBackOrPause(view, service, rolledBack, {

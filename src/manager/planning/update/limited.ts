@@ -9,9 +9,9 @@
  * 4. A task that waits for its node is replaced out of turn too, but kept as a ready one is. With identity it holds the update.
  */
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
-import type { UpdateConfig } from '../../../model/spec.ts';
 import { awaitsNode, foundNoNode, hasEnded, isActive, isReleased } from '../../../model/task-state.ts';
-import { isZero, updateLimits } from '../../../model/workload/rollout-limits.ts';
+import { isZero } from '../../../model/workload/rollout-limits.ts';
+import { updateLimits, updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
 import { isPrepared, reasonToKeep } from '../orchestrator/handover.ts';
@@ -22,7 +22,6 @@ import { awaitedTask, blockingTask, replaceSlot } from './slot-step.ts';
 
 export interface LimitedWork {
   readonly status: UpdateStatus;
-  readonly config: UpdateConfig;
   readonly slots: readonly Slot[];
   /** The slots that still have an outdated task to replace, lowest first. */
   readonly remaining: readonly Slot[];
@@ -47,19 +46,16 @@ export function stepWithinLimits(
   builder: PlanBuilder,
   view: StateView,
   service: Service,
-  { status, config, slots, remaining, isDirty, resting, failed, ending }: LimitedWork,
+  { status, slots, remaining, isDirty, resting, failed, ending }: LimitedWork,
 ): LimitedProgress {
-  const { mode, identity } = service.spec;
+  const { mode } = service.spec;
+  const policy = updatePolicy(service);
   const total = mode.kind === 'replicated' ? mode.replicas : slots.length;
   const overlaps = (old: Task): boolean => mayOverlap(view, service, old, 'update');
   const maySurge = remaining.every(({ active }) =>
     active.filter((old) => isDirty(old) && isAvailable(view, old)).every(overlaps),
   );
-  const { surge, unavailable } = updateLimits(
-    service.spec,
-    maySurge ? config : { ...config, maxSurge: 0 },
-    total,
-  );
+  const { surge, unavailable } = updateLimits(service, total, maySurge);
   const isReady = ({ active }: Slot): boolean =>
     active.some((task) => isAvailable(view, task) && (isDirty(task) || hasSettled(builder, service, task)));
   let missing =
@@ -80,7 +76,7 @@ export function stepWithinLimits(
   let waiting = 0;
   const cleared = new Set<Slot>();
   const stopped = new Set(ending);
-  const mayRoundUp = !isZero(config.maxUnavailable) && resting === 0 && isStalled(view, service, ending);
+  const mayRoundUp = !isZero(policy.maxUnavailable) && resting === 0 && isStalled(view, service, ending);
   const lacksRoom = slots.some(
     (slot) => !isReady(slot) && slot.active.some((task) => isReleased(task) && foundNoNode(task)),
   );
@@ -142,8 +138,8 @@ export function stepWithinLimits(
       waiting++;
     }
   };
-  if (identity === undefined) cutOff.forEach(begin);
-  for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
+  if (!policy.awaitsUnreachable) cutOff.forEach(begin);
+  for (const slot of policy.slotOrder === 'lowest-first' ? outdated : outdated.toReversed()) {
     if (!hasPlace(waiting) || (lost > 0 && extra + lost >= surge)) isQueued = true;
     else begin(slot);
   }

@@ -9,7 +9,7 @@
  */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import type { Service, Task, TaskUpdateMark, UpdateStatus } from '../../../model/objects.ts';
-import type { UpdateConfig } from '../../../model/spec.ts';
+import type { UpdatePolicy } from '../../../model/workload/update-policy.ts';
 import { hasEnded, hasFailed, isActive, isUp, taskStateRank } from '../../../model/task-state.ts';
 import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import type { PlanContext } from '../../state/planner.ts';
@@ -67,7 +67,7 @@ function isPrepulled(task: Task): boolean {
 /** When all slots stop at once, the prepared tasks wait for the slowest pull, which has its own deadline. */
 function lastPreparation(
   created: readonly Task[],
-  { parallelism, order }: UpdateConfig,
+  { parallelism, order }: UpdatePolicy,
   nowMs: number,
 ): number {
   if (parallelism !== 0 || order !== 'stop-first') return 0;
@@ -81,13 +81,13 @@ function lastPreparation(
 }
 
 /** A surge may have more tasks than there is room for. They take turns, so their wait restarts whenever one comes up. */
-function lastTurn(created: readonly Task[], { maxSurge, delayMs }: UpdateConfig, nowMs: number): number {
-  if (maxSurge === undefined) return 0;
+function lastTurn(created: readonly Task[], { queuesForRoom, restMs }: UpdatePolicy, nowMs: number): number {
+  if (!queuesForRoom) return 0;
   const upAt = (task: Task): number => {
     const { runningAt, failedAt } = task.update as TaskUpdateMark;
     return runningAt ?? (failedAt === undefined && isUp(task) ? nowMs : -Infinity);
   };
-  return created.reduce((last, task) => Math.max(last, upAt(task) + delayMs), 0);
+  return created.reduce((last, task) => Math.max(last, upAt(task) + restMs), 0);
 }
 
 function succeeded(mark: TaskUpdateMark, nowMs: number): TaskUpdateMark {
@@ -98,14 +98,15 @@ function succeeded(mark: TaskUpdateMark, nowMs: number): TaskUpdateMark {
 function nextMark(
   task: Task,
   mark: TaskUpdateMark,
-  config: UpdateConfig,
+  policy: UpdatePolicy,
   turnAt: number,
   context: PlanContext,
-  { isPatient, countsRestarts }: { readonly isPatient: boolean; readonly countsRestarts: boolean },
+  isPatient: boolean,
 ): TaskUpdateMark {
   const { nowMs } = context;
   if (mark.failedAt !== undefined) return mark;
-  const hasExited = endedByItself(task) || (countsRestarts && crashingMember(task.status, 1) !== undefined);
+  const hasExited =
+    endedByItself(task) || (policy.countsRestarts && crashingMember(task.status, 1) !== undefined);
   if (mark.runningAt === undefined) {
     if (isUp(task) && !hasExited) return { ...mark, runningAt: nowMs };
     const stuck =
@@ -114,7 +115,7 @@ function nextMark(
   }
   if (!hasExited) return mark;
   const ranMs = task.meta.updatedAt - mark.runningAt;
-  return ranMs <= config.monitorMs ? { ...mark, failedAt: nowMs } : mark;
+  return ranMs <= policy.monitorMs ? { ...mark, failedAt: nowMs } : mark;
 }
 
 /**
@@ -126,18 +127,17 @@ export function readProgress(
   builder: PlanBuilder,
   service: Service,
   status: UpdateStatus,
-  config: UpdateConfig,
+  policy: UpdatePolicy,
   tasks: Iterable<Task>,
   ending: ReadonlySet<string>,
   mayComplete: boolean,
 ): UpdateProgress {
   const { nowMs } = builder.context;
   const created = [...tasks].filter((task) => isCreatedByUpdate(service, status, task)).sort(byCreation);
-  const roomAt = lastTurn(created, config, nowMs);
-  const preparedAt = lastPreparation(created, config, nowMs);
+  const roomAt = lastTurn(created, policy, nowMs);
+  const preparedAt = lastPreparation(created, policy, nowMs);
   // Failing for a slow starter would neither spare another slot nor restore this one.
-  const isPatient = (status.slots ?? 1) <= 1 && config.failureAction !== 'rollback';
-  const countsRestarts = service.spec.rollout === undefined;
+  const isPatient = (status.slots ?? 1) <= 1 && policy.failureAction !== 'rollback';
   const attempted = new Set<string>();
   let busy = 0;
   let resting = 0;
@@ -155,7 +155,7 @@ export function readProgress(
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)
-        : nextMark(task, mark, config, turnAt, builder.context, { isPatient, countsRestarts });
+        : nextMark(task, mark, policy, turnAt, builder.context, isPatient);
     if (next !== mark) patchTask(builder, task, { update: next });
     if (next.failedAt !== undefined) {
       failed.add(task.id);
@@ -164,10 +164,10 @@ export function readProgress(
     const settled = next.runningAt ?? next.failedAt;
     if (settled !== undefined) {
       settledAt = Math.max(settledAt ?? settled, settled);
-      if (isDue(settled, config.delayMs, nowMs)) continue;
+      if (isDue(settled, policy.restMs, nowMs)) continue;
       busy++;
       resting++;
-      wakeBy(builder, settled + config.delayMs);
+      wakeBy(builder, settled + policy.restMs);
     } else if (isActive(task) && !ending.has(task.id) && !hasEnded(task)) {
       busy++;
       wakeBy(builder, startDeadline(task, turnAt, builder.context));

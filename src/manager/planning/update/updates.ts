@@ -10,11 +10,10 @@
  * 4. The current spec is the only target: a newer update supersedes this one by replacing the service.
  * 5. No update begins or continues while dependencies hold the service.
  * 6. No slot is updated while the update has canaries (canaries.ts).
- * 7. Under `spec.rollout` an update lasts until every slot has an available task (availability.ts).
+ * 7. An update that awaits availability lasts until every slot has an available task (availability.ts).
  */
 import { isRollback, type Service, type Task, type UpdateStatus } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
-import type { ServiceSpec, UpdateConfig } from '../../../model/spec.ts';
 import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { GRACE_PERIOD_MS } from '../../../model/status/service-conditions.ts';
@@ -40,7 +39,7 @@ import { prepullSlot, replaceSlot } from './slot-step.ts';
 import { failureAction } from './failure-action.ts';
 import { isRejectionText, withUpdateWait } from '../../../model/status/texts.ts';
 import { mayBeOneShot } from '../../../model/workload/one-shot.ts';
-import { hasLimits } from '../../../model/workload/rollout-limits.ts';
+import { type UpdatePolicy, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { stepWithinLimits } from './limited.ts';
 import { clearSlots, withLeftovers } from './waiting-successors.ts';
 
@@ -114,18 +113,6 @@ interface Work {
   readonly isDirty: ReturnType<typeof dirtyCheck>;
 }
 
-/** Under `spec.rollout` no failure pauses an update, and the delay is part of becoming available. */
-function configOf({ update, rollback, rollout }: ServiceSpec, status: UpdateStatus): UpdateConfig {
-  const config = isRollback(status) ? rollback : update;
-  if (rollout === undefined) return config;
-  return {
-    ...config,
-    delayMs: 0,
-    failureAction: config.failureAction === 'pause' ? 'continue' : config.failureAction,
-    ...(rollout.strategy === 'recreate' && { parallelism: 0, order: 'stop-first' }),
-  };
-}
-
 function runUpdate(
   builder: PlanBuilder,
   view: StateView,
@@ -133,22 +120,18 @@ function runUpdate(
   status: UpdateStatus,
   work: Work,
 ): void {
-  const config = configOf(service.spec, status);
-  const isLimited = hasLimits(service.spec, config);
+  const policy = updatePolicy(service);
+  const isLimited = policy.pacing === 'availability';
   // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
   const clearing: PlanBuilder = { ...builder, actions: [], notes: [] };
-  clearSlots(clearing, view, service, work.slots, work.isDirty, isLimited ? 'limits' : config.order);
+  clearSlots(clearing, view, service, work.slots, work.isDirty, isLimited ? 'limits' : policy.order);
   const ending = new Set(
     clearing.actions.flatMap((one) => (one.kind === 'patch-task' ? [one.id as string] : [])),
   );
   const tasks = view.tasksOfService(service.id);
-  // A member that crashes soon after its start must stop the update before it costs a second one.
-  const isWatched =
-    service.spec.identity !== undefined && !service.spec.rollout && config.monitorMs > config.delayMs;
-  const paced = isWatched ? { ...config, delayMs: config.monitorMs } : config;
   const isOneShot = mayComplete(view, service, status, work);
-  const progress = readProgress(builder, service, status, paced, tasks, ending, isOneShot);
-  const stopped = failureAction(builder, view, service, status, config, progress);
+  const progress = readProgress(builder, service, status, policy, tasks, ending, isOneShot);
+  const stopped = failureAction(builder, view, service, status, policy, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
     // The rollback starts at once, and its plan writes the service.
     planService(builder, view, stopped);
@@ -170,7 +153,6 @@ function runUpdate(
     const step = stepWithinLimits(builder, view, service, {
       ...work,
       status,
-      config,
       remaining,
       resting,
       failed,
@@ -179,8 +161,8 @@ function runUpdate(
     const message = withUpdateWait(status.message, step.waitsFor);
     if (message !== status.message) next = { ...status, message };
     isOpen = step.isOpen;
-  } else isOpen = startSlots(builder, view, service, status, config, progress, work) > 0;
-  if (service.spec.rollout !== undefined && !isOpen) {
+  } else isOpen = startSlots(builder, view, service, status, policy, progress, work) > 0;
+  if (policy.awaitsAvailability && !isOpen) {
     const { available, total } = countAvailable(builder, view, service, work.slots, work.isDirty);
     isOpen = available < total;
   }
@@ -188,7 +170,7 @@ function runUpdate(
     const kept = work.dirty.filter(({ active }) =>
       active.some((task) => work.isDirty(task) && !ending.has(task.id)),
     );
-    next = completion(builder, service, next, config, progress, kept.length);
+    next = completion(builder, service, next, policy, progress, kept.length);
   }
   if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
 }
@@ -232,11 +214,11 @@ function startSlots(
   view: StateView,
   service: Service,
   status: UpdateStatus,
-  config: UpdateConfig,
+  policy: UpdatePolicy,
   progress: UpdateProgress,
   work: Work,
 ): number {
-  const places = config.parallelism === 0 ? Number.POSITIVE_INFINITY : config.parallelism - progress.busy;
+  const places = policy.parallelism === 0 ? Number.POSITIVE_INFINITY : policy.parallelism - progress.busy;
   let started = 0;
   const isCutOff = ({ active }: Slot): number => Number(active.some(isUnreachable));
   for (const slot of work.dirty.toSorted((a, b) => isCutOff(b) - isCutOff(a))) {
@@ -244,7 +226,7 @@ function startSlots(
     // The slot already has an up-to-date task: from this update, from a restart, or from before a reverted update.
     if (slot.active.some((task) => !work.isDirty(task))) continue;
     if (isGivenUp(slot, progress, work)) continue;
-    replaceSlot(builder, view, service, slot, status, config.order);
+    replaceSlot(builder, view, service, slot, status, policy.order);
     started++;
   }
   return started;
@@ -255,18 +237,18 @@ function completion(
   builder: PlanBuilder,
   service: Service,
   status: UpdateStatus,
-  config: UpdateConfig,
+  policy: UpdatePolicy,
   progress: UpdateProgress,
   outdatedSlots: number,
 ): UpdateStatus {
   const { nowMs } = builder.context;
-  const monitorMs = config.delayMs + config.monitorMs;
+  const { completionMs } = policy;
   // An automatic rollback may have nothing to replace. It still lasts, so that clients and alerts see its cause.
   const isAutomatic =
     isRollback(status) && service.previousSpec === undefined && !isRejectionText(status.message);
   const settledAt = progress.settledAt ?? (isAutomatic ? status.startedAt : null);
-  if (settledAt !== null && !isDue(settledAt, monitorMs, nowMs)) {
-    wakeBy(builder, settledAt + monitorMs);
+  if (settledAt !== null && !isDue(settledAt, completionMs, nowMs)) {
+    wakeBy(builder, settledAt + completionMs);
     return status;
   }
   const rest =

@@ -2,15 +2,15 @@
  * Paces the new tasks that wait beside a ready old one, but that no update watches: restarts of a rejected task, and those
  * of a superseded update. Otherwise all their old tasks would stop at once when a registry comes back.
  */
-import { isRollback, type Service, type Task, type UpdateStatus } from '../../../model/objects.ts';
+import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import { foundNoNode, holdsPlace } from '../../../model/task-state.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { reasonToKeep } from '../orchestrator/handover.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { isAvailable, isCreatedByUpdate, type Slot } from '../orchestrator/slots.ts';
 import type { StateView } from '../../state/view.ts';
 import { interruptedSlots } from './dirty.ts';
 import { clearClosedSlot, clearSlot } from './slot-step.ts';
-import { hasLimits } from '../../../model/workload/rollout-limits.ts';
 
 type DirtyCheck = (task: Task) => boolean;
 
@@ -59,10 +59,10 @@ export function clearSlots(
   order: Parameters<typeof clearSlot>[5],
 ): void {
   for (const slot of interruptedSlots(view, service)) clearClosedSlot(builder, view, service, slot, isDirty);
-  const config = isRollback(service.updateStatus) ? service.spec.rollback : service.spec.update;
-  const parallelism = service.spec.rollout?.strategy === 'recreate' ? 0 : config.parallelism;
+  const policy = updatePolicy(service);
+  const { parallelism } = policy;
   // A start-first update that continued past a failed pull leaves a task that still needs the old one's place.
-  const lateOrder = config.order === 'start-first' && !hasLimits(service.spec, config) ? config.order : null;
+  const lateOrder = policy.pacing === 'parallelism' && policy.order === 'start-first' ? policy.order : null;
   const isWatched = ({ update }: Task): boolean =>
     order !== null && update !== undefined && (update.runningAt ?? update.failedAt) === undefined;
   const isChanging = ({ active }: Slot): boolean =>

@@ -10,6 +10,7 @@ import {
   predatesProjects,
 } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
+import { policyFor } from '../../../model/workload/update-policy.ts';
 import { holdersOf, nodesWith, type ProjectFacts } from './members.ts';
 import { asksForNodes, engineVolumes } from './ties.ts';
 
@@ -120,7 +121,7 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
       (spec) =>
         (holding.has(spec.name) || declaresSome(spec)) &&
         !isPod(spec.task) &&
-        spec.update.order === 'start-first',
+        policyFor(spec, 'update').order === 'start-first',
     ),
     (spec) => (unadopted.some((one) => one.name === spec.name && !declaresSome(one)) ? 'unknown' : 'known'),
   );

@@ -11,7 +11,7 @@ import {
   updateFailureText,
   withUpdateWait,
 } from '../../../../../src/model/status/texts.ts';
-import { updateLimits } from '../../../../../src/model/workload/rollout-limits.ts';
+import { updateLimits } from '../../../../../src/model/workload/update-policy.ts';
 import type { TaskCount } from '../../../../../src/model/workload/rollout.ts';
 import type { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
@@ -35,7 +35,7 @@ function running(update: UpdateConfig, spec: Partial<ServiceSpec> = {}, nodes = 
 
 test('percentages round as in Kubernetes', () => {
   const of = (config: UpdateConfig, total: number, spec = defaultServiceSpec): number[] => {
-    const { surge, unavailable } = updateLimits(spec, config, total);
+    const { surge, unavailable } = updateLimits({ spec: { ...spec, update: config } }, total);
     return [surge, unavailable];
   };
   assert.deepEqual(of(limits('25%', '25%'), 10), [3, 2]);
@@ -156,7 +156,10 @@ test('every update keeps both limits and ends, through slow stops, new leaders, 
     const config = limits(counts[below(6)] ?? 0, counts[below(6)] ?? 0);
     const isGlobal = below(3) === 0;
     const mode = isGlobal ? ({ kind: 'global' } as const) : replicated(total);
-    const { surge, unavailable } = updateLimits({ ...defaultServiceSpec, mode }, config, total);
+    const { surge, unavailable } = updateLimits(
+      { spec: { ...defaultServiceSpec, mode, update: config } },
+      total,
+    );
     const tight = unavailable === 0 ? {} : [{}, hostPort, isGlobal ? {} : onePerNode][below(3)];
     const cluster = running(config, { mode, ...tight }, total);
     cluster.afterApply = () => {
