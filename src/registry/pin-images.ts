@@ -41,7 +41,7 @@ export async function pinServices(
       return withExactImages(spec, pushed);
     // These modes keep the version that runs.
     const { image } = old.task.container;
-    if (clusterDigest(image) === null) return withExactImages(spec, pushed, spec);
+    if (clusterDigest(image) === null) return spec;
     return withExactImages({ ...spec, task: { ...spec.task, container: { ...container, image } } }, pushed);
   });
   return await Promise.all(exact.map((spec) => pinService(spec, before.get(spec.name), pinImage)));

@@ -41,8 +41,9 @@ function withoutUnmountedPolicies(spec: ServiceSpec, current: ServiceSpec): Serv
 /** Resolves the names of pushed images in a parsed spec, for clients that do not know them, such as Docker's. */
 export function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
   if (view.count('image') === 0) return spec;
+  const running = current && { spec: current, keepsBuilds: false };
   // Some rules across fields concern the image and the platforms.
-  return required(validateServiceSpec(withExactImages(spec, [...view.all('image')], current)));
+  return required(validateServiceSpec(withExactImages(spec, [...view.all('image')], running)));
 }
 
 /** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */

@@ -13,9 +13,14 @@ export function imagesOfServices(services: readonly ServiceSpec[]): string[] {
   return [...new Set(services.flatMap(({ task }) => containersOf(task).map(({ image }) => image)))];
 }
 
-/** The image that has this name. A reference with a digest is no name. */
+/** A reference with a digest is no name. */
+function isName(image: string): boolean {
+  return !image.includes('@') && imageReferenceProblem(image) === null;
+}
+
+/** The image that has this name. */
 export function imageNamed<T extends NamedImage>(images: Iterable<T>, image: string): T | undefined {
-  if (image.includes('@') || imageReferenceProblem(image) !== null) return undefined;
+  if (!isName(image)) return undefined;
   const name = imageName(image);
   for (const one of images) if (one.names.includes(name)) return one;
   return undefined;
@@ -35,22 +40,50 @@ export function exactImage(
     : { image: clusterReference(image, found.id), platforms: [found.platform] };
 }
 
+/** The service that a new spec replaces. */
+export interface RunningService {
+  readonly spec: ServiceSpec;
+  /** Whether a name means the build that the service runs, even if a later push has taken the name. */
+  readonly keepsBuilds: boolean;
+}
+
 /**
- * Gives the containers that name pushed images their exact references, and the service their platform unless it has one.
- * @param current an image that this spec already has stays, so that scaling a service never changes what it runs.
+ * Decides which build each container runs. The first case that applies wins:
+ * 1. An image that the running service has, spelled the same, stays as it is. So scaling a service that
+ *    pulls `app:1` from a registry does not move it to an `app:1` that was pushed since.
+ * 2. With `keepsBuilds`, a name means the build that the service runs under that name, while it is stored.
+ * 3. A name means the pushed image that has the name now.
+ *
+ * In cases 2 and 3 the container gets the exact reference, and a service without platforms gets the image's.
  */
 export function withExactImages(
   spec: ServiceSpec,
   images: readonly NamedImage[],
-  current?: ServiceSpec,
+  running?: RunningService,
 ): ServiceSpec {
-  const kept = current === undefined ? [] : containersOf(current.task).map(({ image }) => image);
+  const references = running === undefined ? [] : imagesOfServices([running.spec]);
   let { platforms } = spec.task.placement;
   const task = mapContainers(spec.task, (container) => {
-    const found = kept.includes(container.image) ? null : exactImage(images, container.image);
+    if (references.includes(container.image)) return container;
+    const kept = running?.keepsBuilds === true ? buildNamed(container.image, references, images) : undefined;
+    const found = exactImage(images, kept ?? container.image);
     if (found === null) return container;
     if (platforms.length === 0) platforms = found.platforms;
     return { ...container, image: found.image };
   });
   return { ...spec, task: { ...task, placement: { ...task.placement, platforms } } };
+}
+
+/** The one of `references` that is a stored build and was pushed as `image`. */
+function buildNamed(
+  image: string,
+  references: readonly string[],
+  images: readonly NamedImage[],
+): string | undefined {
+  if (!isName(image)) return undefined;
+  return references.find((reference) => {
+    const digest = clusterDigest(reference);
+    if (digest === null || clusterReference(image, digest) !== reference) return false;
+    return images.some(({ id }) => id === digest);
+  });
 }

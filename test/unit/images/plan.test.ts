@@ -234,7 +234,27 @@ describe('references', () => {
       [container.image, placement.platforms],
       [`swarmd.internal/app:latest@${ONE}`, [platform]],
     );
-    assert.deepEqual(withExactImages(spec, images, spec), spec);
+    for (const keepsBuilds of [false, true])
+      assert.deepEqual(withExactImages(spec, images, { spec, keepsBuilds }), spec);
+  });
+
+  it('stay with the build that runs only on request, under the same name, and while it is stored', () => {
+    const later = { id: `sha256:${'f'.repeat(64)}`, names: ['app:latest', 'other:latest'], platform };
+    const earlier = { id: ONE, names: [], platform };
+    const { spec } = makeService('svc');
+    const running = withExactImages(spec, [{ ...earlier, names: ['app:latest'] }]);
+    const digestOf = (image: string, keepsBuilds: boolean, images = [later, earlier]): string | null => {
+      const next = { ...spec, task: { ...spec.task, container: { ...spec.task.container, image } } };
+      return clusterDigest(
+        withExactImages(next, images, { spec: running, keepsBuilds }).task.container.image,
+      );
+    };
+    assert.deepEqual(withExactImages(spec, [later, earlier], { spec: running, keepsBuilds: true }), running);
+    assert.equal(digestOf('docker.io/library/app', true), ONE);
+    assert.equal(digestOf('app', false), later.id);
+    assert.equal(digestOf('other', true), later.id);
+    assert.equal(digestOf('app', true, [later]), later.id);
+    assert.equal(digestOf(`app@${ONE}`, true), null);
   });
 
   it('keep a task off an older node, and the task says why', () => {

@@ -47,7 +47,6 @@ import { formerKeysAfter, type ObjectChanges, objectsAfter } from './drafts.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { hasRun, withFormerTasks, withHookOrder, withPins } from './files/specs.ts';
 import { pullCredentials, pullSecretsOf } from './pull-secrets.ts';
-import { runningBuilds } from './pushed-images.ts';
 import { podSpecOf, sharedObjects, surroundingsOf, templateOf } from './surroundings.ts';
 
 export interface ObjectDeployment extends Deployment {
@@ -276,10 +275,10 @@ function specToWrite(
   const before = view.get('kubernetesObject', object.id);
   let spec = derived;
   if (view.count('image') > 0) {
-    // Scaling is no rollout: only files, or a new template, take up a newer build. A name's first image counts.
-    const keepsBuild = !isDeployed && running && before && deepEqual(templateOf(before), templateOf(object));
-    const kept = keepsBuild ? runningBuilds(view, derived, running.spec) : [];
-    spec = withExactImages(derived, [...kept, ...view.all('image')], running?.spec);
+    // Scaling is no rollout: only files, or a new template, take up a newer build.
+    const keepsBuilds =
+      !isDeployed && before !== undefined && deepEqual(templateOf(before), templateOf(object));
+    spec = withExactImages(derived, [...view.all('image')], running && { spec: running.spec, keepsBuilds });
   }
   if (running === undefined || before === undefined) return spec;
   const hasLost = spec.task.waitsFor !== undefined && running.spec.task.waitsFor === undefined;
