@@ -1,5 +1,6 @@
 /** Pods: tasks with init containers or sidecars in addition to their main container (ADR 22). */
 import type { ContainerSpec, Mount, PodContainer, TaskSpec } from './spec.ts';
+import { isAnonymousVolume } from './volumes/mounts.ts';
 
 /** The most init containers and sidecars that one task may have. */
 export const POD_CONTAINERS_MAX = 16;
@@ -41,8 +42,8 @@ export function mapContainers(
 }
 
 /** The target of an anonymous volume, without a trailing slash as engines report it; null for other mounts. */
-export function barePath({ type, source = '', target }: Mount): string | null {
-  return type === 'volume' && source === '' ? withoutSlash(target) : null;
+export function barePath(mount: Mount): string | null {
+  return isAnonymousVolume(mount) ? withoutSlash(mount.target) : null;
 }
 
 const withoutSlash = (path: string): string => path.replace(/\/$/, '');

@@ -1,8 +1,9 @@
 /** The host access of mounts. */
 import { cleanPath, covers, type Grant } from '../../model/access/grant.ts';
-import { barePath, podContainers } from '../../model/pod.ts';
+import { podContainers } from '../../model/pod.ts';
 import type { Annotations, ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { isTemplate } from '../../model/task-template.ts';
+import { isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import { setsOwner } from '../../model/workload/volumes.ts';
 import { below, classify, each, need, type Need, type Rules } from './needs.ts';
 import { literalPath, pathPattern } from './patterns.ts';
@@ -69,7 +70,7 @@ function isReadOnly({ readOnly, bind, bindPropagation, target }: Mount, files: r
 export function podBorrowers(task: TaskSpec): ContainerSpec[] {
   return podContainers(task)
     .map(({ container }) => container)
-    .filter(({ mounts }) => mounts.some((mount) => barePath(mount) !== null));
+    .filter(({ mounts }) => mounts.some(isAnonymousVolume));
 }
 
 /** What the read-only bind mounts of the main container need because the `borrowers` have files inside them. */

@@ -8,12 +8,12 @@ import { daemonPorts } from '../../model/network/own-listeners.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
+import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { Need } from './needs.ts';
 import { mayOverlap, namePattern } from './patterns.ts';
 import { providersOf, stackIndex } from './stack-index.ts';
-import { isNamedVolume } from '../../model/workload/volumes.ts';
 import { type Origin, originsOf } from './volume-origins.ts';
 
 /** ssh, DNS, the engine's API, swarmd's API and cluster port, VXLAN of Docker and of swarmd, Raft, metrics, WireGuard. */

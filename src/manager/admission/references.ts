@@ -10,11 +10,11 @@ import { below, each, need, type Need } from './needs.ts';
 import { stackOf, volumePatterns } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { keptLineage } from '../../model/volumes/kept.ts';
-import { isNamedVolume } from '../../model/workload/volumes.ts';
 import { filesOfRoute } from '../../model/routes/files.ts';
 import { readAuthUrl } from '../../model/routes/forward-auth.ts';
 import type { ForwardAuth } from '../../model/routes/route.ts';
 import { ONE_OFF_LABEL, originOf } from '../../model/stack/one-off.ts';
+import { isNamedVolume } from '../../model/volumes/mounts.ts';
 
 function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec) => Need[]): Need[] {
   return [

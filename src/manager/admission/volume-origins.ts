@@ -8,7 +8,7 @@ import { grantText, type VolumeOrigin } from '../../model/access/grant.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { isNamedVolume } from '../../model/workload/volumes.ts';
+import { isNamedVolume } from '../../model/volumes/mounts.ts';
 import type { Action } from '../state/actions.ts';
 import { clusterLevel } from '../state/feature-levels.ts';
 import { emptyPlan, type Plan, type PlanContext, servicesOf } from '../state/planner.ts';

@@ -1,9 +1,10 @@
 /** Finds the anonymous volumes of a project's task. Images declare some, so only the nodes can tell of them. */
 import type { ClusterNode, Task } from '../../model/objects.ts';
-import { barePath, isPod } from '../../model/pod.ts';
-import type { Mount, ServiceSpec } from '../../model/spec.ts';
+import { isPod } from '../../model/pod.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
 import { holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
+import { classifyMount, isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { reverseIndex } from './reverse-index.ts';
@@ -39,12 +40,10 @@ function hadContainer({ status }: Task): boolean {
 }
 
 function declaresLasting({ serviceAnnotations, spec }: Task): boolean {
-  const isLasting = (one: Mount): boolean =>
-    barePath(one) !== null && (one.volume?.driver ?? one.volume?.scope) === undefined;
   return (
     traitsOf(serviceAnnotations).keepsAnonymousVolumes &&
     !isPod(spec) &&
-    spec.container.mounts.some(isLasting)
+    spec.container.mounts.some((one) => classifyMount(one).lifetime === 'slot')
   );
 }
 
@@ -53,7 +52,7 @@ export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task
   if (!traitsOf(spec).keepsAnonymousVolumes || isPod(spec.task)) return false;
   return (
     !hadContainer(task) ||
-    task.spec.container.mounts.some((one) => barePath(one) !== null) ||
+    task.spec.container.mounts.some(isAnonymousVolume) ||
     anonymousHolders(view, task).length > 0
   );
 }

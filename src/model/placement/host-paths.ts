@@ -1,7 +1,7 @@
 /** The files and devices of its machine that a service uses. */
 import { containersOf } from '../pod.ts';
 import type { ServiceSpec } from '../spec.ts';
-import { isLocalStorage } from './local-volumes.ts';
+import { classifyMount, isSystemPath } from '../volumes/mounts.ts';
 
 export interface HostPath {
   readonly path: string;
@@ -9,17 +9,15 @@ export interface HostPath {
   readonly isWritten: boolean;
 }
 
-/** Sockets, the kernel's files and the time zone are often mounted without `ro`, and hold no data. */
-const NO_DATA = /\.sock$|^\/(?:dev|proc|sys)(?:\/|$)|^\/etc\/(?:localtime|timezone)$/;
-
 /** The paths of bind mounts, of devices, and of volumes that stand for either. */
 export function hostPaths(spec: ServiceSpec): HostPath[] {
   const mounted = containersOf(spec.task)
     .flatMap(({ mounts }) => mounts)
-    .flatMap(({ type, source = '', readOnly, volume = {} }) => {
-      const device = isLocalStorage(volume) ? volume.driverOptions?.['device'] : undefined;
-      const path = type === 'bind' ? source : device;
-      return path === undefined ? [] : { path, isWritten: !readOnly && !NO_DATA.test(path) };
+    .flatMap((mount) => {
+      const { kind, locality, isWritten } = classifyMount(mount);
+      const device = locality === 'node' ? mount.volume?.driverOptions?.['device'] : undefined;
+      const path = kind === 'bind' ? (mount.source ?? '') : device;
+      return path === undefined ? [] : { path, isWritten: isWritten && !isSystemPath(path) };
     });
   const devices = containersOf(spec.task).flatMap((one) => one.devices ?? []);
   return [...mounted, ...devices.map(({ source }) => ({ path: source, isWritten: false }))];
@@ -27,5 +25,5 @@ export function hostPaths(spec: ServiceSpec): HostPath[] {
 
 /** One of them that another machine cannot be expected to have. */
 export function immovablePath(spec: ServiceSpec): string | undefined {
-  return hostPaths(spec).find(({ path }) => path.startsWith('/dev/') || !NO_DATA.test(path))?.path;
+  return hostPaths(spec).find(({ path }) => path.startsWith('/dev/') || !isSystemPath(path))?.path;
 }

@@ -10,6 +10,7 @@ import type { ClusterNode, Task, VolumeLocation } from '../objects.ts';
 import { containersOf, isPod } from '../pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
+import { classifyMount, followsSlot, type MountClass } from '../volumes/mounts.ts';
 
 /** How long a task waits for the node that has its data, unless its affinity is `required`. */
 export const VOLUME_WAIT_MS = 5 * 60_000;
@@ -25,24 +26,16 @@ export interface LocalVolume {
   readonly isPerSlot: boolean;
 }
 
-/** Values of the local driver's `type` option that keep no data on the node. */
-const NOT_LOCAL = /^(tmpfs|nfs4?|cifs|smb3|smbfs|ceph|glusterfs|lustre|9p|virtiofs|davfs|fuse(\..*)?)$/;
 const NO_NODE = { hostname: '', platform: { os: '', architecture: '' } };
 const NONE: readonly never[] = [];
 
-/** Whether a volume with this driver and these options keeps its data on the node. */
-export function isLocalStorage({ driver = '', driverOptions = {} }: NonNullable<Mount['volume']>): boolean {
-  return (driver === '' || driver === 'local') && !NOT_LOCAL.test(driverOptions['type'] ?? '');
-}
-
-/** A name that depends on the task or node is a new volume wherever the task goes. */
-function outlastsTask({ type, source = '', volume = {} }: Mount): boolean {
-  if (type !== 'volume' || source === '' || volume.scope === 'task') return false;
-  return !/\.Node\.|\.Task\.(ID|Name)/.test(source);
-}
-
 function isLocalMount(mount: Mount): boolean {
-  return outlastsTask(mount) && isLocalStorage(mount.volume ?? {});
+  const facts = classifyMount(mount);
+  return followsSlot(facts) && facts.locality === 'node';
+}
+
+function hasSlotInName({ nameDependsOn }: MountClass): boolean {
+  return nameDependsOn === 'slot' || nameDependsOn === 'ordinal';
 }
 
 function mountsOf(spec: TaskSpec): readonly Mount[] {
@@ -53,7 +46,7 @@ function mountsOf(spec: TaskSpec): readonly Mount[] {
 export function attachesAtCreate(spec: TaskSpec): boolean {
   return mountsOf(spec).some((mount) => {
     const { driver = '', noCopy = false } = mount.volume ?? {};
-    return outlastsTask(mount) && driver !== '' && driver !== 'local' && !noCopy;
+    return followsSlot(classifyMount(mount)) && driver !== '' && driver !== 'local' && !noCopy;
   });
 }
 
@@ -66,13 +59,11 @@ export interface WrittenVolume {
 
 /** The names are templates. */
 export function writtenSources(spec: TaskSpec): readonly WrittenVolume[] {
-  return mountsOf(spec)
-    .filter((mount) => outlastsTask(mount) && mount.readOnly !== true)
-    .map(({ source = '', volume = {} }) => ({
-      name: source,
-      isLocal: isLocalStorage(volume),
-      isPerSlot: containsSlot(source),
-    }));
+  return mountsOf(spec).flatMap((mount) => {
+    const facts = classifyMount(mount);
+    if (!followsSlot(facts) || !facts.isWritten) return NONE;
+    return { name: mount.source ?? '', isLocal: facts.locality === 'node', isPerSlot: hasSlotInName(facts) };
+  });
 }
 
 export function writtenVolumes(task: Task): readonly WrittenVolume[] {
@@ -90,22 +81,23 @@ export function localVolumeSources(spec: TaskSpec): readonly string[] {
   return [...new Set(mounts.filter(isLocalMount).map(({ source = '' }) => source))];
 }
 
-function containsSlot(source: string): boolean {
-  return source.includes('.Task.Slot') || source.includes('.Task.Ordinal');
-}
-
 /** The local volumes of a task, with the ids that they have in a replicated service or job. */
 export function localVolumes(task: Task): readonly LocalVolume[] {
-  const sources = localVolumeSources(task.spec);
-  if (sources.length === 0) return NONE;
+  const mounts = mountsOf(task.spec);
+  if (!mounts.some(isLocalMount)) return NONE;
   const data = taskTemplateData(task, NO_NODE);
   const volumes = new Map<string, LocalVolume>();
   const budget = { left: SETTINGS_BUDGET };
-  for (const source of sources) {
-    const isPerSlot = containsSlot(source);
+  const seen = new Set<string>();
+  for (const mount of mounts) {
+    const { source = '' } = mount;
+    if (seen.has(source) || !isLocalMount(mount)) continue;
+    seen.add(source);
+    const facts = classifyMount(mount);
     const expanded = expandTemplate(source, data, {}, budget);
     // In slot 0 the template expands to the node's id.
-    if (!expanded.ok || (task.slot === 0 && source.includes('.Task.Slot'))) continue;
+    if (!expanded.ok || (task.slot === 0 && facts.nameDependsOn === 'slot')) continue;
+    const isPerSlot = hasSlotInName(facts);
     const name = expanded.value;
     const id = isPerSlot ? (name as VolumeId) : locationId(name, task.serviceAnnotations.name, task.slot);
     volumes.set(name, { name, id, isPerSlot });
@@ -118,9 +110,10 @@ export function nodeBoundVolumes(task: Task, { id, description }: ClusterNode): 
   const data = taskTemplateData({ ...task, nodeId: id }, description);
   const budget = { left: SETTINGS_BUDGET };
   const followed = new Set(localVolumes(task).map(({ name }) => name));
-  return mountsOf(task.spec).flatMap(({ type, source = '', volume = {} }) => {
-    if (type !== 'volume' || source === '' || volume.scope === 'task' || !isLocalStorage(volume)) return [];
-    const expanded = expandTemplate(source, data, {}, budget);
+  return mountsOf(task.spec).flatMap((mount) => {
+    const { kind, locality } = classifyMount(mount);
+    if (kind !== 'named' || locality !== 'node') return [];
+    const expanded = expandTemplate(mount.source ?? '', data, {}, budget);
     return expanded.ok && !followed.has(expanded.value) ? expanded.value : [];
   });
 }
@@ -186,8 +179,8 @@ export function unprotectedVolumes({ mode, task }: ServiceSpec): readonly string
   if (task.placement.volumeAffinity !== undefined) return NONE;
   const constraints = parseConstraints(task.placement.constraints);
   if (constraints.ok && constraints.value.some(({ pinnedTo }) => pinnedTo?.length === 1)) return NONE;
-  const sources = localVolumeSources(task);
-  return sources.some(containsSlot) ? NONE : sources;
+  const hasPerSlot = mountsOf(task).some((one) => isLocalMount(one) && hasSlotInName(classifyMount(one)));
+  return hasPerSlot ? NONE : localVolumeSources(task);
 }
 
 /**

@@ -2,7 +2,7 @@
 import { type Secret, type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { containersOf } from '../pod.ts';
 import type { TaskSpec } from '../spec.ts';
-import { isTaskVolume } from '../workload/volumes.ts';
+import { isTaskVolume } from '../volumes/mounts.ts';
 import { bundleOf, SENT_PACKED_BYTES_MAX } from './bundle.ts';
 
 /** On the secrets that hold them. */

@@ -10,7 +10,6 @@ import { imageReferenceProblem } from '../image-reference.ts';
 import { parseIpAddress } from '../network/ip-address.ts';
 import { isNamesOnly } from '../network/names-only.ts';
 import { checkDnsLabel, checkLabels } from './names.ts';
-import { isTaskVolume } from '../workload/volumes.ts';
 import { isPod, POD_CONTAINERS_MAX, podLists, sharedMount } from '../pod.ts';
 import type {
   ContainerSpec,
@@ -32,6 +31,7 @@ import { hasPlaceholder, isTemplate, templateProblem } from '../task-template.ts
 import { checkEngineRuntime, checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
 import { checkPlacementRules } from './workload/placement.ts';
 import { hasShortForm } from '../placement/engine-requirements.ts';
+import { isNamedVolume } from '../volumes/mounts.ts';
 
 /** Appends the problems of a task spec, each prefixed with `path`. */
 export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems): void {
@@ -239,13 +239,7 @@ function checkMount(mount: Mount, runtime: RuntimeKind, path: string, problems: 
   if (type === 'bind' && !isAbsolute(source)) {
     problems.push(`${path}.source: a bind mount needs an absolute path on the node, not '${source}'`);
   }
-  if (
-    type === 'volume' &&
-    source !== '' &&
-    !isTaskVolume(mount) &&
-    !isTemplate(source) &&
-    !VOLUME_NAME.test(source)
-  ) {
+  if (isNamedVolume(mount) && !isTemplate(source) && !VOLUME_NAME.test(source)) {
     problems.push(
       `${path}.source: invalid volume name '${source}' (two or more letters, digits, '_', '.', '-'); for a path use type bind`,
     );

@@ -8,9 +8,9 @@ import { containersOf } from '../pod.ts';
 import type { Mount, ServiceSpec } from '../spec.ts';
 import { expandTemplate, isTemplate } from '../task-template.ts';
 import { isFenced } from '../workload/exclusivity.ts';
-import { isNamedVolume } from '../workload/volumes.ts';
 import { protectsData, type VolumePolicy } from './policy.ts';
 import { taskOrdinal } from '../workload/identity.ts';
+import { isNamedVolume } from './mounts.ts';
 
 interface User {
   readonly id: string;

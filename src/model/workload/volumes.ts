@@ -1,6 +1,7 @@
 /** Task volumes, the owners of volumes, and which archives are unpacked (ADR 76). */
 import { containersOf, mapContainers } from '../pod.ts';
 import type { Artifact, Mount, TaskSpec } from '../spec.ts';
+import { classifyMount } from '../volumes/mounts.ts';
 
 type VolumeOptions = NonNullable<Mount['volume']>;
 
@@ -13,15 +14,6 @@ export const TASK_VOLUME_MODE = 0o777;
 /** The settings that belong to a volume, whichever of its mounts states them. */
 export const VOLUME_SETTINGS = ['memory', 'uid', 'gid', 'mode'] as const satisfies (keyof VolumeOptions)[];
 
-export function isTaskVolume({ volume }: Mount): boolean {
-  return volume?.scope === 'task';
-}
-
-/** Whether the mount names a volume that outlives the task. */
-export function isNamedVolume(mount: Mount): boolean {
-  return mount.type === 'volume' && (mount.source ?? '') !== '' && !isTaskVolume(mount);
-}
-
 /** Whether the mount sets its volume's owner or mode. */
 export function setsOwner({ volume: { uid, gid, mode } = {} }: Mount): boolean {
   return (uid ?? gid ?? mode) !== undefined;
@@ -29,8 +21,8 @@ export function setsOwner({ volume: { uid, gid, mode } = {} }: Mount): boolean {
 
 /** Equal for the mounts of one volume within a task; null for other mounts. */
 export function volumeKey(mount: Mount): string | null {
-  const { type, source = '' } = mount;
-  return type === 'volume' && source !== '' ? `${isTaskVolume(mount) ? 'task' : 'named'}/${source}` : null;
+  const { kind } = classifyMount(mount);
+  return kind === 'named' || kind === 'task-volume' ? `${kind}/${mount.source}` : null;
 }
 
 /** Repeats on every mount of a volume the settings that any of them states. */

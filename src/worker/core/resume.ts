@@ -20,8 +20,8 @@ import { hasSameTarget } from '../../model/variables/node-ports.ts';
 import { hasEnded } from '../../model/task-state.ts';
 import { hasStaticAddress, isFenced } from '../../model/workload/exclusivity.ts';
 import { DEFAULT_RESTART_LABEL } from '../../model/workload/one-shot.ts';
-import { isNamedVolume, isTaskVolume } from '../../model/workload/volumes.ts';
 import type { UnstartedTask } from '../../model/api.ts';
+import { isNamedVolume, isTaskVolume } from '../../model/volumes/mounts.ts';
 import { type LocalTask, RETRY_BASE_MS, RETRY_CAP_MS, type WorkerState } from './local-task.ts';
 
 /** Starts of one task by one worker process. A task may fail at first because its peers are not back yet. */

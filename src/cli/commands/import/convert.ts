@@ -6,7 +6,7 @@ import { DockerError } from '../../../http/docker/errors.ts';
 import type { ConfigId, NetworkId } from '../../../model/ids.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type { ConfigSpec, Mount, NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
-import { isNamedVolume } from '../../../model/workload/volumes.ts';
+import { isNamedVolume } from '../../../model/volumes/mounts.ts';
 import { exportStack } from '../../../stacks/compose/export/export-stack.ts';
 import { type ExportedStack, runningStack } from '../../../stacks/compose/export/running-stack.ts';
 import { placeService } from './placement.ts';

@@ -1,7 +1,6 @@
 /** Carries the placement of a Swarm service over to new node ids, and keeps the service with its data. */
-import { isLocalStorage } from '../../../model/placement/local-volumes.ts';
 import type { Mount, ServiceSpec } from '../../../model/spec.ts';
-import { isNamedVolume } from '../../../model/workload/volumes.ts';
+import { classifyMount, isLocalStorage } from '../../../model/volumes/mounts.ts';
 import { hostnameOf, type Swarm, type SwarmTask } from './read-swarm.ts';
 
 export interface PlacedService {
@@ -51,7 +50,8 @@ export function placeService(spec: ServiceSpec, tasks: readonly SwarmTask[], swa
 
 function holdsLocalData(mount: Mount): boolean {
   if (mount.type === 'bind') return !mount.readOnly && mount.source?.endsWith('.sock') !== true;
-  return isNamedVolume(mount) && isLocalStorage(mount.volume ?? {});
+  const { kind, locality } = classifyMount(mount);
+  return kind === 'named' && locality === 'node';
 }
 
 function hostsOf(tasks: readonly SwarmTask[], swarm: Swarm): string[] {

@@ -6,7 +6,7 @@
 import { type Authority, isInScope } from '../../../model/access/caller.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
-import { isLocalStorage, localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
+import { localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { Mount } from '../../../model/spec.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
@@ -20,6 +20,7 @@ import { reachesName } from '../../admission/volume-access.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedViews } from './views.ts';
 import { keepsRunning } from '../../../model/task-state.ts';
+import { isLocalStorage, isNamedVolume } from '../../../model/volumes/mounts.ts';
 
 interface Found {
   isLocal: boolean;
@@ -39,9 +40,7 @@ function namedMounts(service: Service): Mount[] {
   return taskSpecsInUse(service)
     .flatMap(containersOf)
     .flatMap(({ mounts }) => mounts)
-    .filter(
-      ({ type, source = '', volume }) => type === 'volume' && source !== '' && volume?.scope !== 'task',
-    );
+    .filter(isNamedVolume);
 }
 
 function addMounts(view: StateView, service: Service, entry: Entry): void {

@@ -10,7 +10,7 @@ import { keptFrom } from '../../../model/volumes/kept.ts';
 import type { ManagedVolume, VolumeOperation } from '../../../model/volumes/objects.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
-import { isNamedVolume } from '../../../model/workload/volumes.ts';
+import { isNamedVolume } from '../../../model/volumes/mounts.ts';
 import { mayOverlap, namePattern } from '../../admission/patterns.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
 import { commitLatest } from '../../calls/commit.ts';

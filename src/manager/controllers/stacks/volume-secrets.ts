@@ -9,6 +9,7 @@ import { volumeName, writtenSources } from '../../../model/placement/local-volum
 import { containersOf } from '../../../model/pod.ts';
 import type { SecretSpec, ServiceSpec } from '../../../model/spec.ts';
 import type { StackTarget } from '../../../model/stack/api.ts';
+import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { splitVersion } from '../../../stacks/plan/file-versions.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { lazy } from '../../admission/proposed-state.ts';
@@ -35,7 +36,10 @@ export function storageOf({ task }: ServiceSpec): Set<string> {
   return new Set([
     ...writtenSources(task).map(({ name }) => name),
     ...containersOf(task).flatMap(({ mounts }) =>
-      mounts.flatMap(({ type, source = '', readOnly }) => (type === 'bind' && !readOnly ? source : [])),
+      mounts.flatMap((mount) => {
+        const { kind, locality, isWritten } = classifyMount(mount);
+        return kind === 'bind' && locality === 'node' && isWritten ? (mount.source ?? '') : [];
+      }),
     ),
   ]);
 }

@@ -8,10 +8,11 @@
  */
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { barePath, outlastsEngine } from '../../../model/pod.ts';
+import { outlastsEngine } from '../../../model/pod.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { handover, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
 import { awaitsNode, compareTaskStates, isLive } from '../../../model/task-state.ts';
+import { isAnonymousVolume } from '../../../model/volumes/mounts.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isExclusive } from '../replacement/claims.ts';
@@ -103,7 +104,6 @@ function isBound(view: StateView, task: Task): boolean {
     overlapObstacle(service.spec) !== null ||
     hasHome(view, task) ||
     // A pod's anonymous volumes end with its task, and under Compose they outlast an outage of the engine.
-    (traitsOf(service.spec).keepsAnonymousVolumes &&
-      task.spec.container.mounts.some((one) => barePath(one) !== null))
+    (traitsOf(service.spec).keepsAnonymousVolumes && task.spec.container.mounts.some(isAnonymousVolume))
   );
 }

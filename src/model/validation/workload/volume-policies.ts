@@ -17,7 +17,6 @@ import {
   type VolumePolicy,
 } from '../../volumes/policy.ts';
 import { integer, nonEmptyText, object, type Problems } from '../schema.ts';
-import { isLocalStorage } from '../../placement/local-volumes.ts';
 import { containersOf } from '../../pod.ts';
 import { formatDuration } from '../../quantities.ts';
 import type { ServiceSpec } from '../../spec.ts';
@@ -32,6 +31,7 @@ import { keptTotal } from '../../volumes/retention.ts';
 import { isFenced } from '../../workload/exclusivity.ts';
 import { timeZoneProblem } from '../schedule.ts';
 import { parseCron } from '../../cron.ts';
+import { classifyMount, followsSlot, isLocalStorage } from '../../volumes/mounts.ts';
 import { bindsDirectory } from '../../workload/volumes.ts';
 
 const kept = integer(0, KEPT_BACKUPS_MAX).optional();
@@ -106,13 +106,12 @@ export function policyProblems({ backup, copies, capture }: VolumePolicy): [part
 /** Why the volume cannot have the policy, as a predicate of its name. */
 function mountProblem(spec: ServiceSpec, policy: VolumePolicy): string | null {
   const { source } = policy;
-  const volumes = mountsOfVolume(spec, source).map(({ volume = {} }) => volume);
-  if (volumes.length === 0) return 'is not a named volume that the service mounts';
+  const mounts = mountsOfVolume(spec, source);
+  if (mounts[0] === undefined) return 'is not a named volume that the service mounts';
+  const volumes = mounts.map(({ volume = {} }) => volume);
+  const facts = classifyMount(mounts[0]);
   // Without replicas, the slot may be the node's id.
-  if (
-    /\.Node\.|\.Task\.(ID|Name)/.test(source) ||
-    (spec.mode.kind !== 'replicated' && source.includes('.Task.Slot'))
-  )
+  if (!followsSlot(facts) || (spec.mode.kind !== 'replicated' && facts.nameDependsOn === 'slot'))
     return 'has another name on each node or in each task, so it cannot have a policy';
   if (protectsData(policy) || policy.capture !== undefined) {
     const unbound = volumes.filter(({ driverOptions }) => !bindsDirectory(driverOptions));

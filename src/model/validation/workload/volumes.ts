@@ -2,13 +2,8 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { podLists } from '../../pod.ts';
 import type { ContainerSpec, Mount, TaskSpec } from '../../spec.ts';
-import {
-  isNamedVolume,
-  isTaskVolume,
-  setsOwner,
-  VOLUME_SETTINGS,
-  volumeKey,
-} from '../../workload/volumes.ts';
+import { isNamedVolume, isTaskVolume } from '../../volumes/mounts.ts';
+import { setsOwner, VOLUME_SETTINGS, volumeKey } from '../../workload/volumes.ts';
 import type { Problems } from '../schema.ts';
 
 const TASK_VOLUME_NAME = /^[A-Za-z0-9][\w.-]{0,127}$/;

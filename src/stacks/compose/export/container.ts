@@ -13,7 +13,7 @@ import type {
   Probes,
 } from '../../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
-import { isNamedVolume } from '../../../model/workload/volumes.ts';
+import { isNamedVolume } from '../../../model/volumes/mounts.ts';
 import { splitVariable } from '../../plan/fields.ts';
 import type { Declarations } from './declarations.ts';
 import { bytes, duration, type Keys, section, some, unless, without } from './values.ts';

@@ -1,5 +1,5 @@
 /** Checks a project against what the nodes hold: missing volumes, other writers, and what cannot be known or kept. */
-import { barePath, containersOf, isPod } from '../../../model/pod.ts';
+import { containersOf, isPod } from '../../../model/pod.ts';
 import { volumeProviders } from '../../../model/placement/sharing.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
@@ -10,6 +10,7 @@ import {
   predatesProjects,
 } from '../../../model/stack/project.ts';
 import { isTemplate } from '../../../model/task-template.ts';
+import { isAnonymousVolume } from '../../../model/volumes/mounts.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { holdersOf, nodesWith, type ProjectFacts } from './members.ts';
 import { asksForNodes, engineVolumes } from './ties.ts';
@@ -109,8 +110,7 @@ function anonymousWarnings(services: readonly ServiceSpec[], facts: ProjectFacts
   const owners = new Set(held.map(({ anonymousOf }) => anonymousOf));
   // Only the nodes know of an image's volumes.
   const holding = new Set(facts.deployed.flatMap(({ id, spec }) => (owners.has(id) ? spec.name : [])));
-  const declaresSome = ({ task }: ServiceSpec): boolean =>
-    task.container.mounts.some((one) => barePath(one) !== null);
+  const declaresSome = ({ task }: ServiceSpec): boolean => task.container.mounts.some(isAnonymousVolume);
   const unadopted = facts.deployed.flatMap(({ id, spec }) => {
     const own = held.filter(({ anonymousOf }) => anonymousOf === id && !isOneOff(spec));
     const isOwner = !isPod(spec.task) && volumeProviders(spec.task).length === 0;

@@ -1,12 +1,12 @@
 /** What ties a service to a machine, and services to each other. */
-import { isLocalStorage, localVolumeSources } from '../../../model/placement/local-volumes.ts';
+import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../../model/spec.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { isNamedVolume } from '../../../model/workload/volumes.ts';
 import { type HostPath, hostPaths } from '../../../model/placement/host-paths.ts';
+import { isLocalStorage, isNamedVolume } from '../../../model/volumes/mounts.ts';
 
 function mountsOf({ task }: ServiceSpec): Mount[] {
   return containersOf(task).flatMap(({ mounts }) => mounts);

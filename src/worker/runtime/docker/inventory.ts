@@ -6,7 +6,6 @@ import { type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
 import { repositoryOf } from '../../../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
-import { isLocalStorage } from '../../../model/placement/local-volumes.ts';
 import { bundlePrefix } from '../../../model/stack/bundle.ts';
 import {
   type EngineInventory,
@@ -17,6 +16,7 @@ import {
   foreignReason,
   type UsedImage,
 } from '../../../model/stack/project.ts';
+import { isLocalStorage } from '../../../model/volumes/mounts.ts';
 import { ADOPTED_LABEL } from './anonymous-volumes.ts';
 import { NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { lateWrites } from './storage/replaced-files.ts';

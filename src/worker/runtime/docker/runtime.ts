@@ -19,7 +19,7 @@ import { clusterDigest } from '../../../model/images/reference.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
 import { warningNote } from '../../../model/status/texts.ts';
-import { isNamedVolume } from '../../../model/workload/volumes.ts';
+import { isNamedVolume } from '../../../model/volumes/mounts.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.ts';
 import { ApiMounts } from './api-mounts.ts';

@@ -6,10 +6,11 @@
  */
 import { readdir } from 'node:fs/promises';
 import type Dockerode from 'dockerode';
-import { isLocalStorage, REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
+import { REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
 import { type NodeVolumes, STACK_LABEL } from '../../../model/objects.ts';
 import type { Mount } from '../../../model/spec.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
+import { isLocalStorage, isNamedVolume } from '../../../model/volumes/mounts.ts';
 import type { DockerEngine } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { FILES_VOLUME_PREFIX } from './files.ts';
@@ -133,8 +134,8 @@ export class DockerVolumes {
   async warnings(mounts: readonly Mount[], signal: AbortSignal): Promise<string[]> {
     const warnings = new Set<string>();
     for (const mount of mounts) {
-      const { type, source = '', volume } = mount;
-      if (type !== 'volume' || source === '' || volume === undefined || volume.scope === 'task') continue;
+      const { source = '', volume } = mount;
+      if (!isNamedVolume(mount) || volume === undefined) continue;
       const existing = await this.find(source, signal);
       const warning = existing && staleOptionsWarning(mount, existing);
       if (warning !== null) warnings.add(warning);

@@ -8,7 +8,8 @@ import { invalidArgument, SwarmdError } from '../../../base/errors.ts';
 import type { NodeVolumes } from '../../../model/objects.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
 import type { Mount } from '../../../model/spec.ts';
-import { isTaskVolume, SAFE_VOLUME_NAME, TASK_VOLUME_MODE } from '../../../model/workload/volumes.ts';
+import { isTaskVolume } from '../../../model/volumes/mounts.ts';
+import { SAFE_VOLUME_NAME, TASK_VOLUME_MODE } from '../../../model/workload/volumes.ts';
 import { createDirectories, pathBelow } from './files.ts';
 import type { ProcessUser } from './sandbox/user.ts';
 

@@ -8,6 +8,7 @@ import { MASK } from '../../../../model/access/masks.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import type { Network } from '../../../../model/objects.ts';
 import type { ContainerSpec, PodContainer } from '../../../../model/spec.ts';
+import { isNamedVolume } from '../../../../model/volumes/mounts.ts';
 import { splitVariable } from '../../../../stacks/plan/fields.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { useAt, useNow } from '../../app/location.ts';
@@ -125,10 +126,9 @@ function fileFacts({ mounts, secrets, configs }: ContainerSpec): Fact[] {
     ]);
   return [
     ...mounts.map((mount): Fact => {
-      const { type, source = '', target, volume } = mount;
+      const { type, source = '', target } = mount;
       // A template names another volume for each task.
-      const hasPage =
-        type === 'volume' && source !== '' && !source.includes('{{') && volume?.scope !== 'task';
+      const hasPage = isNamedVolume(mount) && !source.includes('{{');
       return [
         type === 'volume' ? 'Volume' : `Mount (${type})`,
         <>

@@ -2,7 +2,8 @@
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../../model/ids.ts';
 import type { Mount } from '../../../../model/spec.ts';
-import { isTaskVolume, TASK_VOLUME_MODE } from '../../../../model/workload/volumes.ts';
+import { isTaskVolume } from '../../../../model/volumes/mounts.ts';
+import { TASK_VOLUME_MODE } from '../../../../model/workload/volumes.ts';
 
 export const TASK_VOLUME_PREFIX = 'swarmd-task-';
 
