@@ -42,7 +42,7 @@ interface Decision {
   readonly isProposed: boolean;
   /** What the index says of it, such as "**amended** by [ADR 17](…)". */
   readonly marks: readonly string[];
-  /** Both are statements such as "ADR 17 amends ADR 11": those of the old record, and those of the new one. */
+  /** What its status says of later and of earlier records, in the form "ADR 17 amends ADR 11". */
   readonly changedBy: readonly string[];
   readonly changes: readonly string[];
 }

@@ -63,6 +63,12 @@ const waiting = workload(
   podSpec({ ...idle, envFrom: [{ secretRef: { name: 'later' } }] }),
 );
 
+/**
+ * It keeps both nodes with an engine on the stack's network. A node that has left the network is no longer
+ * sent the Job's ended task, and removes its containers at the next session, with or without an upgrade.
+ */
+const everywhere = workload('Deployment', 'everywhere', { replicas: 2 }, podSpec(idle));
+
 const directoryOf = (manager: Daemon): string => join((manager.place as Host).directory, 'manifests');
 
 function deployment(manager: Daemon, file = '', stack = 'blog'): string[] {
@@ -78,8 +84,9 @@ function writeManifests(manager: Daemon, name: string, objects: readonly object[
 /** Deploys the stack `blog`, and waits until nothing changes any more. */
 export async function deployManifests(manager: Daemon, release: Release): Promise<void> {
   for (const [name, objects] of Object.entries(FILES)) writeManifests(manager, name, objects);
-  if (release !== '0.2.0') writeManifests(manager, 'waiting', [waiting]);
+  if (release !== '0.2.0') writeManifests(manager, 'more', [waiting, everywhere]);
   await manager.run(...deployment(manager));
+  if (release !== '0.2.0') await manager.waitForRunning('blog_everywhere', 2, 60_000);
   for (const name of ['blog_db', 'blog_web']) await manager.waitForRunning(name, 1, 60_000);
   await manager.run('exec', 'blog_db', 'sh', '-c', 'echo $PASSWORD > /data/row');
   await waitFor('the end of the job', async () => {

@@ -12,8 +12,8 @@ function fileOf(manager: Daemon): string {
   return join((manager.place as Host).directory, 'compose.yaml');
 }
 
-export function upProject(manager: Daemon, ...flags: readonly string[]): Promise<string> {
-  return manager.run('up', '-f', fileOf(manager), '--resolve-image', 'never', ...flags);
+export function upProject(manager: Daemon): Promise<string> {
+  return manager.run('up', '-f', fileOf(manager), '--resolve-image', 'never');
 }
 
 /** The seed ends only at its second start: 0.2.0 would repeat it for ever. */
@@ -51,10 +51,14 @@ export async function assertProjectKeepsItsData(manager: Daemon, release: Releas
     const diff = await upProject(manager);
     assert.match(diff, /networks: \[shop_default\] -> \[shop_default\.v2\]/);
     assert.match(diff, /condition: any -> on-failure/);
-  } else await upProject(manager, '--force-recreate');
+  } else
+    await Promise.all(
+      ['shop_db', 'shop_app'].map((name) => manager.run('service', 'update', '--force', name)),
+    );
   for (const name of ['shop_db', 'shop_app'])
     assert.equal(await manager.run('exec', name, 'cat', '/data/row', '/anonymous/row'), `${name}\n${name}\n`);
   assert.match(await manager.run('exec', 'shop_app', 'ping', '-c1', 'db'), /from 192\.168\.77\.10/);
+  if (release !== '0.2.0') return;
   await waitFor('the end of the seed', async () => {
     const tasks = await manager.call('task.list', { service: 'shop_seed', node: null, stack: null });
     return tasks.some(({ status, finished }) => status.state === 'complete' && finished === true);

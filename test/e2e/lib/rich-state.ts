@@ -128,7 +128,7 @@ async function addObjectsOf020(manager: Daemon, release: Release): Promise<strin
 async function addObjectsOf030(manager: Daemon): Promise<void> {
   const target = join(manager.place.directory, 'backups');
   mkdirSync(target);
-  const rule = `--issuer ${ISSUER} --audience swarmd --claim repository=acme/blog --role deployer --stack blog`;
+  const rule = `--issuer ${ISSUER} --audience swarmd --claim repository=a/b --role deployer --stack blog`;
   await manager.run('oidc', 'trust', 'set', 'pipeline', ...rule.split(' '));
   await manager.run('backup-target', 'create', 'offsite', target, '--no-cluster');
   await Promise.all([
