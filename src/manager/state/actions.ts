@@ -7,31 +7,30 @@ import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { TableName, Tables, Task, TaskStatus } from '../../model/objects.ts';
 
 /** The task fields that managers change individually, so as not to overwrite what the worker reports. */
-export type TaskPatch = Partial<
-  Pick<
-    Task,
-    | 'desiredState'
-    | 'nodeId'
-    | 'networks'
-    | 'endpointPorts'
-    | 'endpointSpec'
-    | 'genericResources'
-    | 'genericNames'
-    | 'providers'
-    | 'status'
-    | 'spec'
-    | 'specVersion'
-    | 'finished'
-    | 'update'
-    | 'preemptedBy'
-    | 'eviction'
-    | 'prepull'
-    | 'removedAt'
-    | 'formerSecrets'
-    | 'activeSince'
-    | 'outage'
-  >
->;
+export const patchableMembers = [
+  'desiredState',
+  'nodeId',
+  'networks',
+  'endpointPorts',
+  'endpointSpec',
+  'genericResources',
+  'genericNames',
+  'providers',
+  'status',
+  'spec',
+  'specVersion',
+  'finished',
+  'update',
+  'preemptedBy',
+  'eviction',
+  'prepull',
+  'removedAt',
+  'formerSecrets',
+  'activeSince',
+  'outage',
+] as const satisfies (keyof Task)[];
+
+export type TaskPatch = Partial<Pick<Task, (typeof patchableMembers)[number]>>;
 
 export type Action =
   | {

@@ -8,31 +8,8 @@
  */
 import type { Meta, Task } from '../../model/objects.ts';
 import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
-import type { Action, Change, TaskPatch } from './actions.ts';
+import { type Action, type Change, patchableMembers, type TaskPatch } from './actions.ts';
 import { nameOf } from './tables.ts';
-
-const patchable = [
-  'desiredState',
-  'nodeId',
-  'networks',
-  'endpointPorts',
-  'endpointSpec',
-  'genericResources',
-  'genericNames',
-  'providers',
-  'status',
-  'spec',
-  'specVersion',
-  'finished',
-  'update',
-  'preemptedBy',
-  'eviction',
-  'prepull',
-  'removedAt',
-  'formerSecrets',
-  'activeSince',
-  'outage',
-] as const satisfies (keyof TaskPatch)[];
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;
 
@@ -101,7 +78,7 @@ function namesReleasedFirst(changes: readonly Change[]): readonly Change[] {
 function patchTask(before: Task, after: Task): Action | null {
   const patch: Record<string, unknown> = {};
   let isEmpty = true;
-  for (const field of patchable) {
+  for (const field of patchableMembers) {
     if (before[field] === after[field]) continue;
     patch[field] = after[field];
     isEmpty = false;

@@ -71,11 +71,7 @@ export function wakeBy(builder: PlanBuilder, atMs: number): void {
 }
 
 /** Only ../replacement changes a desired state. */
-export function patchTask(
-  builder: PlanBuilder,
-  task: Task,
-  patch: Pick<TaskPatch, 'status' | 'update' | 'prepull' | 'activeSince' | 'outage'>,
-): void {
+export function patchTask(builder: PlanBuilder, task: Task, patch: Omit<TaskPatch, 'desiredState'>): void {
   builder.actions.push({ kind: 'patch-task', id: task.id, patch, expect: null });
 }
 
