@@ -10,6 +10,8 @@ import {
   fillsSlot,
   jobProgress,
 } from '../../model/status/rollout-verdict.ts';
+import { groupSlots, type Slot } from '../../model/slots/slot.ts';
+import { classifySlot, type SlotState } from '../../model/slots/slot-state.ts';
 import { isUpdating } from '../../model/status/service-status.ts';
 import { splitUpdateWait } from '../../model/status/texts.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
@@ -17,7 +19,7 @@ import { hasEnded, isActive, isTerminalState, isUnreachable, taskStateRank } fro
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
 import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import { taskWarnings } from './rows.ts';
-import { awaitsPromotion, canaryCount, isCanary } from '../../model/canary/status.ts';
+import { awaitsPromotion, canaryCount } from '../../model/canary/status.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
 
 /** With more slots, only the overall line is shown. */
@@ -64,9 +66,10 @@ function bar(state: Task['status']['state']): string {
   return `[${'='.repeat(reached)}>${' '.repeat(width - reached)}]`;
 }
 
-interface Slot {
+/** A slot as the display shows it. */
+interface SlotView {
   readonly name: string;
-  /** The slot's newest task that should run, or else one that completed for good. */
+  /** The task that is to fill the slot; absent while the slot waits for one. */
   readonly current: Task | undefined;
   readonly lastFailed: Task | undefined;
 }
@@ -94,11 +97,14 @@ function slotsView(
 ): ProgressView {
   const { mode } = service.spec;
   const hasCanaries = awaitsPromotion(service);
-  const shown = hasCanaries ? tasks.filter((task) => isCanary(service, task)) : tasks;
+  const all = groupSlots(service, tasks, hasCanaries);
+  const nodeOf = nodeLookup(nodes);
   const slots =
     mode.kind === 'replicated'
-      ? replicatedSlots(shown, hasCanaries ? canaryCount(service.spec) : mode.replicas)
-      : globalSlots(tasks, nodes, service.runsOnce === true);
+      ? replicatedSlots(all, hasCanaries ? canaryCount(service.spec) : mode.replicas).map((slot, i) =>
+          slotView(service, String(i + 1), slot, nodeOf),
+        )
+      : globalSlots(service, all, nodeOf);
   const desired =
     mode.kind === 'replicated' ? slots.length : Math.max(slots.length, service.taskCounts.desired);
   const done = slots.filter(
@@ -132,41 +138,68 @@ function newestFirst(a: Task, b: Task): number {
   return b.meta.createdAt - a.meta.createdAt || b.meta.version - a.meta.version;
 }
 
-function slotOf(name: string, tasks: readonly Task[]): Slot {
-  const sorted = [...tasks].sort(newestFirst);
-  return {
-    name,
-    current:
-      sorted.find((task) => isActive(task) && !hasEnded(task)) ??
-      sorted.find((task) => task.status.state === 'complete' && task.finished === true),
-    lastFailed: sorted.find((task) => task.status.error !== '' && hasEnded(task)),
-  };
+type NodeLookup = (of: Pick<Slot, 'nodeId'>) => ClusterNode | undefined;
+
+function nodeLookup(nodes: readonly ClusterNode[]): NodeLookup {
+  const byId = new Map<string, ClusterNode>(nodes.map((node) => [node.id, node]));
+  return ({ nodeId }) => byId.get(nodeId);
 }
 
-function replicatedSlots(tasks: readonly Task[], replicas: number): Slot[] {
-  const kept = tasks.filter((task) => task.desiredState !== 'remove');
-  const bySlot = Map.groupBy(kept, (task) => task.slot);
-  // Slots are usually 1..n, but the lowest may be gone for a moment while a removed one stops.
-  const used = [...bySlot.keys()].filter((slot) => bySlot.get(slot)?.some(isActive)).sort((a, b) => a - b);
-  const slots = used.slice(0, replicas);
-  for (let next = 1; slots.length < replicas; next++) if (!slots.includes(next)) slots.push(next);
-  return slots.sort((a, b) => a - b).map((slot, i) => slotOf(String(i + 1), bySlot.get(slot) ?? []));
+function slotView(service: ServiceView, name: string, slot: Slot | undefined, nodeOf: NodeLookup): SlotView {
+  if (slot === undefined) return { name, current: undefined, lastFailed: undefined };
+  const latestVersion = slot.active.at(-1)?.specVersion ?? 0;
+  const state = classifySlot(slot, {
+    nodeOf,
+    // Only the manager knows whether a task meets a new placement. If it does not, the slot has a later task.
+    isOutdated: (task) => task.specVersion < latestVersion || !isUpToDate(service, task),
+    mayServeOn: () => true,
+  });
+  const [lastFailed] = slot.tasks
+    .filter((task) => task.status.error !== '' && hasEnded(task))
+    .sort(newestFirst);
+  return { name, current: shownTask(state), lastFailed };
 }
 
-function globalSlots(tasks: readonly Task[], nodes: readonly ClusterNode[], runsOnce: boolean): Slot[] {
-  const kept = tasks.filter(
-    (task) => task.nodeId !== '' && task.desiredState !== 'remove' && !isUnreachable(task),
-  );
-  return [...Map.groupBy(kept, (task) => task.nodeId)]
-    .filter(([, own]) => own.some((task) => isActive(task) || (runsOnce && task.finished === true)))
-    .map(([nodeId, own]) => {
-      const hostname = nodes.find((node) => node.id === nodeId)?.description.hostname;
-      return slotOf(hostname ?? nodeId.slice(0, 12), own);
-    })
+function shownTask(state: SlotState): Task | undefined {
+  switch (state.kind) {
+    case 'empty':
+    case 'ended':
+      return undefined;
+    case 'finished':
+      return state.task.status.state === 'complete' ? state.task : undefined;
+    case 'starting':
+    case 'serving':
+    case 'unready':
+    case 'unreachable':
+    case 'lost':
+      return state.task;
+    case 'handover':
+      return [state.next, state.old].find((task) => !hasEnded(task));
+  }
+}
+
+/** The slots are usually 1 to `replicas`, but the lowest may be gone for a moment while a removed one stops. */
+function replicatedSlots(slots: readonly Slot[], replicas: number): (Slot | undefined)[] {
+  const byNumber = new Map(slots.map((slot) => [slot.number, slot]));
+  const used = slots.filter(({ active }) => active.length > 0).slice(0, replicas);
+  const numbers = new Set(used.map(({ number }) => number));
+  for (let next = 1; numbers.size < replicas; next++) numbers.add(next);
+  return [...numbers].sort((a, b) => a - b).map((number) => byNumber.get(number));
+}
+
+/** A node that is down has no line. */
+function globalSlots(service: ServiceView, slots: readonly Slot[], nodeOf: NodeLookup): SlotView[] {
+  const isListed = (task: Task): boolean =>
+    !isUnreachable(task) && (isActive(task) || (service.runsOnce === true && task.finished === true));
+  return slots
+    .filter(({ tasks }) => tasks.some(isListed))
+    .map((slot) =>
+      slotView(service, nodeOf(slot)?.description.hostname ?? slot.nodeId.slice(0, 12), slot, nodeOf),
+    )
     .sort((a, b) => a.name.localeCompare(b.name));
 }
 
-function slotLine(slot: Slot, label: string): string {
+function slotLine(slot: SlotView, label: string): string {
   const task = slot.current;
   if (task === undefined) {
     const failed = slot.lastFailed;
@@ -180,7 +213,7 @@ function slotLine(slot: Slot, label: string): string {
   return `${label}: ${task.status.state.padEnd(9)} ${bar(task.status.state)}${waiting === '' ? '' : ` ${waiting}`}`;
 }
 
-function slotErrors(service: ServiceView, { current, lastFailed }: Slot): Problem[] {
+function slotErrors(service: ServiceView, { current, lastFailed }: SlotView): Problem[] {
   const errors =
     lastFailed !== undefined && isOfThisAttempt(service, lastFailed) ? [errorOf(lastFailed)] : [];
   if (current === undefined) return errors;

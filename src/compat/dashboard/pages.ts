@@ -17,7 +17,7 @@ import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.t
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import type { Severity } from '../../model/summary/api.ts';
-import { isLive, isTerminalState, isUnreachable } from '../../model/task-state.ts';
+import { isLive, isTerminalState } from '../../model/task-state.ts';
 import { autoscaleText } from '../../presentation/autoscale.ts';
 import { humanDuration, naturalCompare } from '../../presentation/format.ts';
 import { nodeLines, serviceLines } from '../../presentation/pretty.ts';
@@ -33,6 +33,7 @@ import { compareSeverities } from '../../model/summary/severity.ts';
 import { isListed, taskReason, taskSeverity } from '../../model/summary/task.ts';
 import { placementHelp } from '../../dashboard/shared/placement-help.ts';
 import type { Subject } from '../../dashboard/views.ts';
+import { countsAsRunning } from '../../model/slots/task-phase.ts';
 import { formatBytes } from '../../model/quantities.ts';
 
 /** Limit on the ended tasks that a service's page shows. */
@@ -43,7 +44,7 @@ export function overviewOf(lists: ClusterLists, nowMs: number): Overview {
   const live = lists.tasks.filter(isLive);
   const onNode = Map.groupBy(live, (task) => task.nodeId);
   const services = Array.from(healths, ([service, health]) => serviceRow(service, health, nowMs));
-  const running = live.filter((task) => task.status.state === 'running' && !isUnreachable(task)).length;
+  const running = live.filter(countsAsRunning).length;
   const { nodes } = lists;
   return {
     size: [

@@ -13,7 +13,7 @@ import {
   isNodeChangedError,
   isPullError,
 } from '../../model/status/texts.ts';
-import { compareTaskStates, hasEnded, isHeldBack, isUnreachable } from '../../model/task-state.ts';
+import { compareTaskStates, hasEnded, isHeldBack } from '../../model/task-state.ts';
 import { textAt } from './fields.ts';
 import type { Pod } from './pod-set.ts';
 
@@ -90,10 +90,12 @@ function stateOf(task: Task, { state, run }: MemberStatus, hasInit: boolean): Me
   return { waiting: creationProblem(task) ?? { reason: hasInit ? 'PodInitializing' : 'ContainerCreating' } };
 }
 
-export function containersOfPod({ task, template: { template }, state, isReady }: Pod): Containers {
+export function containersOfPod(pod: Pod): Containers {
+  const { task, state, isReady, isUnknown } = pod;
+  const { template } = pod.template;
   const inits = listAt(template, 'spec', 'initContainers');
   // Without its engine, a node knows that a container has exited, but `members` does not say which.
-  const isCurrent = state === 'active' && !isUnreachable(task) && !isExitUnconfirmed(task.status);
+  const isCurrent = state === 'active' && !isUnknown && !isExitUnconfirmed(task.status);
   const read = (container: unknown, isInit: boolean) => {
     const name = textAt(container, 'name');
     const own = memberName(task, name);

@@ -4,7 +4,7 @@ import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Service } from '../../model/objects.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { exitsOf } from '../../model/status/restarts.ts';
-import { isHeldBack, isUnreachable } from '../../model/task-state.ts';
+import { isHeldBack } from '../../model/task-state.ts';
 import { creationProblem } from './containers.ts';
 import type { Pod } from './pod-set.ts';
 import { podReference, schedulingProblem } from './pods.ts';
@@ -140,7 +140,7 @@ export function podEvents(pod: Pod): View[] {
     'Warning',
     'Unhealthy',
     blocked?.reason === 'NotReady' ? blocked.message : findCondition(task, 'Unhealthy')?.message,
-    isUnreachable(task) ? task.meta.updatedAt : at,
+    pod.isUnknown ? task.meta.updatedAt : at,
   );
   const failing = members.find((member) => member.state === 'backoff');
   if (failing !== undefined)

@@ -7,15 +7,9 @@ import { tally } from '../../base/tally.ts';
 import { membersAt } from '../../model/kubernetes/document.ts';
 import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { type TaskPhase, taskPhase } from '../../model/slots/task-phase.ts';
 import { isFailedAttempt } from '../../model/status/job-status.ts';
-import {
-  hasEnded,
-  isActive,
-  isDesired,
-  isServing,
-  isStopped,
-  isUnreachable,
-} from '../../model/task-state.ts';
+import { hasEnded, isActive, isDesired, isStopped } from '../../model/task-state.ts';
 import { taskOrdinal } from '../../model/workload/identity.ts';
 import { isIndexed } from '../../model/workload/jobs.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
@@ -40,6 +34,8 @@ export interface Pod {
   readonly ordinal: number | undefined;
   readonly state: 'active' | 'terminating' | 'succeeded' | 'failed';
   readonly isReady: boolean;
+  /** Its node is down, so its status may be outdated. */
+  readonly isUnknown: boolean;
   /** It has the newest template, and no update will replace it. */
   readonly isUpdated: boolean;
 }
@@ -56,6 +52,15 @@ export const NO_PODS: Readonly<Tally> = {
   ready: 0,
   updated: 0,
   updatedReady: 0,
+};
+
+const READINESS: Readonly<Record<TaskPhase, 'ready' | 'unready' | 'unknown'>> = {
+  starting: 'unready',
+  serving: 'ready',
+  unready: 'unready',
+  unreachable: 'unknown',
+  lost: 'unknown',
+  ended: 'unready',
 };
 
 function traitsOf({ spec, jobIteration, dependencyStatus }: Service, owner: KubernetesObject): unknown[] {
@@ -122,8 +127,8 @@ export class PodSet {
     return pod;
   }
 
-  #count({ group, state: own, task, isReady, isUpdated }: Pod, step: 1 | -1): void {
-    const isLeftOut = own === 'active' && this.owner.kind === 'DaemonSet' && isUnreachable(task);
+  #count({ group, state: own, task, isReady, isUnknown, isUpdated }: Pod, step: 1 | -1): void {
+    const isLeftOut = own === 'active' && this.owner.kind === 'DaemonSet' && isUnknown;
     const state = isLeftOut ? 'misscheduled' : own;
     for (const one of [this.total, this.#tallies.getOrInsertComputed(group, () => ({ ...NO_PODS }))]) {
       one[state] += step;
@@ -147,6 +152,7 @@ export class PodSet {
     const isCurrent = !this.#differs(task);
     const template = isCurrent ? newest : templateAt(templates, task.specVersion);
     const ordinal = owner.kind === 'StatefulSet' || isIndexed(service.spec) ? taskOrdinal(task) : undefined;
+    const readiness = READINESS[taskPhase(task)];
     return {
       name:
         owner.kind === 'Pod'
@@ -160,7 +166,8 @@ export class PodSet {
       group: isJob(service.spec) ? (task.jobIteration ?? 0) : template.revision,
       ordinal,
       state,
-      isReady: state === 'active' && isServing(task) && !isCutOff,
+      isReady: state === 'active' && readiness === 'ready' && !isCutOff,
+      isUnknown: readiness === 'unknown',
       isUpdated: template === newest && !this.#isDirty(task),
     };
   }

@@ -12,6 +12,7 @@ import type { ClusterNode, Service, TableName, Task } from '../../model/objects.
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { hasEnded, isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
+import { taskPhase } from '../../model/slots/task-phase.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
 import { type Plan, type Scope, serviceIds } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
@@ -27,7 +28,7 @@ function isRelevant(before: Task, after: Task): boolean {
     before.specVersion !== after.specVersion ||
     before.prepull?.isDone !== after.prepull?.isDone ||
     before.removedAt !== after.removedAt ||
-    before.outage !== after.outage ||
+    taskPhase(before) !== taskPhase(after) ||
     // Restarts in place count against the failure limit of a job.
     (after.desiredState === 'complete' && !deepEqual(was.members, is.members)) ||
     was.healthy !== is.healthy ||

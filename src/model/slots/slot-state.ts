@@ -66,12 +66,6 @@ export function classifySlot(
   return drainOf(active, facts) ?? moveOf(active) ?? engineLossOf(active, facts) ?? byVersion(active, facts);
 }
 
-/** The task that the slot is meant to end up with. */
-export function currentTask(state: SlotState): Task | undefined {
-  if (state.kind === 'empty') return undefined;
-  return state.kind === 'handover' ? state.next : state.task;
-}
-
 export function handover(cause: HandoverCause, old: Task, next: Task, surplus = NO_TASKS): Handover {
   return { kind: 'handover', cause, phase: handoverPhase(next), old, next, surplus };
 }

@@ -6,8 +6,8 @@
  */
 import type { ServiceView } from '../api.ts';
 import type { Service, Task } from '../objects.ts';
-import { hasEnded, isActive, isUnreachable } from '../task-state.ts';
-import { awaitsRestart } from './restarts.ts';
+import { countsAsRunning } from '../slots/task-phase.ts';
+import { hasEnded, isActive } from '../task-state.ts';
 import { isJob } from '../workload/service-mode.ts';
 
 export interface SlotTally {
@@ -45,8 +45,7 @@ export function rolloutVerdict(
 /** Whether the task is all that its slot needs: it runs, or it has completed for good, as a migration does. */
 export function fillsSlot({ spec, runsOnce }: Pick<ServiceView, 'spec' | 'runsOnce'>, task: Task): boolean {
   if (task.status.state === 'complete') return isJob(spec) || task.finished === true;
-  if (awaitsRestart(task.status) || isUnreachable(task)) return false;
-  return !isJob(spec) && runsOnce !== true && task.status.state === 'running' && isActive(task);
+  return !isJob(spec) && runsOnce !== true && isActive(task) && countsAsRunning(task);
 }
 
 export interface JobProgress extends SlotTally {

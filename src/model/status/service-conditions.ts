@@ -23,6 +23,7 @@ import {
   withRollbackWarnings,
 } from './texts.ts';
 import { crashingMember } from './restarts.ts';
+import { type TaskPhase, taskPhase } from '../slots/task-phase.ts';
 import { isUpToDate } from '../task-currency.ts';
 import {
   foundNoNode,
@@ -160,11 +161,11 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
   const overlapping = service.jobRuns?.filter((run) => run.endedAt === undefined) ?? [];
   const runs = [service.jobIteration, ...overlapping.map(({ iteration }) => iteration)];
   for (const task of tasks) {
-    const { state, healthy, at } = task.status;
     const isWanted = versions.includes(task.specVersion) || isSpared(service.spec, task);
     const isCurrent = isWanted && runs.includes(task.jobIteration);
-    const hasEnded = state !== 'running' && isTerminalState(state);
-    const hasFailed = hasEnded && (exceededDeadline(task) || findCondition(task, 'Failed') !== undefined);
+    const phase = taskPhase(task);
+    const hasFailed =
+      phase === 'ended' && (exceededDeadline(task) || findCondition(task, 'Failed') !== undefined);
     if (hasFailed) evidence.failed.push(task);
     // One that failed during its restart delay still has its slot, whatever its node's clock says.
     const isRecent =
@@ -174,29 +175,42 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     if (hasFailed && isRecent) evidence.recentFailures.push(task);
     if (task.finished === true && (isCurrent || keepsSlot(task)))
       (hasFailed ? evidence.abandoned : evidence.done).push(task);
-    if (hasEnded || !isDesired(task)) continue;
-    if (isUnreachable(task)) {
-      // A global service does not count that node.
-      if (!isGlobal(service)) evidence.unreachable.push(task);
-      continue;
-    }
-    if (foundNoNode(task)) evidence.unschedulable.push(task);
-    const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;
-    if (
-      origin?.kind === 'ended' &&
-      (origin.state === 'failed' || origin.state === 'rejected') &&
-      (origin.failures?.count ?? 0) >= REPEATED_FAILURES
-    )
-      evidence.repeatedErrors.push(origin.error);
-    if (crashingMember(task.status) !== undefined) evidence.crashing.push(task);
-    if (nowMs - at <= GRACE_PERIOD_MS || evidence.crashing.at(-1) === task) continue;
-    if (state !== 'running' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
-      evidence.slow.push(task);
-    if (healthy === false) evidence.unhealthy.push(task);
+    if (isDesired(task)) noteDesired(evidence, task, phase, isCurrent);
   }
   for (const failures of [evidence.failed, evidence.recentFailures])
     failures.sort((a, b) => b.status.at - a.status.at);
   return evidence;
+}
+
+/** Adds what is wrong with a task that is meant to run. */
+function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent: boolean): void {
+  switch (phase) {
+    case 'ended':
+      return;
+    case 'unreachable':
+    case 'lost':
+      // A global service does not count that node.
+      if (!isGlobal(evidence.service)) evidence.unreachable.push(task);
+      return;
+    case 'starting':
+    case 'serving':
+    case 'unready':
+      break;
+  }
+  if (foundNoNode(task)) evidence.unschedulable.push(task);
+  const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;
+  if (
+    origin?.kind === 'ended' &&
+    (origin.state === 'failed' || origin.state === 'rejected') &&
+    (origin.failures?.count ?? 0) >= REPEATED_FAILURES
+  )
+    evidence.repeatedErrors.push(origin.error);
+  if (crashingMember(task.status) !== undefined) evidence.crashing.push(task);
+  else if (evidence.nowMs - task.status.at > GRACE_PERIOD_MS) {
+    if (phase === 'starting' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
+      evidence.slow.push(task);
+    if (task.status.healthy === false) evidence.unhealthy.push(task);
+  }
 }
 
 /** Returns a predicate for the tasks that a change such as scaling left in their slot, although they are older. */

@@ -1,7 +1,7 @@
 /** The API's view of a service: its task counts and conditions. */
 import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { awaitsRestart } from '../../../model/status/restarts.ts';
+import { countsAsRunning } from '../../../model/slots/task-phase.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { isHeldBack, isUnreachable, taskStateRank } from '../../../model/task-state.ts';
 import type { ServiceConditions } from '../../../model/status/conditions.ts';
@@ -74,9 +74,8 @@ export function taskCountsOf(
   const isSlotted = service.spec.mode.kind === 'replicated-job';
   for (const task of tasks) {
     if (task.jobIteration !== service.jobIteration) continue;
-    const alive = taskStateRank[task.desiredState] <= taskStateRank[goal] && !isUnreachable(task);
-    if (alive && task.status.state === 'running' && !awaitsRestart(task.status)) running += 1;
-    if (alive && task.desiredState === goal) wanted += 1;
+    if (taskStateRank[task.desiredState] <= taskStateRank[goal] && countsAsRunning(task)) running += 1;
+    if (task.desiredState === goal && !isUnreachable(task)) wanted += 1;
     if (task.status.state === 'complete') completedSlots.add(isSlotted ? task.slot : task.id);
   }
   let completed = completedSlots.size;

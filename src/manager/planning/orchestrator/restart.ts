@@ -7,7 +7,7 @@
  *    be prepared does not cause a hot loop.
  */
 import type { Service, Task } from '../../../model/objects.ts';
-import { awaitsNode, hasEnded } from '../../../model/task-state.ts';
+import { taskPhase } from '../../../model/slots/task-phase.ts';
 import { replacementReason } from '../replacement/origins.ts';
 import { replaceTasks, stopTask } from '../replacement/replace.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
@@ -22,10 +22,22 @@ import { awaitsMove } from '../../state/volume-holds.ts';
 /** Why the task needs a successor; null when it does not. A task without a node waits for the scheduler. */
 export function restartCause(view: StateView, task: Task): StopCause | null {
   if (task.removedAt !== undefined) return 'request';
-  if (hasEnded(task)) return 'ended';
-  if (task.nodeId === '') return null;
+  switch (taskPhase(task)) {
+    case 'ended':
+      return 'ended';
+    case 'unreachable':
+      return null;
+    case 'starting':
+    case 'serving':
+    case 'unready':
+    case 'lost':
+      return task.nodeId === '' ? null : nodeCause(view, task);
+  }
+}
+
+function nodeCause(view: StateView, task: Task): StopCause | null {
   const node = view.get('node', task.nodeId);
-  if (isLost(node)) return awaitsNode(task) ? null : 'node-lost';
+  if (isLost(node)) return 'node-lost';
   return isDrained(node) && !awaitsMove(view, task, node) ? 'drain' : null;
 }
 

@@ -5,23 +5,43 @@
  * over each preference's branches and then over nodes, or on the fullest nodes with the binpack strategy.
  */
 import { spreadValue } from '../../../model/placement/constraint.ts';
-import type { ClusterNode, Service } from '../../../model/objects.ts';
-import { isActive, isUnreachable, isUp } from '../../../model/task-state.ts';
+import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { classifySlot, type SlotState } from '../../../model/slots/slot-state.ts';
+import { countsAsRunning } from '../../../model/slots/task-phase.ts';
+import { isActive, isUp } from '../../../model/task-state.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
+import { slotFacts } from './slot-facts.ts';
 import { canarySlotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 
-/** A slot, represented by its running task or else its newest. */
 interface Entry {
   readonly slot: Slot;
   readonly node: ClusterNode | undefined;
   readonly isRunning: boolean;
 }
 type Placed = Entry & { readonly node: ClusterNode };
+
+/** The task whose node the slot counts for. A slot without such a task is removed first. */
+function representativeOf(state: SlotState): Task | undefined {
+  switch (state.kind) {
+    case 'empty':
+    case 'finished':
+    case 'unreachable':
+    case 'lost':
+      return undefined;
+    case 'starting':
+    case 'serving':
+    case 'unready':
+    case 'ended':
+      return state.task;
+    case 'handover':
+      return countsAsRunning(state.old) ? state.old : state.next;
+  }
+}
 
 /** Tie-breaker: keep running slots first, then the lowest numbers. */
 function byKeepPriority(a: Entry, b: Entry): number {
@@ -40,9 +60,9 @@ export function keepOrder(view: StateView, service: Service, slots: readonly Slo
 function placementOrder(view: StateView, service: Service, slots: readonly Slot[]): Slot[] {
   // Services that share are paired by slot number, so all of them keep their lowest slots.
   if (view.derived(sharerIndex).includes(service)) return [...slots];
+  const facts = slotFacts(view, service);
   const entries = slots.map((slot): Entry => {
-    const reachable = slot.active.filter((one) => !isUnreachable(one));
-    const task = reachable.find(({ status }) => status.state === 'running') ?? reachable.at(-1);
+    const task = representativeOf(classifySlot(slot, facts));
     return { slot, node: view.get('node', task?.nodeId ?? ''), isRunning: task?.status.state === 'running' };
   });
   entries.sort(byKeepPriority);
