@@ -143,7 +143,7 @@ test('the same state, time and random numbers give the same plan', () => {
     fc.property(anyWorld, (world) => {
       const [one, two] = [makeStore(worldOf(world)), makeStore(worldOf(world))];
       for (const { name, plan } of planners) {
-        assert.deepEqual(plan(one, planContext()), plan(two, planContext()));
+        assert.deepEqual(plan(one, planContext()), plan(two, planContext()), name);
       }
     }),
     { numRuns: 100 },
