@@ -147,7 +147,8 @@ try {
     const ask = async (): Promise<unknown> => {
       const view = await history.viewAt(atMs, signal);
       const all = { service: null, node: null, stack: null };
-      return JSON.stringify([listServices({ view, nowMs: () => atMs }, null), listTasks(view, all)]);
+      const context = { view, nowMs: () => atMs };
+      return JSON.stringify([listServices(context, null), listTasks(context, all)]);
     };
     tookMs.push(await timed(ask));
   }

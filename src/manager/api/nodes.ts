@@ -15,7 +15,6 @@ import { createUnlockKey } from '../../pki/unlock-key.ts';
 import { shownNode } from '../access/shown.ts';
 import { listOf } from '../access/visibility.ts';
 import { nodeStopWarnings } from '../planning/forecast/stop-warnings.ts';
-import { removalWarnings } from '../planning/replacement/holds.ts';
 import { removeNodeVolumes } from '../planning/volumes/records.ts';
 import { summarizeCluster } from '../records/summary/summarize.ts';
 import type { Action } from '../state/actions.ts';
@@ -40,6 +39,7 @@ import {
 } from '../planning/allocator/pool-checks.ts';
 import type { ClusterSpec, NodeSpec } from '../../model/spec.ts';
 import { afterHeartbeatChange } from '../../model/session/lease.ts';
+import { removalWarnings } from '../planning/replacement/claims.ts';
 import { required } from '../calls/required.ts';
 import type { Handlers } from './handler.ts';
 import { drainedGroups, retryMoves } from '../planning/volumes/drain.ts';

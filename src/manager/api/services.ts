@@ -12,7 +12,6 @@ import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { shownService, shownTask } from '../access/shown.ts';
 import { inScope, listOf, own, ownService, ownTask } from '../access/visibility.ts';
 import { hasOpenRun, withRun } from '../planning/orchestrator/schedules.ts';
-import { withHolds } from '../planning/replacement/holds.ts';
 import { startRollback, startUpdate } from '../planning/update/start.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
@@ -31,6 +30,7 @@ import { startPromotion } from '../planning/update/canary-changes.ts';
 import { Serving } from '../calls/views/routes.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
+import { WaitReader } from '../planning/replacement/wait-reader.ts';
 import {
   withPushedImages,
   serviceOf,
@@ -220,11 +220,12 @@ function listAutoscaling(
   );
 }
 
-export function listTasks(view: StateView, params: ApiParams<'task.list'>): TaskView[] {
+export function listTasks({ view, nowMs }: ReadContext, params: ApiParams<'task.list'>): TaskView[] {
+  const waits = new WaitReader(view, { nowMs: nowMs() });
   // Few tasks are ever displaced, and finding them by their records is cheaper than examining every task's mounts.
   const displaced = new Set(Array.from(view.all('volume'), (record) => record.displaced?.taskId));
   return selectTasks(view, params).map((task) =>
-    taskView(view, displaced.has(task.id) ? withVolumeWarnings(view, task) : task),
+    taskView(view, waits, displaced.has(task.id) ? withVolumeWarnings(view, task) : task),
   );
 }
 
@@ -239,13 +240,14 @@ function selectTasks(view: StateView, params: ApiParams<'task.list'>): Task[] {
   return tasks.filter((task) => task.serviceAnnotations.labels[STACK_LABEL] === params.stack);
 }
 
-export function inspectTask(view: StateView, ref: string): TaskView {
-  return taskView(view, withVolumeWarnings(view, findTask(view, ref)));
+export function inspectTask({ view, nowMs }: ReadContext, ref: string): TaskView {
+  const waits = new WaitReader(view, { nowMs: nowMs() });
+  return taskView(view, waits, withVolumeWarnings(view, findTask(view, ref)));
 }
 
-function taskView(view: StateView, task: Task): TaskView {
+function taskView(view: StateView, waits: WaitReader, task: Task): TaskView {
   const service = view.get('service', task.serviceId);
-  const shown = withHeldUpdate(withHolds(view, withConditions(task)), service);
+  const shown = withHeldUpdate(waits.withWait(withConditions(task)), service);
   return service !== undefined && isCanary(service, task) ? { ...shown, canary: true } : shown;
 }
 
@@ -319,14 +321,14 @@ export const serviceHandlers = {
   'service.run': { run: runService, ...serviceChange },
   'service.remove': { run: removeService, visibility: { params: own('service') }, repeated: null },
   'task.list': {
-    run: (context, params) => listTasks(context.view, params),
+    run: (context, params) => listTasks(context, params),
     visibility: {
       params: (scope, params) => ownService(scope, inScope(scope, params)),
       result: listOf((scope, task) => scope.ownsTask(task), shownTask),
     },
   },
   'task.inspect': {
-    run: (context, { ref }) => inspectTask(context.view, ref),
+    run: (context, { ref }) => inspectTask(context, ref),
     visibility: { params: ownTask, result: shownTask },
   },
 } satisfies Handlers;

@@ -205,16 +205,27 @@ function displacementCondition({ preemptedBy, eviction, status }: Task): TaskCon
     : { type: 'Waiting', reason: 'AwaitingRoom', message: status.message };
 }
 
-/** Why the managers do not start a task yet. */
+export const AWAITS_TURN_MESSAGE = 'waiting for the lower slots to be ready';
+
+/** The message of a task whose restart delay has not passed. */
+export function backOffText({ restarts, spec, origin }: Task): string {
+  // The successor of a task that never started inherits the rest of that task's delay.
+  if (origin?.kind !== 'ended') return 'waiting for its restart delay';
+  const streak = restarts?.streak;
+  const delay = formatDuration(restartDelayMs(spec.restart, streak));
+  return `waiting ${delay} before ${streak === undefined ? 'the restart' : `restart ${streak} in a row`}`;
+}
+
+/**
+ * Why the managers do not start a task yet, as far as the task alone tells. Events and summaries use this.
+ * The API's tasks have the wait that the planner sees instead.
+ */
 function delayCondition(task: Task): TaskCondition | null {
-  const { restarts, awaitsTurn, spec, origin } = task;
   if (!isHeldBack(task)) return null;
-  if (awaitsTurn === true)
-    return { type: 'Waiting', reason: 'AwaitingTurn', message: 'waiting for the lower slots to be ready' };
-  if (restarts?.streak === undefined || origin?.kind !== 'ended') return null;
-  const delay = formatDuration(restartDelayMs(spec.restart, restarts.streak));
-  const message = `waiting ${delay} before restart ${restarts.streak} in a row`;
-  return { type: 'Waiting', reason: 'BackingOff', message };
+  if (task.awaitsTurn === true)
+    return { type: 'Waiting', reason: 'AwaitingTurn', message: AWAITS_TURN_MESSAGE };
+  if (task.restarts?.streak === undefined || task.origin?.kind !== 'ended') return null;
+  return { type: 'Waiting', reason: 'BackingOff', message: backOffText(task) };
 }
 
 /** The public reason of each wait that a status records. */

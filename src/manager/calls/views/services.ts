@@ -7,8 +7,8 @@ import { isHeldBack, isUnreachable, taskStateRank } from '../../../model/task-st
 import type { ServiceConditions } from '../../../model/status/conditions.ts';
 import { serviceConditions } from '../../../model/status/service-conditions.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
-import { withHolds } from '../../planning/replacement/holds.ts';
 import { runningState } from '../../planning/replacement/task-factory.ts';
+import { WaitReader } from '../../planning/replacement/wait-reader.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ApiContext } from '../context.ts';
@@ -36,9 +36,10 @@ export function viewOf(
   const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);
   const taskCounts = taskCountsOf(context.view, service, tasks);
   const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
+  const waits = new WaitReader(context.view, { nowMs: context.nowMs() });
   const conditions = serviceConditions(
     counted,
-    tasks.map((task) => (isHeldBack(task) ? withHolds(context.view, task) : task)),
+    tasks.map((task) => (isHeldBack(task) ? waits.withWait(task) : task)),
     nodes,
     context.nowMs(),
   );

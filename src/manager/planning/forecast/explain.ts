@@ -23,8 +23,6 @@ import { findCondition } from '../../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../../model/status/dependency-conditions.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
 import { byCreation, canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
-import { drainHold } from '../replacement/budgets.ts';
-import { startCondition } from '../replacement/holds.ts';
 import { type Filter, requiredOf, volumeNames } from '../scheduler/filters.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
@@ -42,6 +40,9 @@ import { taskEndpointSpec } from '../../../model/routes/task-ports.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 import { pendingCause } from '../../../model/status/task-origin.ts';
 import { preemptedText } from '../../../model/placement/priority.ts';
+import { isBehindError, WaitReader } from '../replacement/wait-reader.ts';
+import { needsPerson, waitCondition, waitHelp } from '../replacement/wait-texts.ts';
+import type { Wait } from '../replacement/wait.ts';
 import { victimsFor } from '../preemption/preempt.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for the next task. */
@@ -59,13 +60,14 @@ export function explainService(view: StateView, service: Service, nowMs: number)
   const waiting = tasks.find(
     (task) => task.status.state === 'pending' && volumeBinding(view, task, { nowMs }) !== null,
   );
+  const waits = new WaitReader(view, { nowMs });
   return {
     service: service.spec.name,
     mode: service.spec.mode.kind,
     tasks: tasks.map((task) => {
       // A slot's volumes and group constrain this task, but not the hypothetical next one.
       const isBound = task.status.state === 'pending' && (localVolumes(task).length > 0 || isShared);
-      return explainState(view, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
+      return explainState(view, waits, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
     }),
     nodes: waiting === undefined ? nodes : explainNodes(view, waiting, waiting, nowMs),
   };
@@ -82,7 +84,7 @@ function tasksOfRun(view: StateView, service: Service): Task[] {
 /** Explains one task, evaluating the nodes as if it were not placed yet. */
 export function explainTask(view: StateView, task: Task, nowMs: number): TaskPlacementExplanation {
   const nodes = explainNodes(view, task, task, nowMs);
-  return { task: explainState(view, task, nodes), nodes };
+  return { task: explainState(view, new WaitReader(view, { nowMs }), task, nodes), nodes };
 }
 
 /** A hypothetical pending task of the service's current version. It is never stored. */
@@ -323,7 +325,12 @@ function victimName(view: StateView, task: Task): string {
   return nameOf(view, task, view.get('node', task.nodeId)?.description.hostname ?? '');
 }
 
-function explainState(view: StateView, task: Task, nodes: readonly NodeExplanation[]): TaskExplanation {
+function explainState(
+  view: StateView,
+  waits: WaitReader,
+  task: Task,
+  nodes: readonly NodeExplanation[],
+): TaskExplanation {
   const hostname = nodes.find((node) => node.nodeId === task.nodeId)?.hostname ?? task.nodeId;
   return {
     taskId: task.id,
@@ -331,13 +338,23 @@ function explainState(view: StateView, task: Task, nodes: readonly NodeExplanati
     nodeId: task.nodeId,
     hostname,
     state: task.status.state,
-    ...reasonOf(view, task, nodes),
+    ...reasonOf(view, task, waits.waitOf(task), nodes),
   };
 }
 
 type Reason = Pick<TaskExplanation, 'reason' | 'help'>;
 
-function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]): Reason {
+function reasonOf(view: StateView, task: Task, wait: Wait | null, nodes: readonly NodeExplanation[]): Reason {
+  if (wait === null || isBehindError(task, wait)) return reasonOfState(view, task, nodes);
+  const { message } = waitCondition(view, task, wait);
+  if (holdsPlace(task)) return { reason: message, help: waitHelp(wait) };
+  // The task needs a node first. The wait matters already if it delays that, or if a person has to act.
+  const own = reasonOfState(view, task, nodes);
+  const matters = wait.reason === 'image-pull' || needsPerson(wait);
+  return matters && own.reason !== message ? { ...own, reason: `${own.reason}; ${message}` } : own;
+}
+
+function reasonOfState(view: StateView, task: Task, nodes: readonly NodeExplanation[]): Reason {
   const statusText = task.status.error === '' ? task.status.message : task.status.error;
   const { state } = task.status;
   const service = view.get('service', task.serviceId);
@@ -359,11 +376,8 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
     case 'preparing':
     case 'ready':
     case 'starting':
-      return { reason: delayOf(view, task) ?? `its node is starting it: ${statusText}`, help: [] };
+      return { reason: `its node is starting it: ${statusText}`, help: [] };
     case 'running': {
-      const hold = drainHold(view, task);
-      if (hold !== null)
-        return { reason: hold, help: ['make more of its tasks ready, or drain with --force'] };
       const held = findCondition(withHeldUpdate(task, service), 'Waiting');
       return held === undefined
         ? placed(task, nodes)
@@ -393,18 +407,6 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
 function dependencyHelp(service: Service | undefined): string[] {
   const wait = service?.dependencyStatus?.wait;
   return wait === undefined ? [] : [`see "swarmd service explain ${wait.service}"`];
-}
-
-function delayOf(view: StateView, task: Task): string | null {
-  const hold = startCondition(view, task);
-  if (hold !== null) return hold.message;
-  const waits = findCondition(task, 'Waiting');
-  if (waits?.reason === 'AwaitingTurn' || waits?.reason === 'BackingOff') return waits.message;
-  if (task.desiredState !== 'ready' || task.delayedStart === undefined) return null;
-  const before = view.get('task', task.delayedStart.afterTask);
-  const other =
-    before === undefined ? 'the one before it' : `task ${before.id} before it (${before.status.state})`;
-  return `waits for the restart delay, and for ${other} to stop`;
 }
 
 function waiting(task: Task, statusText: string, nodes: readonly NodeExplanation[]): Reason {

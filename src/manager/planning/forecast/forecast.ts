@@ -9,9 +9,8 @@ import type { Forecast, ForecastMove, ForecastShortage } from '../../../model/fo
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { hasEnded, isActive } from '../../../model/task-state.ts';
+import { hasEnded, isActive, isHeldBack } from '../../../model/task-state.ts';
 import { slotKey, slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
-import { drainHold } from '../replacement/budgets.ts';
 import { volumeWarnings } from '../volumes/records.ts';
 import type { Action, Refusal } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -19,6 +18,8 @@ import { hostnameOf } from '../../state/hostname.ts';
 import { settle } from './settle.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import { type Preemptor, preemptedText } from '../../../model/placement/priority.ts';
+import { WaitReader } from '../replacement/wait-reader.ts';
+import { waitCondition } from '../replacement/wait-texts.ts';
 
 /** A store that can apply actions tentatively and roll them back. */
 export interface DraftStore extends StateView {
@@ -55,17 +56,18 @@ export function forecastChange(
       for (const action of actions) notePreemption(store, action, preemptors);
       return apply(actions);
     };
-    const settled = settle(store, applyPlan, {
+    const settledAt = settle(store, applyPlan, {
       ...context,
       isSimulated: (task) => task.desiredState !== 'complete',
     });
     const after = placementsOf(store);
+    const waits = new WaitReader(store, { nowMs: settledAt ?? context.nowMs });
     outcome = {
       kind: 'forecast',
       forecast: {
-        moves: compare(store, before, after, preemptors),
+        moves: compare(store, waits, before, after, preemptors),
         shortages: shortagesOf(store),
-        settled,
+        settled: settledAt !== null,
         quorum: null,
       },
     };
@@ -147,6 +149,7 @@ function isWaiting(place: Placement): boolean {
 
 function compare(
   view: StateView,
+  waits: WaitReader,
   before: ReadonlyMap<string, Placement>,
   after: ReadonlyMap<string, Placement>,
   preemptors: ReadonlyMap<string, Preemptor>,
@@ -154,7 +157,7 @@ function compare(
   const moves: ForecastMove[] = [];
   for (const [key, place] of after) {
     const old = before.get(key);
-    const move = moveOf(view, old, place);
+    const move = moveOf(view, waits, old, place);
     if (move !== null) moves.push(withPreemption(move, old && preemptors.get(key)));
   }
   for (const [key, old] of before) {
@@ -179,16 +182,30 @@ function slotOf(move: ForecastMove): number {
   return Number(/\.(\d+)(?: \(canary\))?$/.exec(move.name)?.[1] ?? 0);
 }
 
-function moveOf(view: StateView, old: Placement | undefined, place: Placement): ForecastMove | null {
+function moveOf(
+  view: StateView,
+  waits: WaitReader,
+  old: Placement | undefined,
+  place: Placement,
+): ForecastMove | null {
   const { service, name, task } = place;
   const from = old?.hostname ?? '';
-  const hold = old && drainHold(view, view.get('task', old.task.id) ?? task);
-  if (typeof hold === 'string') return { kind: 'pending', service, name, from, to: '', reason: hold };
-  if (isWaiting(place)) {
-    const reason = task.status.error === '' ? task.status.message : task.status.error;
-    return { kind: 'pending', service, name, from, to: '', reason };
-  }
+  const pending = (reason: string): ForecastMove => ({
+    kind: 'pending',
+    service,
+    name,
+    from,
+    to: '',
+    reason,
+  });
+  const kept = old && (view.get('task', old.task.id) ?? task);
+  const stop = kept && waits.waitOf(kept);
+  if (kept && stop?.reason === 'budget') return pending(waitCondition(view, kept, stop).message);
+  if (isWaiting(place)) return pending(task.status.error === '' ? task.status.message : task.status.error);
   if (old?.task.id === task.id && old.hostname === place.hostname) return null;
+  // The task has a node, but it does not start there.
+  const start = isHeldBack(task) ? waits.waitOf(task) : null;
+  if (start !== null) return pending(waitCondition(view, task, start).message);
   const kind = from === '' ? 'create' : from === place.hostname ? 'replace' : 'move';
   return { kind, service, name, from, to: place.hostname, reason: volumeWarnings(view, task).join('; ') };
 }

@@ -31,18 +31,18 @@ export interface SettleContext {
 }
 
 /**
- * Alternates planning and simulated reports until nothing changes. Returns false if it hit a limit or a rejection
- * first.
+ * Alternates planning and simulated reports until nothing changes. Returns the time that it has
+ * reached then, or null if it hit a limit or a rejection first.
  */
 export function settle(
   view: StateView,
   apply: (actions: readonly Action[]) => Refusal | null,
   context: SettleContext,
-): boolean {
+): number | null {
   let { nowMs } = context;
   let visits = 0;
   for (let iteration = 0; iteration < ITERATIONS_MAX; iteration++) {
-    if (iteration >= ITERATIONS_MIN && visits > VISITS_MAX) return false;
+    if (iteration >= ITERATIONS_MIN && visits > VISITS_MAX) return null;
     visits += view.count('task') + view.count('node');
     let wakeAt: number | null = null;
     let changed = false;
@@ -50,21 +50,21 @@ export function settle(
       const plan = planner.plan(view, { nowMs, random: context.random });
       wakeAt = earlier(wakeAt, plan.wakeAt);
       if (plan.actions.length === 0) continue;
-      if (apply(plan.actions) !== null) return false;
+      if (apply(plan.actions) !== null) return null;
       changed = true;
     }
     const reports = [...view.all('task')].flatMap((task) =>
       context.isSimulated(task) ? simulateReport(task, view, nowMs) : [],
     );
     if (reports.length > 0) {
-      if (apply(reports) !== null) return false;
+      if (apply(reports) !== null) return null;
       changed = true;
     }
     if (changed) continue;
-    if (wakeAt === null || wakeAt > context.nowMs + HORIZON_MS) return true;
+    if (wakeAt === null || wakeAt > context.nowMs + HORIZON_MS) return nowMs;
     nowMs = Math.max(nowMs + 1, wakeAt);
   }
-  return false;
+  return null;
 }
 
 /** The next status report that the task's worker would send, if any. */

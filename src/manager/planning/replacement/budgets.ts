@@ -8,13 +8,14 @@ import { isLive } from '../../../model/task-state.ts';
 import { requiredTasks } from '../../../model/workload/rollout-limits.ts';
 import type { DisruptionBudget } from '../../../model/workload/rollout.ts';
 import { isDrained, isLost } from '../orchestrator/node-fit.ts';
-import { type BudgetLedger, newLedger } from '../orchestrator/plan-builder.ts';
+import type { BudgetLedger } from '../orchestrator/plan-builder.ts';
 import { isAvailable } from '../orchestrator/slots.ts';
 import { budgetGroupOf, budgetGroups } from '../../state/budget-groups.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { withCompanions } from './companions.ts';
 import { type Rule, rules, type StopCause } from './rules.ts';
+import type { Wait } from './wait.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 
 function readySlots(
@@ -98,12 +99,15 @@ export function chargedTasks(
   return view.derived(sharerIndex).mayLink(task) ? withCompanions(view, task, together) : [task];
 }
 
-/** Which budget keeps the task on its drained node, and why; null if none does. */
-export function drainHold(view: StateView, task: Task, together?: Rule['together']): string | null {
+/** The budget that keeps the task on its drained node; null if none does. It charges nothing to `ledger`. */
+export function budgetWait(
+  ledger: BudgetLedger,
+  view: StateView,
+  task: Task,
+  together?: Rule['together'],
+): Wait | null {
   const node = view.get('node', task.nodeId);
   if (!isDrained(node) || isLost(node) || awaitsMove(view, task, node)) return null;
-  const budget = exceededBudget(newLedger(), view, chargedTasks(view, task, 'drain', together));
-  if (budget === null) return null;
-  const { owner, ready, total, required } = budget;
-  return `the disruption budget of ${owner} holds the drain: ${ready} of ${total} tasks ready, ${required} required`;
+  const blocker = exceededBudget(ledger, view, chargedTasks(view, task, 'drain', together));
+  return blocker && { reason: 'budget', blocker, remedy: { kind: 'satisfy-budget' } };
 }

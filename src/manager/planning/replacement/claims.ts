@@ -4,7 +4,7 @@
  * Invariant: the task's record is the claim. The reaper keeps it for as long as the claim lasts, also without its
  * service and its node.
  */
-import type { Service, Task } from '../../../model/objects.ts';
+import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
@@ -12,7 +12,7 @@ import { awaitsNode, holdsPlace, isDesired, isStopped, mayHaveStarted } from '..
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { nodeRemovedAt } from '../../../model/status/texts.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
-import { fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
+import { enforcesFence, fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { slotKey } from '../orchestrator/slots.ts';
 import type { Action } from '../../state/actions.ts';
@@ -185,26 +185,28 @@ export function lostRivals(view: StateView, service: Service, task: Task): Task[
   return allRivals(view, service, task).filter((one) => isOnLostNode(view, one));
 }
 
-const lastOfService = newMemo<readonly Task[]>();
-
-/** The rival that holds a waiting task back the longest. Those that all replicas have in common are examined once. */
-export function lastRival(view: StateView, service: Service, task: Task): Task | undefined {
-  const endOf = (one: Task): number => goneAt(view, one, { nowMs: Infinity }, task);
-  const lastOf = (rivals: readonly Task[]): Task[] => {
-    const endMs = rivals.reduce((latest, one) => Math.max(latest, endOf(one)), -Infinity);
-    const last = rivals.filter((one) => endOf(one) === endMs);
-    // One on a lost node may need a person.
-    return [...last.filter((one) => isOnLostNode(view, one)), ...last].slice(0, 1);
+/**
+ * Returns a function that gives the rival that holds a task back the longest, as a list of at most one task.
+ * The rivals that all replicas have in common are examined once.
+ */
+export function lastRivalFinder(view: StateView, service: Service, time: PlanTime): (task: Task) => Task[] {
+  const ofService = new Map<string, readonly Task[]>();
+  return (task) => {
+    const endOf = (one: Task): number => goneAt(view, one, time, task);
+    const lastOf = (rivals: readonly Task[]): Task[] => {
+      const endMs = rivals.reduce((latest, one) => Math.max(latest, endOf(one)), -Infinity);
+      const last = rivals.filter((one) => endOf(one) === endMs);
+      // A rival on a lost node may need a person.
+      return [...last.filter((one) => isOnLostNode(view, one)), ...last].slice(0, 1);
+    };
+    const volumes = writtenVolumes(task).filter(({ isPerSlot }) => !isPerSlot);
+    const place = volumes.some(({ isLocal }) => isLocal) ? task.nodeId : '';
+    const key = JSON.stringify([needsProof(view, task), volumes, place]);
+    const common = ofService.getOrInsertComputed(key, () =>
+      lastOf(allRivals(view, service, task, ['service'])),
+    );
+    return lastOf([...allRivals(view, service, task, ['slot']), ...common]);
   };
-  const volumes = writtenVolumes(task).filter(({ isPerSlot }) => !isPerSlot);
-  const place = volumes.some(({ isLocal }) => isLocal) ? task.nodeId : '';
-  const key = JSON.stringify([service.id, needsProof(view, task), volumes, place]);
-  const common = lastOfService(view, key, () => lastOf(allRivals(view, service, task, ['service'])));
-  const rivals = [...allRivals(view, service, task, ['slot']), ...common];
-  // An update may have made the slot exclusive only now.
-  const before = view.get('task', task.delayedStart?.afterTask ?? '');
-  if (before !== undefined && isExclusive(view, task)) rivals.push(before);
-  return lastOf(rivals).find((one) => endOf(one) > task.meta.updatedAt);
 }
 
 /** The action that records a task on a lost node as given up. */
@@ -232,4 +234,22 @@ export function releaseClaims(
       return isMeant && holdsPlace(task) && isLost(node) && goneAt(view, task, { nowMs }) === Infinity;
     })
     .map((task) => orphaning(task, nowMs, `its claim on volume ${volume} was abandoned`));
+}
+
+/** What the removal of a node means for the claims on it that no fence ends. */
+export function removalWarnings(view: StateView, node: ClusterNode): string[] {
+  const warnings = new Set<string>();
+  for (const task of view.tasksOfNode(node.id)) {
+    if (!mayHaveStarted(task) || !isExclusive(view, task)) continue;
+    const fact = `${task.serviceAnnotations.name} may still run on ${node.description.hostname}`;
+    const volume = reachableVolume(task);
+    if (isFenced(task.spec)) {
+      if (!enforcesFence(node, task))
+        warnings.add(`${fact}, and now starts elsewhere: turn that machine off at once`);
+    } else if (volume !== undefined)
+      warnings.add(
+        `${fact}, and keeps waiting: once that machine is off, run "swarmd volume abandon ${volume}"`,
+      );
+  }
+  return [...warnings];
 }

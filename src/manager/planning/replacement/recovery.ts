@@ -7,16 +7,16 @@ import { defaultTaskSpec, FENCE_MARGIN_MS } from '../../../model/defaults.ts';
 import { type Cluster, type ClusterNode, stateSince, type Task } from '../../../model/objects.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import type { TaskCondition } from '../../../model/status/conditions.ts';
 import { compareTaskStates, isReleased, isDesired } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { enforcesFence, fenceMs } from '../orchestrator/fencing.ts';
-import { finishPlan, newPlanBuilder, type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
+import { finishPlan, newPlanBuilder, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { emptyPlan, type Plan, type PlanContext, type PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { isExclusive, reachableVolume } from './claims.ts';
 import { displaceTasks } from './replace.ts';
+import { replanAfter, type Wait } from './wait.ts';
 import { managedFor } from '../../state/volume-holds.ts';
 import { rivalryNames } from '../../../model/workload/forgotten-tasks.ts';
 import { newMemo } from '../../state/memo.ts';
@@ -120,44 +120,29 @@ function mayStillStop(node: ClusterNode, time: PlanTime): boolean {
   return !isLost(node) || surelyDueAt(stateSince(node), limitMs, time) > time.nowMs;
 }
 
-/** Whether the task must still wait. If so, its service is planned again in time. */
-export function awaitsRecovery(builder: PlanBuilder, view: StateView, task: Task): boolean {
-  const { context } = builder;
-  if (stoppingRivals(view, task).some((node) => mayStillStop(node, context))) {
-    wakeBy(builder, context.nowMs + RECHECK_MS);
-    return true;
-  }
+/** What the task waits for because a recovered cluster may not know its rivals; null if nothing. */
+export function recoveryWait(view: StateView, task: Task, time: PlanTime): Wait | null {
+  const stopping = stoppingRivals(view, task).find((node) => mayStillStop(node, time));
+  if (stopping !== undefined)
+    return { reason: 'forgotten-task', blocker: stopping, until: time.nowMs + RECHECK_MS };
   const recovery = recoveryFor(view, task);
-  if (recovery === undefined) return false;
-  // Every change of the record plans all services again.
-  if (unproven(view, task, recovery.absent).length > 0) return true;
-  if (recovery.absent !== undefined) return false;
-  const endMs = endOf(view, task.spec, recovery.since ?? context.nowMs, context);
-  if (endMs <= context.nowMs) return false;
-  wakeBy(builder, endMs);
-  return true;
+  if (recovery === undefined) return null;
+  // A wait for these nodes needs no deadline, because every change of the record plans all services again.
+  const nodes = unproven(view, task, recovery.absent);
+  if (recovery.absent === undefined) {
+    const until = nodes.length > 0 ? Infinity : endOf(view, task.spec, recovery.since ?? time.nowMs, time);
+    return until > time.nowMs ? { reason: 'recovery-leases', blocker: null, until } : null;
+  }
+  const absent = nodes.find(({ status }) => status.state !== 'ready');
+  // By id, because a restored manager has the host name of the former one.
+  if (absent !== undefined)
+    return { reason: 'recovery-absent', blocker: absent, remedy: { kind: 'remove-node', node: absent.id } };
+  return nodes[0] === undefined ? null : { reason: 'recovery-stops', blocker: nodes[0] };
 }
 
-export function recoveryCondition(view: StateView, task: Task): TaskCondition | null {
-  const recovery = recoveryFor(view, task);
-  const waiting = (message: string): TaskCondition => ({
-    type: 'Waiting',
-    reason: 'AwaitingPredecessor',
-    message,
-  });
-  const host = stoppingRivals(view, task).find((node) => mayStillStop(node, { nowMs: task.meta.updatedAt }))
-    ?.description.hostname;
-  if (host !== undefined)
-    return waiting(`waiting for a task that the cluster no longer knows to stop on ${host}`);
-  if (recovery === undefined) return null;
-  if (recovery.absent === undefined)
-    return waiting('waiting for the leases from before the recovery of the cluster to end');
-  const nodes = unproven(view, task, recovery.absent);
-  if (nodes.length === 0) return null;
-  const lost = nodes.find(({ status }) => status.state !== 'ready');
-  if (lost === undefined)
-    return waiting('waiting for the tasks from before the recovery of the cluster to stop');
-  // By id, because a restored manager has the host name of the former one.
-  const message = `a task from before the recovery of the cluster may still run on ${lost.description.hostname}; once that machine is off, run "swarmd node rm ${lost.id}"`;
-  return { type: 'Blocked', reason: 'Claimed', message };
+/** Whether the task has a {@link recoveryWait}. If so, its service is planned again in time. */
+export function awaitsRecovery(builder: PlanBuilder, view: StateView, task: Task): boolean {
+  const wait = recoveryWait(view, task, builder.context);
+  if (wait !== null) replanAfter(builder, task, wait);
+  return wait !== null;
 }

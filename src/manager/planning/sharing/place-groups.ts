@@ -15,8 +15,7 @@ import {
   AWAITS_PROVIDER_MESSAGE,
 } from '../../../model/status/texts.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
-import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
-import { drainHold } from '../replacement/budgets.ts';
+import { newLedger, newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { replaceTasks } from '../replacement/replace.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
@@ -27,6 +26,8 @@ import type { StateView } from '../../state/view.ts';
 import { explainFit, type GroupFit, innerConflict, withGroupFit } from './group-fit.ts';
 import { GroupRanking } from './group-ranking.ts';
 import { Groups, type Member, memberName, usableTask } from '../replacement/groups.ts';
+import { budgetWait } from '../replacement/budgets.ts';
+import { waitCondition } from '../replacement/wait-texts.ts';
 import { isPulled } from '../../state/prepulls.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isGang } from '../../../model/workload/jobs.ts';
@@ -124,8 +125,10 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
     const { service, tasks, current } = member;
     if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
     const replaced = isLive(current) ? tasks.filter(isLive) : [current];
-    const [hold] = replaced.flatMap((task) => drainHold(run.view, task, 'followers') ?? []);
-    if (hold !== undefined) return hold;
+    for (const task of replaced) {
+      const wait = budgetWait(newLedger(), run.view, task, 'followers');
+      if (wait !== null) return waitCondition(run.view, task, wait).message;
+    }
     const next = replaceTasks(builder, run.view, service, replaced, {
       cause: 'sharing',
       reason: { kind: 'group' },

@@ -161,7 +161,7 @@ function explanation(
 export function unsettled(ledger: Ledger, store: Store, nowMs: number): string[] {
   const ready = readyRuns(ledger, store);
   const context: Pick<ReadContext, 'view' | 'nowMs'> = { view: store, nowMs: () => nowMs };
-  const all = listTasks(store, { service: null, node: null, stack: null }).filter(isWanted);
+  const all = listTasks(context, { service: null, node: null, stack: null }).filter(isWanted);
   const problems: string[] = [];
   const outcomes: string[] = [];
   for (const stored of store.all('service')) {

@@ -247,7 +247,10 @@ describe('an update', () => {
       cluster.advance(MINUTE_MS);
       const problem = 'dependency migrate failed: task: failed';
       assert.equal(cluster.health('web'), 'Degraded/DependencyFailed');
-      const listed = listTasks(cluster.store, { service: 'web', node: null, stack: null });
+      const listed = listTasks(
+        { view: cluster.store, nowMs: () => cluster.nowMs },
+        { service: 'web', node: null, stack: null },
+      );
       assert.equal(listed[0]?.conditions?.[0]?.message, `update held: ${problem}`);
       const deadline = new ProgressDeadline([]);
       assert.equal(deadline.check(cluster.view('web'), [], 0, 0), null);

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../support/fakes/seeded-random.ts';
 import { forecastNodes } from '../../../../../src/manager/planning/forecast/forecast.ts';
-import { drainHold } from '../../../../../src/manager/planning/replacement/budgets.ts';
 import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 import { defaultRestartPolicy } from '../../../../../src/model/defaults.ts';
 import { STACK_LABEL, type Task } from '../../../../../src/model/objects.ts';
@@ -12,6 +11,7 @@ import { waitingFor } from '../../../../../src/model/status/conditions.ts';
 import type { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { ready, replicated, workloadCluster } from '../../../../support/fixtures/rollout.ts';
+import { drainHold } from '../../../../support/fixtures/waits.ts';
 
 const HOUR = 3_600_000;
 const HOLD = 'the disruption budget of service svc holds the drain: 2 of 3 tasks ready, 2 required';
@@ -44,7 +44,7 @@ function held(): { cluster: FakeCluster; task: Task } {
 
 test('a budget holds a drain and says so, until the missing member is back', () => {
   const { cluster, task } = held();
-  assert.equal(drainHold(cluster.store, task), HOLD);
+  assert.equal(drainHold(cluster, task), HOLD);
   cluster.failOver();
   cluster.afterApply = () => assert.ok(ready(cluster).length >= 2);
   cluster.setNode('n1', 'ready', 'active');

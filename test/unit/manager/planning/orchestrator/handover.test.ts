@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { explainTask } from '../../../../../src/manager/planning/forecast/explain.ts';
-import { withHolds } from '../../../../../src/manager/planning/replacement/holds.ts';
 import { waitingFor } from '../../../../../src/model/status/conditions.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
@@ -14,6 +13,7 @@ import { credentialActions } from '../../../../../src/manager/calls/credentials.
 import type { NodeId } from '../../../../../src/model/ids.ts';
 import type { Task } from '../../../../../src/model/objects.ts';
 import { ownSet } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { shown } from '../../../../support/fixtures/waits.ts';
 
 function failedUpdate(settings: Partial<ServiceSpec>, fate: TaskFate = 'rejected'): FakeCluster {
   const cluster = currentCluster();
@@ -221,7 +221,7 @@ for (const [kind, settings] of Object.entries(kinds))
     cluster.fate = () => 'run';
     cluster.advance(90_000);
     const task = cluster.active().find(({ status }) => status.state === 'ready') ?? assert.fail();
-    assert.match(waitingFor(withHolds(cluster.store, task)), /^the update is paused/);
+    assert.match(waitingFor(shown(cluster, task)), /^the update is paused/);
     assert.match(explainTask(cluster.store, task, cluster.nowMs).task.reason, /^the update is paused/);
   });
 

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { taskCountsOf } from '../../../../../src/manager/calls/views/services.ts';
-import { withHolds } from '../../../../../src/manager/planning/replacement/holds.ts';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import { TaskRowReader, TaskRowWriter } from '../../../../../src/manager/state/task-rows.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
@@ -20,6 +19,7 @@ import {
   ready,
   replicated,
 } from '../../../../support/fixtures/rollout.ts';
+import { shown } from '../../../../support/fixtures/waits.ts';
 
 const MINUTE = 60_000;
 
@@ -65,7 +65,7 @@ for (const [name, [spec, health]] of Object.entries(kinds)) {
       cluster.advance(4 * MINUTE);
       assert.equal(healthOf(cluster), health);
       assert.ok(!isUp(task()));
-      assert.match(withHolds(cluster.store, task()).status.error, /node, which is down \(grace: 5m\)$/);
+      assert.match(shown(cluster, task()).status.error, /node, which is down \(grace: 5m\)$/);
       setStatus(cluster, nodeId, { state: 'ready' });
       cluster.advance(MINUTE);
       assert.ok(isUp(task()) && isDesired(task()));

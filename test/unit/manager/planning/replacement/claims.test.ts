@@ -1,15 +1,16 @@
 /** One writer: every way to a new task, against every kind of claim. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { releaseClaims } from '../../../../../src/manager/planning/replacement/claims.ts';
-import { removalWarnings, withHolds } from '../../../../../src/manager/planning/replacement/holds.ts';
+import { releaseClaims, removalWarnings } from '../../../../../src/manager/planning/replacement/claims.ts';
 import { recovering } from '../../../../../src/manager/planning/replacement/recovery.ts';
+import { WaitReader } from '../../../../../src/manager/planning/replacement/wait-reader.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { Mount, ServiceSpec } from '../../../../../src/model/spec.ts';
 import { specWarnings } from '../../../../../src/model/workload/warnings.ts';
 import { type FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, images, replicated } from '../../../../support/fixtures/rollout.ts';
+import { shown } from '../../../../support/fixtures/waits.ts';
 
 const DAY_MS = 86_400_000;
 const placement = { constraints: ['node.labels.db==yes'] };
@@ -113,7 +114,7 @@ it('rebalancing stops a fenced task first', () => {
 });
 
 const errorOf = (cluster: FakeCluster, id = 'svc'): string =>
-  withHolds(cluster.store, cluster.active(id)[0] ?? assert.fail()).status.error;
+  shown(cluster, cluster.active(id)[0] ?? assert.fail()).status.error;
 
 it('a node that cannot enforce its fence holds the claim until it is removed', () => {
   const { cluster, started } = start(fenced);
@@ -145,7 +146,7 @@ it('a successor that waits for a hung engine says that, and not that it waits fo
   changeNode(cluster, 'n1', { description: { runtimes: [] } });
   actions['scaling to 0 and back']?.(cluster);
   cluster.settle();
-  const { conditions = [] } = withHolds(cluster.store, cluster.active()[0] ?? assert.fail());
+  const { conditions = [] } = shown(cluster, cluster.active()[0] ?? assert.fail());
   assert.deepEqual(
     conditions.map(({ reason }) => reason),
     ['Claimed'],
@@ -194,7 +195,7 @@ for (const [kind, limits] of Object.entries({ 'stop-first': {}, limited: { maxUn
     const [old] = cluster.active();
     update(fenced)(cluster);
     cluster.advance(60_000);
-    const tasks = cluster.active().map((task) => withHolds(cluster.store, task));
+    const tasks = cluster.active().map((task) => shown(cluster, task));
     assert.ok(tasks.some(({ id, status }) => id === old?.id && status.state === 'running'));
     assert.match(tasks.map(({ status }) => status.error).join(), /swarmd node rm host-n1/);
     cluster.removeNode('n1');
@@ -275,8 +276,9 @@ for (const name of ['scaling to 0 and back', 'removal and creation', 'creation u
       const waiting = [...store.all('task')].filter(({ desiredState }) => desiredState === 'ready');
       assert.equal(waiting.length, replicas);
       const [gets, scans] = [t.mock.method(store, 'get'), t.mock.method(store, 'tasksOfService')];
+      const reader = new WaitReader(store, { nowMs: cluster.nowMs });
       for (const task of waiting)
-        assert.equal(withHolds(store, task).conditions?.at(-1)?.reason, 'AwaitingPredecessor');
+        assert.equal(reader.withWait(task).conditions?.at(-1)?.reason, 'AwaitingPredecessor');
       return gets.mock.callCount() + scans.mock.callCount() * replicas;
     };
     assert.ok(reads(40) <= 4 * reads(10));
@@ -299,7 +301,7 @@ it('a recovered cluster holds back fenced tasks, and no others, until the former
   cluster.failOver();
   cluster.advance(23_000);
   assert.deepEqual([cluster.up().length, cluster.up('web').length], [0, 1]);
-  const { conditions } = withHolds(cluster.store, cluster.active()[0] ?? assert.fail());
+  const { conditions } = shown(cluster, cluster.active()[0] ?? assert.fail());
   assert.match(conditions?.at(-1)?.message ?? '', /leases from before the recovery/);
   cluster.advance(1_000);
   assert.equal(cluster.up().length, 1);
@@ -319,7 +321,7 @@ for (const [name, end] of [
     cluster.create({ ...fenced, name: 'db', mode: replicated(1) });
     cluster.advance(200_000);
     assert.equal(cluster.up().length, 0);
-    const { conditions } = withHolds(cluster.store, cluster.active()[0] ?? assert.fail());
+    const { conditions } = shown(cluster, cluster.active()[0] ?? assert.fail());
     assert.match(conditions?.at(-1)?.message ?? '', /to stop on host-n2/);
     if (end === 'has stopped') tell('service other');
     else {
@@ -384,7 +386,7 @@ for (const [name, spec] of Object.entries({
       cluster.updateImage('new');
       cluster.advance(90_000);
       assert.deepEqual(images(cluster), old);
-      const errors = cluster.active().map((task) => withHolds(cluster.store, task).status.error);
+      const errors = cluster.active().map((task) => shown(cluster, task).status.error);
       assert.match(errors.join(), /before the recovery.*swarmd node rm n2/);
       if (end === 'back') cluster.setNode('n2', 'ready', 'active');
       else cluster.apply([{ kind: 'delete', table: 'node', id: cluster.node('n2').id, expect: null }]);
@@ -413,7 +415,7 @@ it('a sharer says that its provider is blocked by a claim', () => {
   const task = makeTaskSpec({ shares: [{ kind: 'network', service: 'next' }] });
   cluster.create({ name: 'web', mode: replicated(1), task }, 'web');
   cluster.settle();
-  const sharer = () => withHolds(cluster.store, cluster.active('web')[0] ?? assert.fail());
+  const sharer = () => shown(cluster, cluster.active('web')[0] ?? assert.fail());
   cluster.report(sharer(), 'preparing');
   assert.equal(sharer().conditions?.[0]?.reason, 'AwaitingProvider');
   assert.match(sharer().conditions?.[0]?.message ?? '', /next is blocked/);

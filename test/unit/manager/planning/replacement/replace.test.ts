@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { it } from 'node:test';
 import { endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
-import { drainHold } from '../../../../../src/manager/planning/replacement/budgets.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import * as taskState from '../../../../../src/model/task-state.ts';
@@ -11,6 +10,7 @@ import { projectRoot } from '../../../../../tools/imports/check.ts';
 import { type FakeCluster, withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, images, replicated } from '../../../../support/fixtures/rollout.ts';
+import { drainHold } from '../../../../support/fixtures/waits.ts';
 
 const sourcesWith = (pattern: RegExp): string[] =>
   globSync('src/**/*.ts', { cwd: projectRoot }).filter((file) =>
@@ -63,7 +63,7 @@ for (const budgeted of ['vpn', 'web']) {
     const cluster = drainedGroup(budgeted);
     assert.equal(nodesOf(cluster), 'n1 n1');
     for (const task of [...cluster.up('vpn'), ...cluster.up('web')])
-      assert.match(drainHold(cluster.store, task) ?? '', new RegExp(`budget of service ${budgeted}`));
+      assert.match(drainHold(cluster, task), new RegExp(`budget of service ${budgeted}`));
     cluster.afterApply = () => assert.notEqual(cluster.up(budgeted).length, 0);
     cluster.setNode('n2', 'ready', 'active');
     cluster.advance(60_000);

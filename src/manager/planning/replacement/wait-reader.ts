@@ -1,0 +1,121 @@
+/** Finds the wait to show for a task. It follows from other tasks and the time, so each read computes it. */
+import type { Service, Task } from '../../../model/objects.ts';
+import { conditionsOf, type TaskReason, type TaskView } from '../../../model/status/conditions.ts';
+import { awaitsNode, isDesired, isHeldBack, keepsRunning } from '../../../model/task-state.ts';
+import type { PlanTime } from '../../state/planner.ts';
+import { prepullingNode } from '../../state/prepulls.ts';
+import type { StateView } from '../../state/view.ts';
+import { awaitsMove } from '../../state/volume-holds.ts';
+import { newLedger } from '../orchestrator/plan-builder.ts';
+import { budgetWait } from './budgets.ts';
+import { lastRivalFinder } from './claims.ts';
+import { type Gate, gatesOf } from './gates.ts';
+import type { Wait } from './wait.ts';
+import { needsPerson, waitCondition } from './wait-texts.ts';
+
+/** What `taskConditions` concludes from the task alone. A wait knows better. */
+const ESTIMATES: ReadonlySet<TaskReason> = new Set(['AwaitingTurn', 'BackingOff', 'NodeDown']);
+
+/** Serves one read of one state, and keeps what the tasks of a service have in common. */
+export class WaitReader {
+  readonly #view: StateView;
+  readonly #time: PlanTime;
+  readonly #gates = new Map<Service, readonly Gate[]>();
+  readonly #budgets = newLedger();
+  #afterJump: WaitReader | undefined;
+
+  constructor(view: StateView, time: PlanTime) {
+    this.#view = view;
+    this.#time = time;
+  }
+
+  /** Why the task does not stop, or does not start; null if the managers do not keep it from either. */
+  waitOf(task: Task): Wait | null {
+    const stop = this.#stopWait(task);
+    if (stop !== null) return stop;
+    const start = isHeldBack(task) ? this.#startWait(task) : null;
+    if (start !== null && needsPerson(start)) return start;
+    return this.#pullWait(task) ?? this.#providerWait(task) ?? start;
+  }
+
+  /** The task with the condition of its wait. */
+  withWait(task: TaskView): TaskView {
+    const wait = this.waitOf(task);
+    if (wait === null && !isHeldBack(task)) return task;
+    const own = conditionsOf(task).filter(
+      ({ reason }) => !ESTIMATES.has(reason) && (reason !== 'Preparing' || wait?.reason !== 'provider'),
+    );
+    // Without a list, even an empty list, clients would make the same estimates again.
+    if (wait === null || isBehindError(task, wait))
+      return own.length === conditionsOf(task).length ? task : { ...task, conditions: own };
+    const condition = waitCondition(this.#view, task, wait);
+    // Docker's clients know no conditions.
+    const isError = wait.reason === 'node-down' || (needsPerson(wait) && task.status.error === '');
+    const status = isError ? { ...task.status, error: condition.message } : task.status;
+    return { ...task, status, conditions: [...own, condition] };
+  }
+
+  #stopWait(task: Task): Wait | null {
+    const view = this.#view;
+    if (awaitsNode(task)) {
+      const graceMs = view.get('service', task.serviceId)?.spec.unreachableGraceMs ?? 0;
+      return { reason: 'node-down', blocker: { graceMs } };
+    }
+    const node = view.get('node', task.nodeId);
+    if (node !== undefined && keepsRunning(task) && awaitsMove(view, task, node))
+      return { reason: 'volume-move', blocker: node };
+    return budgetWait(this.#budgets, view, task);
+  }
+
+  /**
+   * The first closed gate, with two exceptions. A later gate that needs a person comes first, so that nobody
+   * waits in vain. And an old task is often kept because of a later gate, which is then the real cause.
+   */
+  #startWait(task: Task): Wait | null {
+    const service = this.#view.get('service', task.serviceId);
+    if (service === undefined) return null;
+    const waits = this.#gatesOf(service).flatMap((gate) => gate(task) ?? []);
+    const wait = waits.find(needsPerson) ?? waits.find(({ reason }) => reason !== 'kept-task') ?? waits[0];
+    if (wait !== undefined || this.#time.steadySinceMs !== undefined) return wait ?? null;
+    // The leader counts a fence anew if it cannot rule out a jump of its clock, and only the leader knows
+    // that. The task is still held, so assume that this has just happened.
+    const { nowMs } = this.#time;
+    this.#afterJump ??= new WaitReader(this.#view, { nowMs, steadySinceMs: nowMs });
+    return this.#afterJump.#startWait(task);
+  }
+
+  #gatesOf(service: Service): readonly Gate[] {
+    return this.#gates.getOrInsertComputed(service, () => {
+      const [view, time] = [this.#view, this.#time];
+      // The planner stops at the first rival. The user wants to know which rival takes the longest.
+      return gatesOf({ view, service, time, rivalsOf: lastRivalFinder(view, service, time) });
+    });
+  }
+
+  #pullWait(task: Task): Wait | null {
+    const node = this.#view.get('node', prepullingNode(task) ?? '');
+    const isOwn = node !== undefined && task.prepull?.operationId === undefined;
+    return isOwn ? { reason: 'image-pull', blocker: node } : null;
+  }
+
+  /** The task's node knows only that a provider has not started, and not that a claim blocks the provider. */
+  #providerWait(task: Task): Wait | null {
+    if (task.status.state !== 'preparing' || !isDesired(task)) return null;
+    for (const { service, taskId } of task.providers ?? []) {
+      const provider = this.#view.get('task', taskId);
+      const wait = provider === undefined ? null : this.waitOf(provider);
+      if (wait !== null && (needsPerson(wait) || wait.reason === 'provider'))
+        return { reason: 'provider', blocker: service };
+    }
+    return null;
+  }
+}
+
+/**
+ * Whether the task's own error, such as a pull that fails, says more than a wait that ends by itself.
+ * Clients show a task's wait in place of its error, so such a wait is left out.
+ */
+export function isBehindError(task: Task, wait: Wait): boolean {
+  if (!isHeldBack(task) || needsPerson(wait) || wait.reason === 'image-pull') return false;
+  return conditionsOf(task).some(({ type, reason }) => type === 'Blocked' && reason !== 'Unschedulable');
+}
