@@ -1,15 +1,14 @@
 /** The liveness check: lists where a healed cluster still differs from its desired state. */
-import { slotsOf } from '../../src/manager/planning/orchestrator/slots.ts';
-import { runsOnce } from '../../src/manager/state/dependency-index.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
 import { stopTimeMs } from '../../src/model/pod.ts';
-import { isPaused } from '../../src/model/status/service-status.ts';
-import { AWAITS_PLACE_MESSAGE, awaitsDependency, TASK_DEADLINE_ERROR } from '../../src/model/status/texts.ts';
+import { TASK_DEADLINE_ERROR } from '../../src/model/status/texts.ts';
 import { isActive, isTerminalState, isUp } from '../../src/model/task-state.ts';
 import { neededRecords } from '../support/fixtures/needed-records.ts';
 import type { ManagerHost } from './world/manager-host.ts';
-import { crashes } from './mix/promises/settled.ts';
+import { shortfalls } from './model/services.ts';
+import { type Healed, readState } from './model/state.ts';
+import { programBlocker } from './model/waits.ts';
 import { startsSlowly } from './world/runtime.ts';
 import type { WorkerHost } from './world/worker-host.ts';
 
@@ -26,13 +25,15 @@ export interface Expected {
   readonly index: number;
   /** The caller judges the services itself. */
   readonly skipsServices: boolean;
+  /** The last state of every task that has existed. */
+  readonly history: readonly Task[];
 }
 
 /** Returns one line per problem. */
 export function convergenceProblems(
   managers: readonly ManagerHost[],
   workers: readonly WorkerHost[],
-  { kept, index, skipsServices }: Expected,
+  { kept, index, skipsServices, history }: Expected,
 ): string[] {
   const leaders = managers.filter((host) => host.raft?.status().role === 'leader' && host.live !== null);
   const [leader] = leaders;
@@ -63,52 +64,25 @@ export function convergenceProblems(
   for (const id of kept.keys())
     if (store.get('service', id) === undefined) problems.push(`acknowledged service ${id} is lost`);
   const nowMs = leader.clock?.nowMs() ?? 0;
-  for (const service of skipsServices ? [] : store.all('service'))
-    problems.push(...serviceProblems(store, service, nowMs));
+  // The engines are compared with the store below, so the services are judged by the store.
+  const state: Healed = { ...readState(store, nowMs), serves: isUp, wasDeleted: () => false, history };
+  for (const service of skipsServices ? [] : state.services)
+    problems.push(...serviceProblems(state, service));
   for (const worker of workers) problems.push(...workerProblems(store, worker, nowMs));
   return problems;
 }
 
-function serviceProblems(store: Store, service: Service, nowMs: number): string[] {
-  const { name, mode, task, schedule } = service.spec;
-  if (service.pendingDelete) return [`service ${name} is not removed yet`];
+function serviceProblems(state: Healed, service: Service): string[] {
+  const { name, schedule, task } = service.spec;
   // A framework's task runs once; Frameworks checks that its end is delivered.
-  if (service.launch !== undefined) return [];
-  if (schedule !== undefined) {
-    const leftMs = (service.scheduleStatus?.nextAt ?? Infinity) - nowMs;
-    return leftMs > SCHEDULE_AHEAD_MS ? [`service ${name} runs next in ${leftMs} ms`] : [];
-  }
-  const tasks = [...store.tasksOfService(service.id)].filter(isActive);
-  // The slot of a service that runs once stays taken by its finished task.
-  if (runsOnce(store, service) && slotsOf(store, service).some(({ finished }) => finished !== null))
-    return [];
-  if (mode.kind === 'replicated') {
-    const slots = new Set(tasks.map((each) => each.slot));
-    if (slots.size !== mode.replicas && !isPaused(service.updateStatus))
-      return [`service ${name} has ${slots.size} of ${mode.replicas} slots`];
-  }
-  // A spec that cannot run never comes up, nor do the tasks that its failed updates left.
-  if (task.container.command?.[0] === 'exit') return [];
-  return tasks.flatMap((each) => (isSettled(store, each) ? [] : [`service ${name}: ${describe(each)}`]));
-}
-
-/** A paused update stops no more tasks, so the successor of one that serves waits for a person. */
-function awaitsResume(store: Store, task: Task): boolean {
-  const { serviceId, desiredState, status, delayedStart, specVersion } = task;
-  if (!isPaused(store.get('service', serviceId)?.updateStatus) || desiredState !== 'ready') return false;
-  if (status.state !== 'ready' && status.message !== AWAITS_PLACE_MESSAGE) return false;
-  const old = store.get('task', delayedStart?.afterTask ?? '');
-  return old !== undefined && isActive(old) && isUp(old) && old.specVersion !== specVersion;
-}
-
-function isSettled(store: Store, task: Task): boolean {
-  if (isUp(task) && task.desiredState === 'running') return true;
-  if (task.spec.container.command?.[0] === 'exit') return true;
-  // Releases checks that its dependency is in trouble.
-  if (awaitsDependency(task.status)) return true;
-  if (awaitsResume(store, task)) return true;
-  // It waits for capacity that will never be freed.
-  return task.status.state === 'pending' && (isFull(store) || task.nodeId !== '');
+  if (service.launch !== undefined && !service.pendingDelete) return [];
+  const leftMs = (service.scheduleStatus?.nextAt ?? Infinity) - state.nowMs;
+  if (schedule !== undefined && leftMs > SCHEDULE_AHEAD_MS)
+    return [`service ${name} runs next in ${leftMs} ms`];
+  const isOutdated = ({ spec }: Task): boolean => spec.container.env[0] !== task.container.env[0];
+  return shortfalls(state, service, isOutdated)
+    .filter(({ blocker }) => blocker === null)
+    .map(({ what }) => `unexplained: service ${name} ${what}`);
 }
 
 /** Whether no available node has room for the largest reservation. */
@@ -136,7 +110,8 @@ function describe(task: Task): string {
 function isChurning(store: Store, task: Task, nowMs: number): boolean {
   if (isTerminalState(task.status.state)) return false;
   const isRepeated =
-    task.eviction === TASK_DEADLINE_ERROR || (task.providers !== undefined && crashes(store, task));
+    task.eviction === TASK_DEADLINE_ERROR ||
+    (task.providers !== undefined && programBlocker(readState(store, nowMs), task) !== null);
   return isRepeated && nowMs - task.meta.updatedAt <= stopTimeMs(task.spec) + REPORT_MS;
 }
 

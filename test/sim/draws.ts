@@ -221,6 +221,20 @@ export function drawWith(seed: number, chosen: Partial<Draws> = {}): Draws {
   return { ...draws, managersWork };
 }
 
+/** The rules that count other tasks, and so need several services or replicas to be at stake. */
+const placementTheme: readonly Feature[] = [
+  'affinity',
+  'perNode',
+  'replicaLimit',
+  'spreadLimit',
+  'startFirst',
+  'scale',
+  'label',
+  'drain',
+];
+/** Nodes go down under tasks that wait for them. */
+export const graceTheme: readonly Feature[] = ['unreachableGrace', 'stopDaemon', 'rejoin'];
+
 /**
  * The overrides for a run of the mix. Its promises take tens of seconds to break, so faults last longer, and fewer events
  * go to consensus.
@@ -248,6 +262,8 @@ export function mixDraws(seed: number): Partial<Draws> {
     hasControllers: [13, 19].includes(seed % 23),
     hasObjects: seed % 21 === 19,
     losesOverlay: seed % 16 === 12,
+    ...(seed % 40 === 35 && { theme: placementTheme }),
+    ...(seed % 80 === 31 && { theme: graceTheme }),
     ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),

@@ -18,6 +18,8 @@ import { Faults } from './faults/faults.ts';
 import { Frameworks } from './frameworks/models.ts';
 import { Mix } from './mix/mix.ts';
 import { mutantNamed } from './mix/mutants/all.ts';
+import { together } from './patches.ts';
+import { PlanChecks } from './plan-checks.ts';
 import { ResumeChecks } from './resume-checks.ts';
 import type { World } from './world/manager-host.ts';
 import { Network } from './world/network.ts';
@@ -90,6 +92,7 @@ class Simulation {
   readonly #world: World;
   readonly #resumeChecks = new ResumeChecks((what) => this.#fail(what));
   readonly #exemptions = new Exemptions();
+  readonly planChecks = new PlanChecks((what) => this.#fail(what), this.#exemptions);
   #trail = 0;
   #convergedMs: number | null = null;
   #unjudged = 0;
@@ -146,6 +149,7 @@ class Simulation {
         state.subscribe((changes) => {
           this.#releases?.applied(state.store, changes);
           this.#frameworks?.applied(changes);
+          this.planChecks.applied(changes);
           if (!host.isRetired) this.#mix?.ledger.applied(state.store, changes, host.clock?.nowMs() ?? 0);
           if (host.isRetired) this.#clusterChecks.leftBehind(changes);
           else this.#clusterChecks.applied(state.store, changes);
@@ -244,6 +248,7 @@ class Simulation {
         ...this.#workload.counts,
         ...this.#clusterChecks.seen,
         ...this.#resumeChecks.seen,
+        ...this.planChecks.seen,
         ...this.#releases?.seen,
         ...this.#frameworks?.seen,
         ...this.#mix?.ledger.seen,
@@ -338,10 +343,16 @@ class Simulation {
       this.#faults.revive();
       const { managers, workers } = this.machines;
       const { kept } = this.#workload;
+      const history = [...this.planChecks.history.values()];
       problems =
         index === 0
           ? ['checked only once']
-          : convergenceProblems(managers, workers, { kept, index, skipsServices: this.#mix !== null });
+          : convergenceProblems(managers, workers, {
+              kept,
+              index,
+              history,
+              skipsServices: this.#mix !== null,
+            });
       const leader = this.machines.leader();
       if (problems.length === 0 && leader?.state)
         problems = this.#releases?.problems(leader.state.store, leader.clock?.nowMs() ?? 0) ?? [];
@@ -402,7 +413,7 @@ class Simulation {
 /** Runs one seed. */
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
   const simulation = new Simulation(options);
-  const restore = breakCode(options.broken ?? null);
+  const restore = together(breakCode(options.broken ?? null), simulation.planChecks.watch());
   process.on('unhandledRejection', simulation.onRejection);
   try {
     await simulation.time.rule(() => simulation.run());

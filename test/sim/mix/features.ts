@@ -130,7 +130,7 @@ export function drawFeatures(dice: Dice, draws: Draws): Features {
     all
       .filter((feature) => movesData || !dataFeatures.includes(feature))
       .filter((feature) => hasPressure || feature !== 'pressure')
-      .filter((feature) => hasControllers || !controllerFeatures.includes(feature))
+      .filter((feature) => theme.includes(feature) || !controllerFeatures.includes(feature))
       .filter((feature) => theme.includes(feature) || dice.chance(draws.theme ? 30 : permille));
   return {
     theme,

@@ -1,19 +1,23 @@
-/** In the healed cluster, the engines run what each service asks for, or its conditions give a reason that can last. */
-import type { ReadContext } from '../../../../src/manager/calls/context.ts';
+/**
+ * In the healed cluster, the engines run what each service asks for. For every difference, the naive model must find a
+ * blocker by itself, and the service's conditions must admit that something is in the way.
+ */
 import { listTasks } from '../../../../src/manager/api/services.ts';
-import type { Store } from '../../../../src/manager/state/store.ts';
-import type { ServiceView } from '../../../../src/model/api.ts';
-import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
-import type { Task } from '../../../../src/model/objects.ts';
-import type { ServiceSpec } from '../../../../src/model/spec.ts';
-import type { TaskView } from '../../../../src/model/status/conditions.ts';
-import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
-import { isUnpullable } from '../../world/runtime.ts';
-import { isWanted, type Ledger, type Run, slotOf, type TaskRecord } from '../ledger.ts';
+import type { ReadContext } from '../../../../src/manager/calls/context.ts';
 import { healthViewOf } from '../../../../src/manager/calls/views/services.ts';
+import type { Store } from '../../../../src/manager/state/store.ts';
+import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
+import type { HealthCondition, TaskView } from '../../../../src/model/status/conditions.ts';
+import { mountsOf } from '../../model/homes.ts';
+import { type Shortfall, shortfalls } from '../../model/services.ts';
+import { type Healed, nameOf, readState } from '../../model/state.ts';
+import { isHeldByBudget } from '../../model/stops.ts';
+import { isClaimed } from '../../model/waits.ts';
+import { isWanted, type Ledger, type Run, type TaskRecord } from '../ledger.ts';
 
-/** Waits that end only when the operator, or another service, does something. */
-const lastingForTasks = [
+/** The reasons of tasks that tell a user of a wait that may last. */
+const lastingReasons = [
   'Unschedulable',
   'AllocationFailed',
   'AwaitingDependency',
@@ -22,22 +26,12 @@ const lastingForTasks = [
   'AwaitingProvider',
   'DisruptionBudget',
   'Claimed',
+  'Retrying',
 ];
-const lastingForServices = [
-  'TaskFailed',
-  'LastRunFailed',
-  'UpdatePaused',
-  'RollbackPaused',
-  'AwaitingPromotion',
-  'AnalyzingCanaries',
-  'AwaitingDependency',
-  'DependencyFailing',
-  'DependencyFailed',
-  'Complete',
-  'Completing',
-  'Suspended',
-  'AwaitingSchedule',
-];
+/** The reasons of services that say that all is well, or soon will be. */
+const hopefulReasons = ['Running', 'RecentFailures', 'RolledBack', 'Starting', 'Updating', 'RollingBack'];
+/** The blockers that only follow from what the user asked for, so that no condition has to name them. */
+const intended = ['Complete', 'Repeating', 'RestartPolicy', 'NodeNotUpdated', 'RolloutPaused'];
 
 /** The main containers that serve on the cluster's machines. */
 export function readyRuns(ledger: Ledger, store: Store): Run[] {
@@ -52,29 +46,6 @@ export function readyRuns(ledger: Ledger, store: Store): Run[] {
     );
 }
 
-/** What the engines lack; null if nothing. */
-function shortfall(service: ServiceView, wanted: readonly TaskView[], runs: readonly Run[]): string | null {
-  const { spec, updateStatus, taskCounts } = service;
-  if (service.pendingDelete) return 'is not removed';
-  const waiting = wanted.find(({ id }) => !runs.some(({ container }) => container.taskId === id));
-  if (waiting !== undefined) {
-    const { id, slot, status, desiredState, conditions = [] } = waiting;
-    return `has a task that is ${status.state}, wanted ${desiredState} [${conditions.map(({ reason }) => reason).join()}]: ${id.slice(0, 5)} of slot ${slot} (${status.error || status.message})`;
-  }
-  if (spec.mode.kind.endsWith('job')) {
-    const total = spec.mode.kind === 'replicated-job' ? spec.mode.totalCompletions : taskCounts.desired;
-    return runs.length === 0 && taskCounts.completed < total ? 'runs nothing' : null;
-  }
-  const count = spec.mode.kind === 'replicated' ? spec.mode.replicas : taskCounts.desired;
-  const slots = new Set(runs.map(({ record }) => slotOf(record))).size;
-  if (slots !== count || runs.length !== count)
-    return `runs ${runs.length} tasks in ${slots} of ${count} slots`;
-  if (updateStatus?.state.endsWith('completed') === false)
-    return `is ${updateStatus.state} (${updateStatus.message})`;
-  const isOutdated = ({ record }: Run): boolean => !mayRun(spec, record.task) && !isHeld(spec, record);
-  return runs.some(isOutdated) ? 'runs an old version' : null;
-}
-
 function mayRun({ identity, task: latest }: ServiceSpec, { slot, spec }: Task): boolean {
   return slot <= (identity?.partition ?? -1) || spec.container.env[0] === latest.container.env[0];
 }
@@ -86,97 +57,77 @@ function isHeld({ rollout }: ServiceSpec, { task, specs: [then] }: TaskRecord): 
   return mayRun(then, task) || wasHeld || task.origin?.kind === 'ended';
 }
 
-/** Whether the task's program exits at once or cannot be pulled, or that of a task that it shares with. */
-export function crashes(store: Store, { spec }: Pick<TaskView, 'spec'>): boolean {
-  const providers = (spec.shares ?? []).flatMap(({ service }) => store.byName('service', service) ?? []);
-  return (
-    spec.container.command?.[0] === 'exit' ||
-    isUnpullable(spec) ||
-    providers.some(({ id }) =>
-      [...store.tasksOfService(id)].some((task) => isWanted(task) && crashes(store, task)),
-    )
-  );
-}
-
-/** Whether the task's error names a volume that was deleted from its machine, or may have been by a reinstallation. */
-function lacksVolume({ machines, records }: Ledger, { nodeId, status: { error } }: TaskView): boolean {
-  const name = /swarmd volume abandon ([\w.-]+)/.exec(error)?.[1] ?? '';
-  const machine = machines.findLast((one) => one.nodeId === nodeId);
-  if (machine === undefined || machine.engine.volumes.has(name)) return false;
-  const former = machines.filter((one) => one.name === machine.name && one.nodeId !== nodeId);
+/** Whether the volume was deleted from the node's machine, or may have been by a reinstallation. */
+function wasDeleted({ machines, records }: Ledger, { id }: ClusterNode, volume: string): boolean {
+  const machine = machines.findLast((one) => one.nodeId === id);
+  if (machine === undefined || machine.engine.volumes.has(volume)) return false;
+  const former = machines.filter((one) => one.name === machine.name && one.nodeId !== id);
   // The managers cannot know whether a task on a lost node has started.
   const mayHaveWritten = ({ task, wasLost }: TaskRecord): boolean =>
     wasLost &&
     former.some((one) => one.nodeId === task.nodeId) &&
-    localVolumes(task).some((one) => one.name === name);
-  return machine.engine.pruned.has(name) || records.values().some(mayHaveWritten);
+    mountsOf(task).some(({ name }) => name === volume);
+  return machine.engine.pruned.has(volume) || records.values().some(mayHaveWritten);
 }
 
-function explanation(
-  ledger: Ledger,
-  store: Store,
-  service: ServiceView,
-  wanted: readonly TaskView[],
-): string | undefined {
-  const [health] = service.conditions ?? [];
-  if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
-  if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
-  // Each run is replaced before it counts as slow, so only its tasks say why they do not start.
-  const isRetried = (task: TaskView): boolean =>
-    isUnpullable(task.spec) && task.conditions?.some(({ reason }) => reason === 'Retrying') === true;
-  if (service.spec.schedule !== undefined && wanted.some(isRetried)) return 'Retrying';
-  const repeats = ({ spec, jobIteration }: TaskView): boolean =>
-    jobIteration === undefined &&
-    (spec.restart.condition === 'any' || spec.pod?.restart === 'always') &&
-    spec.container.command?.[0] === 'work';
-  if (wanted.some(repeats)) return 'Repeating';
-  // A rejected task keeps its slot until its restart delay is over.
-  const isRejected = ({ desiredState, spec }: TaskView): boolean =>
-    desiredState === 'ready' && isUnpullable(spec);
-  if (
-    health?.type !== 'Available' &&
-    health?.reason !== 'Starting' &&
-    [...store.tasksOfService(service.id)].some(isRejected)
-  )
-    return 'Rejected';
-  const awaitsData = wanted.some((task) => lacksVolume(ledger, task));
-  if (awaitsData && health?.reason === 'SlowStart') return 'VolumeDeleted';
-  const isNodeClosed = [...store.all('node')].some(
-    ({ spec }) => spec.availability === 'pause' || spec.taints !== undefined,
+/** The reasons that a task states although the model does not find them. It checks the others in any case. */
+function falseReasons(state: Healed, { id, conditions = [] }: TaskView): Shortfall[] {
+  const task = state.tasks.find((one) => one.id === id) as Task;
+  return conditions
+    .filter(
+      ({ reason }) =>
+        (reason === 'Claimed' && !isClaimed(state, task)) ||
+        (reason === 'DisruptionBudget' && !isHeldByBudget(state, task)),
+    )
+    .map(({ reason, message }) => ({
+      what: `has ${nameOf(task)}, which says ${reason}: ${message}`,
+      blocker: null,
+    }));
+}
+
+function admitsBlocker(health: HealthCondition | undefined, wanted: readonly TaskView[]): boolean {
+  const reasons = wanted.flatMap(({ conditions = [] }) => conditions).map(({ reason }) => reason);
+  return (
+    !hopefulReasons.includes(health?.reason ?? '') || reasons.some((one) => lastingReasons.includes(one))
   );
-  const mayLag = health?.type === 'Recovered' || health?.message.includes('older version') === true;
-  if (service.spec.mode.kind === 'global' && isNodeClosed && mayLag) return 'NodeNotUpdated';
-  const isGivenUp = ({ finished, spec: { restart } }: TaskView): boolean =>
-    finished === true && (restart.condition !== 'any' || restart.maxAttempts > 0);
-  if ([...store.tasksOfService(service.id)].some(isGivenUp)) return 'RestartPolicy';
-  const isLate = ({ eviction }: Task): boolean => eviction === TASK_DEADLINE_ERROR;
-  if (health?.reason === 'CrashLoop' && [...store.tasksOfService(service.id)].some(isLate)) return 'Deadline';
-  // A task that waits for an object says `Unschedulable`, which lasts only as long as its service waits too.
-  return wanted
-    .filter(({ spec }) => spec.waitsFor === undefined || service.spec.task.waitsFor !== undefined)
-    .flatMap(({ conditions = [] }) => conditions)
-    .find(({ reason }) => lastingForTasks.includes(reason))?.reason;
 }
 
 export function unsettled(ledger: Ledger, store: Store, nowMs: number): string[] {
-  const ready = readyRuns(ledger, store);
+  const serving = new Set(readyRuns(ledger, store).map(({ container }) => container.taskId));
+  const state: Healed = {
+    ...readState(store, nowMs),
+    serves: ({ id }) => serving.has(id),
+    wasDeleted: (node, volume) => wasDeleted(ledger, node, volume),
+    history: Array.from(ledger.records.values(), ({ task }) => task),
+  };
   const context: Pick<ReadContext, 'view' | 'nowMs'> = { view: store, nowMs: () => nowMs };
-  const all = listTasks(context, { service: null, node: null, stack: null }).filter(isWanted);
+  const views = listTasks(context, { service: null, node: null, stack: null }).filter(isWanted);
   const problems: string[] = [];
+  const silent: [problem: string, blockers: ReadonlySet<string>][] = [];
   const outcomes: string[] = [];
-  for (const stored of store.all('service')) {
-    const service = healthViewOf(context as ReadContext, stored);
-    const wanted = all.filter(({ serviceId }) => serviceId === service.id);
-    const lack = shortfall(
-      service,
-      wanted,
-      ready.filter(({ record }) => record.task.serviceId === service.id),
-    );
-    const outcome = lack === null ? 'converged' : explanation(ledger, store, service, wanted);
-    if (outcome !== undefined) outcomes.push(outcome);
-    else
-      problems.push(`unexplained: ${service.spec.name} says ${service.conditions?.[0].reason}, and ${lack}`);
+  for (const service of state.services) {
+    const isOutdated = (task: Task): boolean => {
+      const record = ledger.records.get(task.id);
+      return !mayRun(service.spec, task) && !(record !== undefined && isHeld(service.spec, record));
+    };
+    const wanted = views.filter(({ serviceId }) => serviceId === service.id);
+    const found = [
+      ...shortfalls(state, service, isOutdated),
+      ...wanted.flatMap((task) => falseReasons(state, task)),
+    ];
+    const [health] = healthViewOf(context as ReadContext, service).conditions ?? [];
+    const subject = `${service.spec.name} says ${health?.reason}, and`;
+    for (const { what } of found.filter(({ blocker }) => blocker === null))
+      problems.push(`unexplained: ${subject} ${what}`);
+    const blockers = new Set(found.flatMap(({ blocker }) => blocker ?? []));
+    if (blockers.size > 0 && !intended.some((one) => blockers.has(one)) && !admitsBlocker(health, wanted))
+      silent.push([`unstated: ${subject} does not tell of ${[...blockers].join(', ')}`, blockers]);
+    outcomes.push(...(blockers.size === 0 ? ['converged'] : blockers));
   }
+  if (problems.length > 0) return problems;
+  // The sharer of a task that keeps ending is always `Starting`: each of its tasks is replaced before it counts as slow.
+  for (const [problem, blockers] of silent)
+    if (!ledger.exempt({ 'unstated.providerRestarts': blockers.has('ProviderRestarts') })) problems.push(problem);
   if (problems.length === 0) for (const outcome of outcomes) ledger.count(`end.${outcome}`);
   return problems;
 }

@@ -1,0 +1,76 @@
+/** Mutants that misplace tasks or leave them waiting. The naive model must catch each. */
+import { emptyPlan } from '../../../../src/manager/state/planner.ts';
+import type { Service } from '../../../../src/model/objects.ts';
+import type { Placement, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
+import { graceTheme } from '../../draws.ts';
+import { planWith, wrapPlanners } from '../../patches.ts';
+import type { Feature } from '../features.ts';
+import type { Mutant } from './mutant.ts';
+
+export const progressMutants = {
+  'reject-every-node': {
+    defect: 'the scheduler rejects every node',
+    promise: 'settled',
+    violation: /unexplained: .* is pending .*no suitable node/,
+    patch: () =>
+      planWith(['scheduler'], {
+        node: (node) => ({ ...node, spec: { ...node.spec, availability: 'pause' } }),
+      }),
+    stake: {},
+  },
+  'ignore-affinity': ignoring('affinity', 'affinity', placedWith({ affinities: [] })),
+  'ignore-per-node-limit': ignoring('perNode', 'perNode', placedWith({ maxReplicasPerNode: 0 })),
+  'ignore-replica-limit': ignoring('replicaLimit', 'replicaLimit', placedWith({ replicaLimits: [] })),
+  'ignore-spread-limit': ignoring('spreadLimit', 'spreadLimit', placedWith({ spreadLimits: [] })),
+  'ignore-constraints': ignoring('constraints', 'constraint', placedWith({ constraints: [] })),
+  'ignore-resources': ignoring('resources', 'reservations', (spec) => ({ ...spec, resources: {} })),
+  'ignore-grace': {
+    defect: 'the tasks of a node that is down are replaced at once',
+    promise: 'settled',
+    violation: /^grace: .* stopped before/,
+    patch: () => planWith(['unreachable'], { service: changing('unreachableGraceMs', 0) }),
+    stake: { theme: graceTheme },
+  },
+  'endless-grace': {
+    defect: 'a task waits for its node for ever',
+    promise: 'settled',
+    violation: /^grace: .* kept after/,
+    patch: () => planWith(['unreachable'], { service: changing('unreachableGraceMs', 1e12) }),
+    stake: { theme: graceTheme },
+  },
+  'budget-never-allows': {
+    defect: 'no budget allows a drain to stop a task',
+    promise: 'settled',
+    violation: /^drain: nothing holds/,
+    patch: () => planWith(['replicated'], { service: changing('disruptionBudget', { minAvailable: 1_000 }) }),
+    stake: { theme: ['budget', 'fence', 'drain'] },
+  },
+  'never-release': {
+    defect: 'a task that is held back is never released',
+    promise: 'settled',
+    violation: /unexplained: .* is ready and wanted ready/,
+    patch: () => wrapPlanners(['delayed-starts'], () => () => emptyPlan),
+    stake: {},
+  },
+} satisfies Record<string, Mutant>;
+
+/** The scheduler sees every task without the setting that the model's rule is about. */
+function ignoring(rule: string, setting: Feature, change: (spec: TaskSpec) => TaskSpec): Mutant {
+  return {
+    defect: `the scheduler ignores the setting ${setting}`,
+    promise: 'settled',
+    violation: new RegExp(`^placement: .* against: .*${rule}`),
+    patch: () => planWith(['scheduler'], { task: (task) => ({ ...task, spec: change(task.spec) }) }),
+    stake: { theme: [setting, 'scale', 'label'] },
+  };
+}
+
+function placedWith(part: Partial<Placement>): (spec: TaskSpec) => TaskSpec {
+  return (spec) => ({ ...spec, placement: { ...spec.placement, ...part } });
+}
+
+/** Replaces a setting in the services that have it. */
+function changing<K extends keyof ServiceSpec>(key: K, value: ServiceSpec[K]): (service: Service) => Service {
+  return (service) =>
+    service.spec[key] === undefined ? service : { ...service, spec: { ...service.spec, [key]: value } };
+}

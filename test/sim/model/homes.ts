@@ -1,0 +1,154 @@
+/** Where the data of a task's local volumes is, and how long the task waits for it (docs/concepts/volumes.md). */
+import type { ClusterNode, Task, VolumeLocation } from '../../../src/model/objects.ts';
+import { holds, meetsConstraints } from './rules.ts';
+import {
+  isGlobal,
+  isJob,
+  isLost,
+  isPlaced,
+  nodeOf,
+  serviceNamed,
+  serviceOf,
+  slotMates,
+  type State,
+} from './state.ts';
+
+const PREFERRED_WAIT_MS = 5 * 60_000;
+
+export interface Mounted {
+  readonly name: string;
+  readonly isLocal: boolean;
+  readonly isPerSlot: boolean;
+  readonly isWritten: boolean;
+}
+
+/** A place that has, or may have, data for a task. */
+export interface Home {
+  readonly volume: string;
+  /** Undefined if the machine is no longer in the cluster. */
+  readonly node: ClusterNode | undefined;
+  /** The task's slot has used this copy. Otherwise it is one of several that the task may choose. */
+  readonly isOwn: boolean;
+  /** A task has certainly started on it. */
+  readonly hasData: boolean;
+  readonly isRequired: boolean;
+  /** The task does not go elsewhere yet, even if the node cannot take it. */
+  readonly isAwaited: boolean;
+}
+
+/** The named volumes of all containers of the task. */
+export function mountsOf({ spec, slot, nodeId, firstOrdinal = 0 }: Task): Mounted[] {
+  const members = [spec, ...(spec.initContainers ?? []), ...(spec.sidecars ?? [])];
+  return members
+    .flatMap(({ container }) => container.mounts)
+    .filter(({ type, source, volume }) => type === 'volume' && source && volume?.scope !== 'task')
+    .map(({ source = '', volume, readOnly }) => ({
+      name: source
+        .replace('{{.Task.Slot}}', slot === 0 ? nodeId : String(slot))
+        .replace('{{.Task.Ordinal}}', String(Math.max(0, slot - 1 + firstOrdinal))),
+      isLocal: (volume?.driver || 'local') === 'local' && volume?.driverOptions?.['type'] !== 'nfs',
+      isPerSlot: source.includes('{{'),
+      isWritten: readOnly !== true,
+    }));
+}
+
+export function hasVolume({ description }: ClusterNode, name: string): boolean {
+  return (
+    description.volumes?.local.some(
+      (one) => one === name || (one.startsWith(`${name}-`) && isAnonymous(name)),
+    ) === true
+  );
+}
+
+function isAnonymous(name: string): boolean {
+  return name.startsWith('swarmd-anonymous-');
+}
+
+/** The node, or the one as which its machine has joined again with the volume. */
+function holderOf(state: State, nodeId: string, volume: string, engineId?: string): ClusterNode | undefined {
+  const node = nodeOf(state, { nodeId });
+  if (!isLost(node)) return node;
+  const engine = engineId ?? node?.description.volumes?.engineId;
+  const same = state.nodes.filter(
+    (one) => one.description.volumes?.engineId === engine && hasVolume(one, volume),
+  );
+  return same.toSorted((a, b) => (a.joinIndex ?? 0) - (b.joinIndex ?? 0)).at(-1) ?? node;
+}
+
+export function homesOf(state: State, task: Task): Home[] {
+  if (isGlobal(serviceOf(state, task))) return [];
+  const local = mountsOf(task).filter(({ isLocal }) => isLocal);
+  return [...local.flatMap((volume) => namedHomes(state, task, volume)), ...anonymousHomes(state, task)];
+}
+
+/** A record of a volume on which nothing has started counts while a task may be starting on it. */
+function mayHaveData(state: State, record: VolumeLocation, name: string): boolean {
+  if (record.abandoned || !record.unused) return !record.abandoned;
+  const user = state.tasks.find(({ id }) => id === record.user?.taskId);
+  const uses = (one: Task): boolean =>
+    one.nodeId === record.nodeId && isPlaced(one) && mountsOf(one).some((mount) => mount.name === name);
+  return user === undefined || user.status.state === 'orphaned' || state.tasks.some(uses);
+}
+
+function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Home[] {
+  const service = serviceOf(state, task);
+  const affinity = service?.spec.task.placement.volumeAffinity;
+  const home = (
+    node: ClusterNode | undefined,
+    facts: Pick<Home, 'isOwn' | 'hasData' | 'isRequired'>,
+  ): Home => {
+    const isEarly = state.nowMs - task.meta.createdAt < PREFERRED_WAIT_MS;
+    const isAwaited = facts.isRequired || (node !== undefined && (isEarly || node.spec.moveVolumes === true));
+    return { volume: name, node, isAwaited, ...facts };
+  };
+  const records = state.records.filter((one) => one.name === name && mayHaveData(state, one, name));
+  const recorded = records.flatMap((record) => {
+    const { id, nodeId, machine, user, required, unused } = record;
+    const node = holderOf(state, nodeId, name, machine?.engineId);
+    const isOwn =
+      !id.includes('/@') && (isPerSlot || id.endsWith(`/${task.serviceAnnotations.name}/${task.slot}`));
+    const isRequired = affinity === 'required' || required === true || (isPerSlot && affinity === undefined);
+    // A new constraint that excludes the node is a request to move.
+    const added = task.spec.placement.constraints.filter((one) => !user?.constraints.includes(one));
+    if (isOwn && !isRequired && node !== undefined && !added.every((one) => holds(one, node))) return [];
+    // Further replicas get copies of their own, unless they take over the slots of a removed service.
+    const mayFollow =
+      task.slot <= 1 || isPerSlot || isJob(service) || !serviceNamed(state, user?.service ?? '');
+    const found = home(node, { isOwn, hasData: !unused, isRequired });
+    if (isOwn) return found;
+    if (user?.service === task.serviceAnnotations.name) return [];
+    return { ...found, isAwaited: found.isAwaited && mayFollow };
+  });
+  const unrecorded = state.nodes
+    .filter((node) => hasVolume(node, name) && meetsConstraints(task.spec, node))
+    .map((node) => home(node, { isOwn: false, hasData: false, isRequired: affinity === 'required' }))
+    .map((one) => ({ ...one, isAwaited: one.isAwaited && (task.slot <= 1 || isPerSlot) }));
+  const managed = state.volumes
+    .filter((one) => one.name === name && !one.removed)
+    .map((one) =>
+      home(nodeOf(state, one), { isOwn: false, hasData: false, isRequired: records.length === 0 }),
+    );
+  const own = recorded.filter(({ isOwn }) => isOwn);
+  const others = [...recorded.filter(({ isOwn }) => !isOwn), ...unrecorded, ...managed];
+  // A slot that has its own copy waits for no other. A job follows the data of the service that it works on.
+  const isBound = own.some(({ isAwaited }) => isAwaited) && !isJob(service);
+  return [...own, ...others.map((one) => (isBound ? { ...one, isAwaited: false } : one))];
+}
+
+/** The anonymous volumes of a Compose project's slot are required, unless a constraint excludes their node. */
+function anonymousHomes(state: State, task: Task): Home[] {
+  if (task.serviceAnnotations.labels['swarmd.project'] !== 'true') return [];
+  const volume = `swarmd-anonymous-${task.serviceId}-${task.slot}`;
+  const isRequired = serviceOf(state, task)?.spec.task.placement.volumeAffinity !== 'preferred';
+  const isAwaited = isRequired || state.nowMs - task.meta.createdAt < PREFERRED_WAIT_MS;
+  // A node reports a volume only some time after its container has created it.
+  const mayHaveCreated = (old: Task): boolean =>
+    old.status.container?.hasLastingVolumes === true ||
+    old.spec.container.mounts.some(({ type, source }) => type === 'volume' && !source);
+  const users = slotMates(state, task).filter(mayHaveCreated);
+  return state.nodes
+    .filter((node) => hasVolume(node, volume) || users.some(({ nodeId }) => nodeId === node.id))
+    .map((node) => holderOf(state, node.id, volume) ?? node)
+    .filter((node) => meetsConstraints(task.spec, node))
+    .map((node) => ({ volume, node, isOwn: false, hasData: false, isRequired, isAwaited }));
+}

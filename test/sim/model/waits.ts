@@ -1,0 +1,179 @@
+/**
+ * Finds what keeps a wanted task from running in the healed cluster. A wait for another task counts only if that one has
+ * a blocker too, so two tasks that wait for each other have none.
+ */
+import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
+import { hasVolume, mountsOf } from './homes.ts';
+import { groupOf, hasPlace, needsPlaceOf, providerNames, providerOf } from './placement.ts';
+import {
+  hasEnded,
+  type Healed,
+  isGang,
+  isGlobal,
+  isJob,
+  isLost,
+  isPaused,
+  isPlaced,
+  isWanted,
+  nodeOf,
+  serviceNamed,
+  serviceOf,
+  slotMates,
+  type State,
+  tasksOf,
+} from './state.ts';
+import { graceEnd } from './stops.ts';
+import { dependencyBlocker } from './dependencies.ts';
+
+/** The name of a blocker; null if the model finds none. */
+export type Blocker = string | null;
+
+/** `path` has the tasks that wait for this one. */
+export function blockerOf(state: Healed, task: Task, path: readonly Task[] = []): Blocker {
+  if (path.includes(task) || state.serves(task)) return null;
+  const isStuck = (other: Task | undefined): boolean =>
+    other !== undefined && (other.finished === true || blockerOf(state, other, [...path, task]) !== null);
+  if (hasEnded(task)) return task.desiredState === 'ready' ? programBlocker(state, task) : null;
+  if (!isWanted(task)) return null;
+  if (task.status.state === 'new') return firstBlocker(state, task);
+  if (task.status.state === 'pending') return placementBlocker(state, task, isStuck);
+  if (state.nowMs < (graceEnd(state, task) ?? -Infinity)) return 'NodeDown';
+  const node = nodeOf(state, task);
+  if (node !== undefined && mountsOf(task).some(({ name }) => state.wasDeleted(node, name)))
+    return 'VolumeDeleted';
+  const program = programBlocker(state, task);
+  if (program !== null) return program;
+  if (task.providers?.some(({ taskId }) => isStuck(state.tasks.find(({ id }) => id === taskId)))) return 'AwaitingProvider';
+  return task.desiredState === 'ready' ? startBlocker(state, task, isStuck) : null;
+}
+
+/** Why the task's program never runs for long, by the simulated engines' meaning of its command. */
+export function programBlocker(state: State, task: Task): Blocker {
+  const { container, restart, pod } = task.spec;
+  const service = serviceOf(state, task);
+  const [program] = container.command ?? [];
+  if (program === 'exit') return 'Crashing';
+  if (program === 'unpullable') return 'Unpullable';
+  if (program === 'work' && (pod?.restart === 'always' || (restart.condition === 'any' && !isJob(service))))
+    return 'Repeating';
+  const deadlineMs = service?.spec.taskDeadlineMs ?? Infinity;
+  if (isJob(service) && deadlineMs < (program === 'work' ? 10_000 : Infinity)) return 'Deadline';
+  // A sharer is replaced with each task of its provider.
+  const providers = providerNames(task).flatMap((name) =>
+    tasksOf(state, serviceNamed(state, name)?.id ?? ''),
+  );
+  return providers.some((one) => one.desiredState !== 'shutdown' && programBlocker(state, one))
+    ? 'ProviderRestarts'
+    : null;
+}
+
+/** A new task waits for its dependencies, and then for its addresses. */
+function firstBlocker(state: Healed, task: Task): Blocker {
+  const service = serviceOf(state, task);
+  if (service === undefined) return null;
+  if (dependencyBlocker(state, service) !== null) return 'AwaitingDependency';
+  const isTaken = (address: string | undefined): boolean => {
+    const has = (one: { address: string; address6?: string }): boolean =>
+      [one.address, one.address6].some((text) => text?.split('/')[0] === address);
+    return (
+      address !== undefined &&
+      (state.tasks.some((other) => !hasEnded(other) && other.networks.some(has)) ||
+        state.nodes.some(({ attachments }) => attachments.some(has)) ||
+        state.services.some(({ endpoint }) => endpoint.virtualIps.some(has)))
+    );
+  };
+  // The two addresses of a task have the same host number.
+  const isMismatch = ({ ipv4Address: v4, ipv6Address: v6 }: Task['spec']['networks'][number]): boolean =>
+    v4 !== undefined &&
+    v6 !== undefined &&
+    Number(v4.split('.').at(-1)) !== Number.parseInt(v6.split(':').at(-1) ?? '', 16);
+  if (task.spec.networks.some(isMismatch)) return 'AddressMismatch';
+  return task.spec.networks.some((one) => isTaken(one.ipv4Address) || isTaken(one.ipv6Address))
+    ? 'AddressTaken'
+    : null;
+}
+
+function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | undefined) => boolean): Blocker {
+  const service = serviceOf(state, task);
+  if (task.spec.waitsFor !== undefined) return lacksObject(service, task) ? 'AwaitingObject' : null;
+  if (!hasPlace(state, task)) return 'Unschedulable';
+  // The task says that no node takes it, but one does.
+  if (task.status.error !== '') return null;
+  const cannotProvide = (name: string): boolean => {
+    const provider = providerOf(state, task, name);
+    if (provider === undefined || provider.spec.runtime !== 'docker' || isStuck(provider)) return true;
+    return hasEnded(provider) && task.spec.shares?.some(({ kind }) => kind !== 'volumes') === true;
+  };
+  if (providerNames(task).some(cannotProvide)) return 'AwaitingProvider';
+  if (groupOf(state, task).some((one) => isGang(serviceOf(state, one)) && isStuck(one)))
+    return 'AwaitingGang';
+  if (isGang(service) && tasksOf(state, task.serviceId).some(isStuck)) return 'AwaitingGang';
+  if (isGang(service) && task.desiredState === 'ready') return startBlocker(state, task, isStuck);
+  if (isVolumeClosed(state, task)) return 'AwaitingVolume';
+  // It may wait for the place of the task that it replaces, rather than take a worse one.
+  return needsPlaceOf(state, task).length > 0 ? startBlocker(state, task, isStuck) : null;
+}
+
+/** Whether the task lacks an object that its service lacks too, or that no update may give it. */
+function lacksObject(service: Service | undefined, task: Task): boolean {
+  return service?.spec.task.waitsFor !== undefined;
+}
+
+/** Whether a volume of the task is being moved or restored, or nobody knows where its newest data is. */
+function isVolumeClosed(state: Healed, task: Task): boolean {
+  const names = mountsOf(task).map(({ name }) => name);
+  return state.volumes
+    .filter(({ name }) => names.includes(name))
+    .some((one) => one.awaitsRecovery === true || one.isUnconfirmed === true);
+}
+
+function startBlocker(state: Healed, task: Task, isStuck: (other: Task | undefined) => boolean): Blocker {
+  const service = serviceOf(state, task);
+  if (service === undefined) return null;
+  if (isClaimed(state, task)) return 'Claimed';
+  const tasks = tasksOf(state, service.id);
+  if (task.awaitsTurn && service.spec.identity?.start === 'ordered')
+    if (tasks.some((lower) => lower.slot < task.slot && isStuck(lower))) return 'AwaitingTurn';
+  const isOld = (one: Task): boolean => isWanted(one) && one.specVersion !== task.specVersion;
+  const waitsForAll = service.spec.rollout?.strategy === 'recreate';
+  if (!(waitsForAll ? tasks : slotMates(state, task)).some(isOld)) return null;
+  // The old task stays while the update does not go on.
+  if (isPaused(service) || service.spec.rollout?.paused) return 'UpdatePaused';
+  return tasks.some(isStuck) ? 'AwaitingPredecessor' : null;
+}
+
+/** Whether a task that may still run, and that no timer ends, holds a claim that this one needs. */
+export function isClaimed(state: Healed, task: Task): boolean {
+  const isExclusive = (one: Task): boolean =>
+    one.spec.whenCutOff === 'stop' || (one.firstOrdinal !== undefined && one.jobIteration === undefined);
+  const written = (one: Task) => mountsOf(one).filter(({ isWritten }) => isWritten);
+  // Any node can reach such a volume, so only the end of its writer proves that it is free.
+  const needsProof = (one: Task): boolean =>
+    one.spec.whenCutOff === 'stop' ||
+    (isExclusive(one) &&
+      written(one).some(
+        ({ isLocal, isPerSlot }) =>
+          !isLocal && (isPerSlot || one.spec.placement.volumeAffinity === 'required'),
+      ));
+  const absent = state.cluster?.recovery?.absent ?? [];
+  // After a recovery, a node that has not come back may run an unknown rival, unless it has fenced that.
+  const mayRunRival = ({ id, status, description }: ClusterNode): boolean =>
+    absent.includes(id) &&
+    status.state !== 'ready' &&
+    !(task.spec.whenCutOff === 'stop' && description.fencedRuntimes?.includes(task.spec.runtime));
+  if (needsProof(task) && state.nodes.some(mayRunRival)) return true;
+  return state.tasks.some((other) => {
+    if (other === task || !isPlaced(other) || other.desiredState === 'ready') return false;
+    const common = written(other).filter(({ name }) => written(task).some((one) => one.name === name));
+    const isNamesake = other.serviceAnnotations.name === task.serviceAnnotations.name;
+    if (!isLost(nodeOf(state, other)) || isWanted(other)) {
+      if (!isExclusive(other) || !isWanted(other)) return false;
+      // A canary would run beside it.
+      if (isNamesake)
+        return serviceOf(state, task)?.canaryStatus !== undefined || isLost(nodeOf(state, other));
+      return isExclusive(task) && common.some(({ isPerSlot }) => isPerSlot);
+    }
+    const isRival = isNamesake || (common.length > 0 && isExclusive(other));
+    return isRival && other.spec.whenCutOff !== 'stop' && (needsProof(task) || needsProof(other));
+  });
+}

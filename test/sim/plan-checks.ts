@@ -1,0 +1,146 @@
+/**
+ * Holds every plan of a leader against the naive model:
+ * - Each assignment keeps to every placement rule, and a gang is assigned as a whole.
+ * - A task stays on a drained node only while something holds it there.
+ * - A task waits for its lost node as long as its grace lasts, and no longer.
+ *
+ * A plan is committed some entries after the state that it was made for, when a node may have been drained meanwhile.
+ * So it is judged by that state, and each committed assignment must be one that was judged.
+ */
+import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import type { Action, Change } from '../../src/manager/state/actions.ts';
+import type { PlanContext } from '../../src/manager/state/planner.ts';
+import type { StateView } from '../../src/manager/state/view.ts';
+import type { Task } from '../../src/model/objects.ts';
+import type { Exemptions } from './exemptions.ts';
+import { judgeAssignment } from './model/placement.ts';
+import {
+  isGang,
+  isPlaced,
+  isWanted,
+  nameOf,
+  nodeOf,
+  placedOn,
+  readState,
+  serviceOf,
+  type State,
+  tasksOf,
+  withTasks,
+} from './model/state.ts';
+import { drainBlocker, graceCuts, graceEnd, isOnDrainedNode } from './model/stops.ts';
+import { together, wrapPlanners } from './patches.ts';
+
+export class PlanChecks {
+  readonly seen = { 'check.assignment': 0, 'check.drainHeld': 0, 'check.graceKept': 0, 'check.graceOver': 0 };
+  /** The newest committed state of every task that has existed, by id. */
+  readonly history = new Map<string, Task>();
+  readonly #violation: (what: string) => void;
+  readonly #exemptions: Exemptions;
+  /** As `TASK NODE`. */
+  readonly #judged = new Set<string>();
+  /** The state before the plan in progress, if a node is down in it. */
+  #before: State | null = null;
+
+  constructor(violation: (what: string) => void, exemptions: Exemptions) {
+    this.#violation = violation;
+    this.#exemptions = exemptions;
+  }
+
+  /** Watches the planners until the returned function is called. A mutant must be patched in before. */
+  watch(): () => void {
+    // A forecast runs the same planners, but not on a committed state.
+    const isReal = (context: PlanContext): boolean => context.committedIndex !== undefined;
+    return together(
+      wrapPlanners([planners[0]?.name ?? ''], (plan) => (view, context) => {
+        const hasLoss = [...view.all('node')].some(({ status }) => status.state === 'down');
+        this.#before = isReal(context) && hasLoss ? readState(view, context.nowMs) : null;
+        return plan(view, context);
+      }),
+      // The scheduler is the last planner, so its view has the results of all others.
+      wrapPlanners(['scheduler'], (plan) => (view, context) => {
+        const result = plan(view, context);
+        if (isReal(context)) this.#planned(view, context, result.actions);
+        return result;
+      }),
+    );
+  }
+
+  applied(changes: readonly Change[] | null): void {
+    for (const { table, before, after } of changes ?? []) {
+      if (table !== 'task' || after === null) continue;
+      // Every replica reports the entry, and some much later.
+      if (after.meta.version > (this.history.get(after.id)?.meta.version ?? 0))
+        this.history.set(after.id, after);
+      if (after.status.state !== 'assigned' || (before !== null && isPlaced(before))) continue;
+      if (!this.#judged.has(`${after.id} ${after.nodeId}`))
+        this.#violation(`placement: ${nameOf(after)} got its node from no plan of the scheduler`);
+    }
+  }
+
+  #planned(view: StateView, context: PlanContext, actions: readonly Action[]): void {
+    const isDraining = [...view.all('node')].some(({ spec }) => spec.availability === 'drain');
+    if (actions.length === 0 && !isDraining && this.#before === null) return;
+    const state = readState(view, context.nowMs);
+    // A leader that works in turns gets to the other services in its next plans.
+    const isDeferred = (context.scope?.deferred.size ?? 0) > 0;
+    this.#checkAssignments(state, actions);
+    if (isDraining) this.#checkDrains(state, isDeferred);
+    if (this.#before !== null) this.#checkGrace(this.#before, state, context, isDeferred);
+  }
+
+  #checkAssignments(planned: State, actions: readonly Action[]): void {
+    let state = planned;
+    const assigned: Task[] = [];
+    for (const action of actions) {
+      if (action.kind !== 'patch-task' || action.patch.status?.state !== 'assigned') continue;
+      const task = state.tasks.find(({ id }) => id === action.id) as Task;
+      const node = nodeOf(state, { nodeId: action.patch.nodeId ?? task.nodeId });
+      const broken = node === undefined ? ['availability'] : judgeAssignment(state, task, node);
+      if (broken.length > 0)
+        this.#violation(
+          `placement: ${nameOf(task)} goes to ${node?.description.hostname} against: ${broken.join(', ')}`,
+        );
+      if (node === undefined) continue;
+      this.seen['check.assignment']++;
+      this.#judged.add(`${task.id} ${node.id}`);
+      assigned.push(task);
+      state = withTasks(state, [placedOn(task, node)]);
+    }
+    for (const task of assigned.filter((one) => isGang(serviceOf(state, one))))
+      if (tasksOf(state, task.serviceId).some((one) => isWanted(one) && !isPlaced(one)))
+        this.#violation(`placement: ${nameOf(task)} is assigned without the rest of its gang`);
+  }
+
+  #checkDrains(state: State, isDeferred: boolean): void {
+    for (const task of state.tasks.filter((one) => isOnDrainedNode(state, one))) {
+      if (drainBlocker(state, task) !== null) this.seen['check.drainHeld']++;
+      else if (!this.#exemptions.apply({ 'drain.planInTurns': isDeferred }))
+        this.#violation(`drain: nothing holds ${nameOf(task)} on its drained node`);
+    }
+  }
+
+  #checkGrace(before: State, after: State, context: PlanContext, isDeferred: boolean): void {
+    for (const task of before.tasks) {
+      const endMs = graceEnd(before, task);
+      if (endMs === null || task.outage === 'given-up') continue;
+      const isKept = after.tasks.some((one) => one.id === task.id && isWanted(one));
+      const isDue = before.nowMs >= endMs;
+      if (isKept !== isDue) {
+        this.seen[isKept ? 'check.graceKept' : 'check.graceOver']++;
+        continue;
+      }
+      const graceMs = serviceOf(before, task)?.spec.unreachableGraceMs ?? 0;
+      const excuses = isKept
+        ? {
+            clockWasSet: before.nowMs < (context.steadySinceMs ?? -Infinity) + graceMs,
+            planInTurns: isDeferred,
+          }
+        : graceCuts(before, after, task);
+      const named = Object.entries(excuses).map(([name, holds]) => [`grace.${name}`, holds] as const);
+      if (!this.#exemptions.apply(Object.fromEntries(named)))
+        this.#violation(
+          `grace: ${nameOf(task)} is ${isKept ? 'kept after' : 'stopped before'} the end of its grace`,
+        );
+    }
+  }
+}
