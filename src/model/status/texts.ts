@@ -76,6 +76,9 @@ export const AWAITS_SUBNET_ERROR = 'the tasks of a removed network are still sto
 /** The status of a pending task whose best node is still occupied by the task it replaces. */
 export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it replaces';
 
+/** The status of a pending task in a sharing group whose slot has a newer task. */
+export const SUPERSEDED_MESSAGE = 'not placed, because its slot has a newer task';
+
 /** The status of a pending task for which others stop once a node has its image. */
 export const AWAITS_PREPULL_MESSAGE = 'waiting for its image to be pulled';
 

@@ -96,7 +96,10 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
     return { what: `${what} on a drained node`, blocker: drainBlocker(state, task) };
   const node = nodeOf(state, task);
   if (node !== undefined && isPlaced(task) && !isJob(service)) {
-    const suits = meetsConstraints(task.spec, node) && hasPlatform(task.spec, node);
+    // Only a taint moves a task from a paused node.
+    const suits =
+      node.spec.availability === 'pause' ||
+      (meetsConstraints(task.spec, node) && hasPlatform(task.spec, node));
     if (!suits || taintEffects(task.spec, node).includes('no-execute'))
       return { what: `${what} on a node that does not suit it`, blocker: null };
   }

@@ -43,7 +43,8 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
     return 'VolumeDeleted';
   const program = programBlocker(state, task);
   if (program !== null) return program;
-  if (task.providers?.some(({ taskId }) => isStuck(state.tasks.find(({ id }) => id === taskId)))) return 'AwaitingProvider';
+  if (task.providers?.some(({ taskId }) => isStuck(state.tasks.find(({ id }) => id === taskId))))
+    return 'AwaitingProvider';
   return task.desiredState === 'ready' ? startBlocker(state, task, isStuck) : null;
 }
 
@@ -96,6 +97,11 @@ function firstBlocker(state: Healed, task: Task): Blocker {
 function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | undefined) => boolean): Blocker {
   const service = serviceOf(state, task);
   if (task.spec.waitsFor !== undefined) return lacksObject(service, task) ? 'AwaitingObject' : null;
+  // A group takes only the newest task of a slot.
+  const isSuperseded = slotMates(state, task).some(
+    (one) => isWanted(one) && one.specVersion > task.specVersion,
+  );
+  if (isSuperseded && isPaused(service) && task.status.error === '') return 'UpdatePaused';
   if (!hasPlace(state, task)) return 'Unschedulable';
   // The task says that no node takes it, but one does.
   if (task.status.error !== '') return null;

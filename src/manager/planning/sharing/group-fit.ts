@@ -55,12 +55,16 @@ export interface GroupFit {
   obstacleOn(info: NodeInfo): Obstacle | null;
 }
 
-/** Runs `use` with the group's checks. `waiting` is the task that needs a node. */
+/**
+ * Runs `use` with the group's checks. `waiting` is the task that needs a node.
+ * @param isWaitOnly see {@link volumeBinding}.
+ */
 export function withGroupFit<T>(
   { view, groups, time }: { readonly view: StateView; readonly groups: Groups; readonly time: PlanTime },
   members: readonly Member[],
   waiting: Task,
   use: (fit: GroupFit) => T,
+  isWaitOnly = false,
 ): T {
   const usage = view.derived(clusterUsage);
   return usage.attempt(() => {
@@ -75,7 +79,7 @@ export function withGroupFit<T>(
       const home = homeOf(view, member);
       const task = withoutInnerAffinities(nextTask(member, waiting), members);
       const isPinned = home !== undefined && isLive(member.current as Task) && localVolumes(task).length > 0;
-      const binding = isPinned ? pinnedTo(home, task) : volumeBinding(view, task, time);
+      const binding = isPinned ? pinnedTo(home, task) : volumeBinding(view, task, time, isWaitOnly);
       untilMs = earlier(untilMs, (binding?.untilMs ?? 0) > time.nowMs ? (binding?.untilMs ?? null) : null);
       return {
         member,

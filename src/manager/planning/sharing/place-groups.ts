@@ -9,12 +9,14 @@
 import type { Task } from '../../../model/objects.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import {
   AWAITS_PLACE_MESSAGE,
   AWAITS_PREPULL_MESSAGE,
   AWAITS_PROVIDER_MESSAGE,
+  SUPERSEDED_MESSAGE,
 } from '../../../model/status/texts.ts';
-import { holdsPlace, isLive } from '../../../model/task-state.ts';
+import { foundNoNode, holdsPlace, isLive } from '../../../model/task-state.ts';
 import { newLedger, newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { replaceTasks } from '../replacement/replace.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
@@ -71,7 +73,11 @@ export function placeGroups(
     const preset = view.derived(clusterUsage).get(task.nodeId);
     if (preset !== undefined) assignTo(run, task, task, preset);
     const member = groups.memberOf(task);
-    if (member === undefined || member.current !== task || done.has(member)) continue;
+    if (member === undefined) continue;
+    // Only a slot's newest task is placed. A paused update keeps the older one, whose refusal would get outdated.
+    if (member.current !== task && isPaused(member.service.updateStatus) && foundNoNode(task))
+      placer.wait(task, SUPERSEDED_MESSAGE);
+    if (member.current !== task || done.has(member)) continue;
     // A removed provider still finds its sharers, but they no longer find it: they would get two statuses in turn.
     if (member.service.pendingDelete) continue;
     const members = groups.groupOf(member);
@@ -112,11 +118,7 @@ function isEstablished({ service, tasks, current }: Member): boolean {
 /** Takes the members, of which one or more are pending, towards one node. Returns why there is none, or null. */
 function placeTogether(run: Run, members: readonly Member[]): string | null {
   const { placer } = run;
-  const waiting = members.find(isPending)?.current as Task;
-  const { candidates, home } = withGroupFit(run, members, waiting, (fit) => {
-    placer.wakeBy(fit.untilMs);
-    return { candidates: fit.candidates, home: chooseNode(run, fit) };
-  });
+  const { candidates, home } = findHome(run, members);
   if (typeof home === 'string') return home;
   const pending = candidates.filter(({ member }) => isPending(member));
   const builder = newPlanBuilder(run.time);
@@ -144,6 +146,26 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
   if (builder.actions.length > 0) placer.add(builder.actions);
   else for (const { member, task } of pending) assignTo(run, member.current as Task, task, home);
   return null;
+}
+
+/**
+ * The group's node, or why it has none. A member is drawn to its data even when it no longer waits for that, as long as
+ * it fits there by itself. If the rest of the group does not, the second search leaves such data behind.
+ */
+function findHome(
+  run: Run,
+  members: readonly Member[],
+): Pick<GroupFit, 'candidates'> & { home: NodeInfo | string } {
+  const waiting = members.find(isPending)?.current as Task;
+  const choose = (fit: GroupFit): ReturnType<typeof findHome> => {
+    run.placer.wakeBy(fit.untilMs);
+    return { candidates: fit.candidates, home: chooseNode(run, fit) };
+  };
+  const first = withGroupFit(run, members, waiting, choose);
+  if (typeof first.home !== 'string' || first.candidates.every(({ binding }) => binding === null))
+    return first;
+  const second = withGroupFit(run, members, waiting, choose, true);
+  return typeof second.home === 'string' ? first : second;
 }
 
 /** Holds a move back while the pending members that update a ready task lack their images. */

@@ -88,13 +88,21 @@ export function hasKnownVolumes(view: StateView, task: Task): boolean {
   return localVolumes(task).some(({ name, isPerSlot }) => isPerSlot || view.derived(volumeIndex).has(name));
 }
 
-/** The task's restriction at this time; null if it may go anywhere. Tasks of global services are never restricted. */
-export function volumeBinding(view: StateView, task: Task, time: PlanTime): VolumeBinding | null {
+/**
+ * The task's restriction at this time; null if it may go anywhere. Tasks of global services are never restricted.
+ * @param isWaitOnly leaves out the nodes that the task prefers for their data, but would not wait for.
+ */
+export function volumeBinding(
+  view: StateView,
+  task: Task,
+  time: PlanTime,
+  isWaitOnly = false,
+): VolumeBinding | null {
   if (!hasKnownVolumes(view, task)) return null;
   const { mode, task: spec = task.spec } = view.get('service', task.serviceId)?.spec ?? {};
   if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
   const volumes = localVolumes(task);
-  const search = { view, task, time, isRequired: spec.placement.volumeAffinity === 'required' };
+  const search = { view, task, time, isWaitOnly, isRequired: spec.placement.volumeAffinity === 'required' };
   const required = volumes.flatMap((volume) => requiredCopies(view, task, volume));
   const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
   const managed = bindToManaged(search, required);
@@ -124,6 +132,7 @@ interface Search {
   readonly view: StateView;
   readonly task: Task;
   readonly time: PlanTime;
+  readonly isWaitOnly: boolean;
   readonly isRequired: boolean;
 }
 
@@ -371,7 +380,8 @@ function bindToCopies(
   return { names: [...new Set(copies.map(({ name }) => name))], holders, nodes, untilMs };
 }
 
-function canTake({ view, task }: Search, nodes: readonly NodeInfo[]): boolean {
+function canTake({ view, task, isWaitOnly }: Search, nodes: readonly NodeInfo[]): boolean {
+  if (isWaitOnly) return false;
   const pipeline = preparePipeline(task, view.derived(clusterUsage));
   return nodes.some((info) => pipeline.accepts(info));
 }

@@ -11,6 +11,8 @@ import { prepullingNode } from '../../../../../src/manager/state/prepulls.ts';
 import type { Store } from '../../../../../src/manager/state/store.ts';
 import { startUpdate } from '../../../../../src/manager/planning/update/start.ts';
 import type { ClusterNode, Service, Task } from '../../../../../src/model/objects.ts';
+import { UPDATE_START_DEADLINE_MS } from '../../../../../src/model/defaults.ts';
+import { VOLUME_WAIT_MS } from '../../../../../src/model/placement/local-volumes.ts';
 import type { Share } from '../../../../../src/model/placement/sharing.ts';
 import type { ServiceSpec, TaskSpec } from '../../../../../src/model/spec.ts';
 import { findCondition } from '../../../../../src/model/status/conditions.ts';
@@ -90,6 +92,11 @@ class Cluster {
       status: { ...node.status, state: isState ? to : 'ready' },
     };
     return this.#apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  }
+
+  wait(durationMs: number): this {
+    this.#nowMs += durationMs;
+    return this.#apply([]);
   }
 
   fail(task: Task): this {
@@ -187,6 +194,28 @@ test("a group waits as a whole for a member's required volume, and says how to g
   cluster.setNode(cluster.one('store').nodeId, 'down');
   assert.equal(cluster.nodes('gate', 'store', 'reader'), '- - -');
   assert.match(cluster.one('reader').status.error, /swarmd volume abandon data-1/);
+});
+
+test('a group leaves a preferred volume after the wait, although the member alone would fit there', () => {
+  const mounts = [{ type: 'volume', source: 'data', target: '/d', readOnly: false }] as const;
+  const store = { task: { container: { mounts } } };
+  const cluster = new Cluster().deploy({ store });
+  assert.equal(cluster.nodes('store'), 'a');
+  cluster.deploy({ store: { ...store, replicas: 0 } });
+  cluster.deploy({ store, app: { shares: [volumes('store')], on: 'b' } });
+  assert.match(cluster.one('app').status.error, /waiting up to 5 minutes for node host-a/);
+  assert.equal(cluster.wait(VOLUME_WAIT_MS).nodes('store', 'app'), 'b b');
+});
+
+test('a paused update leaves no outdated refusal on a task whose slot has a newer one', () => {
+  const spec = { update: { ...makeService('x').spec.update, order: 'start-first' } } as const;
+  const app = { shares: [volumes('store')], spec };
+  const cluster = new Cluster([3]).setNode('a', 'drain').deploy({ store: {}, app });
+  const old = cluster.one('app');
+  cluster.deploy({ app: { ...app, task: { container: { image: 'v2' } } } }).wait(UPDATE_START_DEADLINE_MS);
+  assert.equal(cluster.store.get('service', 'app')?.updateStatus?.state, 'paused');
+  assert.equal(cluster.setNode('a', 'active').nodes('store', 'app'), 'a -a');
+  assert.equal(findCondition(cluster.store.get('task', old.id) as Task, 'Blocked'), undefined);
 });
 
 test('a running task is never moved away from its local volume', () => {
