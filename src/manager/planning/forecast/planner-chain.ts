@@ -14,7 +14,7 @@ import { planReplicated } from '../orchestrator/replicated.ts';
 import { planSchedules } from '../orchestrator/schedules.ts';
 import { planTaskDeadlines } from '../orchestrator/task-deadlines.ts';
 import { planUnreachable } from '../orchestrator/unreachable.ts';
-import { planRolloutProgress } from '../update/availability.ts';
+import { planRolloutProgress } from '../update/progress-deadline.ts';
 import { planRecovery } from '../replacement/recovery.ts';
 import { planStarts } from '../replacement/starts.ts';
 import { planScheduling } from '../scheduler/scheduler.ts';

@@ -8,24 +8,10 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
-import { awaitsNode, foundNoNode, isActive, isDesired, isUp } from '../../../model/task-state.ts';
+import { awaitsNode, foundNoNode, isActive, isDesired } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
-import { isDue } from '../../state/deadline.ts';
 import type { StateView } from '../../state/view.ts';
-import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, slotsOf } from '../orchestrator/slots.ts';
-
-/**
- * Whether a new task has been up for the policy's settling time. Its `meta.updatedAt` is no earlier than its
- * last change of readiness, so it never counts too soon.
- */
-export function hasSettled(builder: PlanBuilder, service: Service, task: Task): boolean {
-  if (!isUp(task)) return false;
-  const { settlingMs } = updatePolicy(service);
-  if (settlingMs === 0 || isDue(task.meta.updatedAt, settlingMs, builder.context.nowMs)) return true;
-  wakeBy(builder, task.meta.updatedAt + settlingMs);
-  return false;
-}
 
 /** Whether a rollout is in progress, or may be about to begin. A rollback holds nothing. */
 function isRolling(service: Service): boolean {

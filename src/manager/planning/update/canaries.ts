@@ -82,7 +82,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, st
   }
   runCanaries(builder, view, service, update, slots, canaries);
   const count = canaryCount(service.spec);
-  const isReady = canaries.size === count && haveSettled(builder, view, service, canaries);
+  const isReady = canaries.size === count && arePastMonitoring(builder, view, service, canaries);
   if (isReady === (status.state === 'ready') && update === service.updateStatus) return;
   const message = isReady ? READY_MESSAGE : STARTING_MESSAGE;
   updateService(builder, {
@@ -202,7 +202,7 @@ function runCanaries(
 }
 
 /** Whether each slot has a canary that has been up for the monitor period. */
-function haveSettled(
+function arePastMonitoring(
   builder: PlanBuilder,
   view: StateView,
   { spec, updateStatus }: Service,
@@ -210,7 +210,7 @@ function haveSettled(
 ): boolean {
   const { nowMs } = builder.context;
   const { monitorMs } = policyFor(spec, 'update');
-  let isSettled = true;
+  let isPast = true;
   for (const active of canaries.values()) {
     const task = active.find((one) => isUp(one) && !needsReplacement(view, one));
     if (task === undefined) return false;
@@ -219,9 +219,9 @@ function haveSettled(
     const since = mark?.runningAt ?? (mark?.failedAt === undefined ? nowMs : task.meta.updatedAt);
     if (isDue(since, monitorMs, nowMs)) continue;
     wakeBy(builder, since + monitorMs);
-    isSettled = false;
+    isPast = false;
   }
-  return isSettled;
+  return isPast;
 }
 
 /** Each canary that is up takes over its slot. The updater then rolls the other slots, and counts failures from zero. */

@@ -1,10 +1,10 @@
 /**
  * Derives the progress of an update from the marks on the tasks that it created.
  * Invariants:
- * 1. A mark gets `runningAt` when its task is first seen up, and `failedAt` when it counts as a failure. Neither is
- *    ever cleared, so the counts survive leader changes and history reaping.
- * 2. All times come from leaders' clocks: marks and `meta`. A task that terminated before it was seen up did not run
- *    long.
+ * 1. A mark gets `runningAt` when its task is first seen up, and `failedAt` when it counts as a failure.
+ *    Neither is ever cleared, so the counts survive leader changes and history reaping.
+ * 2. All times come from leaders' clocks: marks and `meta`. A task that terminated before it was seen up did
+ *    not run long.
  * 3. A task that was stopped on purpose (drain, scale-down) does not count as a failure.
  */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
@@ -19,21 +19,21 @@ import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { waitIn } from '../../../model/status/texts.ts';
 
-/** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
+/** The inputs to the updater's decisions. A task has an outcome once it has come up or has failed. */
 export interface UpdateProgress {
   /** Keys of the slots for which this update has created a task. */
   readonly attempted: ReadonlySet<string>;
-  /** Tasks that count against `parallelism`: those still starting, and those that settled less than the delay ago. */
+  /** Tasks that count against `parallelism`: those still starting, and those that are resting. */
   readonly busy: number;
-  /** Those of them that have settled. */
+  /** The tasks that had their outcome less than the policy's rest time ago. */
   readonly resting: number;
   readonly failures: number;
   /** The ids of those tasks. */
   readonly failed: ReadonlySet<string>;
   /** The most recent failure, which a pause or rollback names as its cause. */
   readonly lastFailed: Task | null;
-  /** When the last task settled; null while none has. */
-  readonly settledAt: number | null;
+  /** When the last task had its outcome; null while none has one. */
+  readonly lastOutcomeAt: number | null;
 }
 
 /** Whether the task terminated without being asked to. */
@@ -42,8 +42,8 @@ function endedByItself(task: Task): boolean {
 }
 
 /**
- * When the task counts as failed unless it progresses towards RUNNING. Pull progress reports extend the deadline.
- * @param turnAt see {@link lastTurn} and {@link lastPreparation}.
+ * When the task counts as failed unless it progresses towards RUNNING. A pull's reports extend the deadline.
+ * @param turnAt see {@link turnOf}.
  */
 function startDeadline(task: Task, turnAt: number, context: PlanContext): number {
   const { meta } = task;
@@ -80,7 +80,10 @@ function lastPreparation(
   return created.reduce((last, task) => Math.max(last, endAt(task)), 0);
 }
 
-/** A surge may have more tasks than there is room for. They take turns, so their wait restarts whenever one comes up. */
+/**
+ * A surge may have more tasks than there is room for. They take turns, so their wait restarts whenever one of
+ * them comes up.
+ */
 function lastTurn(created: readonly Task[], { queuesForRoom, restMs }: UpdatePolicy, nowMs: number): number {
   if (!queuesForRoom) return 0;
   const upAt = (task: Task): number => {
@@ -88,6 +91,14 @@ function lastTurn(created: readonly Task[], { queuesForRoom, restMs }: UpdatePol
     return runningAt ?? (failedAt === undefined && isUp(task) ? nowMs : -Infinity);
   };
   return created.reduce((last, task) => Math.max(last, upAt(task) + restMs), 0);
+}
+
+/** When the task last waited for others. Its start deadline counts from then at the earliest. */
+function turnOf(task: Task, roomAt: number, preparedAt: number, nowMs: number): number {
+  if (waitIn(task.status) === 'volume-operation') return nowMs;
+  if (task.desiredState === 'ready' && task.status.state === 'ready') return preparedAt;
+  if (isWithWorker(task)) return 0;
+  return isPrepulled(task) ? Math.max(roomAt, preparedAt) : roomAt;
 }
 
 function succeeded(mark: TaskUpdateMark, nowMs: number): TaskUpdateMark {
@@ -144,14 +155,11 @@ export function readProgress(
   const failed = new Set<string>();
   let lastFailed: Task | null = null;
   let lastFailedAt = 0;
-  let settledAt: number | null = null;
+  let lastOutcomeAt: number | null = null;
   for (const task of created) {
     attempted.add(slotKey(service, task));
     const mark = task.update as TaskUpdateMark;
-    let turnAt = isWithWorker(task) ? 0 : roomAt;
-    if (task.desiredState === 'ready' && task.status.state === 'ready') turnAt = preparedAt;
-    else if (isPrepulled(task)) turnAt = Math.max(turnAt, preparedAt);
-    if (waitIn(task.status) === 'volume-operation') turnAt = nowMs;
+    const turnAt = turnOf(task, roomAt, preparedAt, nowMs);
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)
@@ -161,17 +169,17 @@ export function readProgress(
       failed.add(task.id);
       if (next.failedAt >= lastFailedAt) [lastFailed, lastFailedAt] = [task, next.failedAt];
     }
-    const settled = next.runningAt ?? next.failedAt;
-    if (settled !== undefined) {
-      settledAt = Math.max(settledAt ?? settled, settled);
-      if (isDue(settled, policy.restMs, nowMs)) continue;
+    const outcomeAt = next.runningAt ?? next.failedAt;
+    if (outcomeAt !== undefined) {
+      lastOutcomeAt = Math.max(lastOutcomeAt ?? outcomeAt, outcomeAt);
+      if (isDue(outcomeAt, policy.restMs, nowMs)) continue;
       busy++;
       resting++;
-      wakeBy(builder, settled + policy.restMs);
+      wakeBy(builder, outcomeAt + policy.restMs);
     } else if (isActive(task) && !ending.has(task.id) && !hasEnded(task)) {
       busy++;
       wakeBy(builder, startDeadline(task, turnAt, builder.context));
     }
   }
-  return { attempted, busy, resting, failures: failed.size, failed, lastFailed, settledAt };
+  return { attempted, busy, resting, failures: failed.size, failed, lastFailed, lastOutcomeAt };
 }
