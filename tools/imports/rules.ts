@@ -38,10 +38,7 @@ const LEAVES = ['base/**', 'model/**'];
 const STATE = [...LEAVES, 'manager/state/**'];
 const ORCHESTRATION = [...STATE, 'manager/planning/{orchestrator,replacement}/**'];
 /** The scheduler, and the files that tell it where a task's data is and record where it goes. */
-const PLACEMENT = [
-  'manager/planning/scheduler/**',
-  'manager/planning/volumes/{binding,locations,records}.ts',
-];
+const PLACEMENT = ['manager/planning/scheduler/**', 'manager/planning/volumes/{binding,records}.ts'];
 const PLANNERS = [...STATE, 'manager/planning/*/**'];
 /** The components of a node depend only on each other's types; src/daemon wires them together. */
 const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];

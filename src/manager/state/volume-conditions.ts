@@ -2,11 +2,12 @@
  * The one rule for when data is at risk. It goes by the age of the last success, so a backup that never starts is as
  * overdue as one that fails. Viewers read the texts, so they quote no error.
  */
+import { assertNever } from '../../base/assert.ts';
 import { counted } from '../../base/counted.ts';
 import { nextTime, parseCron } from '../../model/cron.ts';
 import { roughDuration } from '../../model/history/event.ts';
 import { type Service } from '../../model/objects.ts';
-import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
+import { volumeName } from '../../model/placement/local-volumes.ts';
 import type { VolumeCondition } from '../../model/status/conditions.ts';
 import { isOwedHookWarning } from '../../model/status/texts.ts';
 import {
@@ -20,13 +21,16 @@ import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/
 import {
   backupsOf,
   lastGoodBackup,
+  liveVolumes,
   managedVolume,
   managedVolumesNamed,
   policyOf,
 } from './managed-volumes.ts';
+import { dataOf, type TaskData } from './task-data.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText } from './volume-doubts.ts';
+import { managedFor } from './volume-holds.ts';
 
 /** A backup or copy may be late by one period, within these limits. */
 const GRACE_MS_MIN = 60_000;
@@ -53,15 +57,31 @@ export function targetConditions(target: BackupTarget, nowMs: number): VolumeCon
 /** Those of the volumes that the service's tasks mount or wait for. */
 export function serviceVolumeConditions(view: StateView, service: Service, nowMs: number): VolumeCondition[] {
   if (view.count('managedVolume') === 0) return [];
-  const tasks = [...view.tasksOfService(service.id)];
+  const tasks = [...view.tasksOfService(service.id)].filter((task) => managedFor(view, task).length > 0);
   const records = view.derived(volumeIndex).ofService.get(service.spec.name);
   const volumes = new Set([
-    ...tasks.flatMap((task) =>
-      localVolumes(task).flatMap(({ name }) => managedVolume(view, name, task.nodeId) ?? []),
-    ),
+    ...tasks.flatMap((task) => dataOf(view, task)).flatMap((data) => managedBehind(view, data)),
     ...records.flatMap((record) => managedVolume(view, volumeName(record), record.nodeId) ?? []),
   ]);
   return [...volumes].flatMap((volume) => volumeConditions(view, volume, nowMs));
+}
+
+function managedBehind(view: StateView, { name, place, record }: TaskData): ManagedVolume[] {
+  const on = (nodeId: string | undefined): ManagedVolume[] =>
+    liveVolumes(view, name).filter((volume) => volume.nodeId === nodeId);
+  switch (place.kind) {
+    case 'none':
+      return [];
+    case 'at':
+      return on(record?.nodeId ?? place.node.id);
+    case 'lost':
+      return on(record?.nodeId);
+    case 'moving':
+    case 'unconfirmed':
+      return [place.volume];
+    default:
+      return assertNever(place);
+  }
 }
 
 /** A lost volume has no other condition: nothing could back it up. */

@@ -1,4 +1,5 @@
 /** What volume operations mean for tasks: where a volume may not be mounted, and who stays on a drained node. */
+import { assertNever } from '../../base/assert.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import {
@@ -12,13 +13,13 @@ import { isTemplate } from '../../model/task-template.ts';
 import type { ManagedVolume, VolumeOperation } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
-import { anonymousHolders } from './anonymous-volumes.ts';
 import { liveVolumes, openOperationOf, volumesByKey } from './managed-volumes.ts';
 import { sharerIndex } from './sharer-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText, pendingDoubt, seemsMoved } from './volume-doubts.ts';
 import { hostnameOf } from './hostname.ts';
+import { dataOf, homeOf, recordedPlace, type TaskData } from './task-data.ts';
 
 /** The names of the task's local volumes. Its anonymous ones go by their common prefix. */
 export function mountKeys(task: Task): string[] {
@@ -116,15 +117,29 @@ export function awaitsMove(view: StateView, task: Task, node: ClusterNode | unde
   if (node?.spec.moveVolumes !== true) return false;
   const service = view.get('service', task.serviceId);
   if (service === undefined || isGlobal(service) || service.launch !== undefined) return false;
-  const hasNamed = localVolumes(task).some(({ id, name }) => {
-    const own = view.get('volume', id);
-    const records = own === undefined ? view.derived(volumeIndex).records(name) : [own];
-    const isLocal = node.description.volumes?.other.includes(name) !== true;
-    return isLocal && records.some(({ nodeId, abandoned }) => nodeId === node.id && abandoned !== true);
-  });
-  if (hasNamed || anonymousHolders(view, task).some(({ id }) => id === node.id)) return true;
+  if (dataOf(view, task).some((data) => isOrWouldBeOn(view, data, node))) return true;
   const linked = view.derived(sharerIndex).linkedWith(service);
   return linked.some((other) => other !== service && !isGlobal(other) && hasDataOn(view, other, node));
+}
+
+function isOrWouldBeOn(view: StateView, data: TaskData, node: ClusterNode): boolean {
+  const { name, record, isUnused } = data;
+  // A task need not start on an unused volume only to be stopped for its move.
+  if (isUnused || node.description.volumes?.other.includes(name) === true) return false;
+  const place = recordedPlace(data.place);
+  switch (place.kind) {
+    case 'at':
+    case 'lost':
+      return (record?.nodeId ?? homeOf(data)?.id) === node.id;
+    case 'none':
+      // A slot without data of its own would start on the copy that another slot has there.
+      return view
+        .derived(volumeIndex)
+        .records(name)
+        .some(({ nodeId, abandoned }) => nodeId === node.id && abandoned !== true);
+    default:
+      return assertNever(place);
+  }
 }
 
 function hasDataOn(view: StateView, { id, spec }: Service, node: ClusterNode): boolean {

@@ -3,7 +3,7 @@ import { ok, type Result } from '../../base/result.ts';
 import type { Placement } from '../spec.ts';
 import { nodeLimitKeys } from './spread.ts';
 import { type Constraint, type ConstraintError, constraintsHold, parseConstraints } from './constraint.ts';
-import type { ClusterNode } from '../objects.ts';
+import type { ClusterNode, Task } from '../objects.ts';
 import { platformMatches } from './platform.ts';
 
 type Parsed = Result<readonly Constraint[], ConstraintError>;
@@ -21,6 +21,12 @@ export function requiredConstraints(placement: Placement): Parsed {
   const { constraints, anyOf } = placement;
   if (anyOf === undefined || anyOf.length === 0) return parseConstraints(constraints);
   return parsed.getOrInsertComputed(placement, () => withAlternatives(constraints, anyOf));
+}
+
+/** The constraints that must hold, with the alternatives as one of them; empty if any is invalid. */
+export function requiredOf({ spec }: Task): readonly Constraint[] {
+  const required = requiredConstraints(spec.placement);
+  return required.ok ? required.value : [];
 }
 
 function withAlternatives(constraints: readonly string[], anyOf: readonly (readonly string[])[]): Parsed {

@@ -24,7 +24,7 @@ import {
   REMOVAL_TIMEOUT_MS,
 } from '../../controllers/volumes/core/records.ts';
 import { planFailure } from '../../controllers/volumes/core/outcomes.ts';
-import { holderOf } from '../../planning/volumes/locations.ts';
+import { holderOf } from '../../state/volume-locations.ts';
 import type { Action } from '../../state/actions.ts';
 import { backupsOf, isRoutine, managedVolumesNamed, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';

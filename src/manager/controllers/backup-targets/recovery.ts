@@ -27,7 +27,7 @@ import { traitsOf } from '../../../model/workload/traits.ts';
 import { holdStart } from '../../planning/orchestrator/hold.ts';
 import { newPlanBuilder } from '../../planning/orchestrator/plan-builder.ts';
 import { changePins } from '../../planning/orchestrator/rejoined.ts';
-import { ownerOf } from '../../planning/volumes/locations.ts';
+import { ownerOf } from '../../state/volume-locations.ts';
 import { volumeGroup, volumesOn } from '../../planning/volumes/group.ts';
 import { nodeRemoval } from '../../cluster/membership/removal.ts';
 import type { Action } from '../../state/actions.ts';

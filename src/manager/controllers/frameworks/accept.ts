@@ -24,7 +24,7 @@ import { credentialActions, isEmptyAuth } from '../../calls/credentials.ts';
 import { requireFreeName } from '../../calls/lookup.ts';
 import { requireFreePorts } from '../../admission/service-conflicts.ts';
 import { newTask } from '../../planning/replacement/task-factory.ts';
-import { launchObstacle } from '../../planning/volumes/locations.ts';
+import { launchObstacle } from '../../state/volume-locations.ts';
 import type { Action } from '../../state/actions.ts';
 import { leaderOf, onStream, refuseMsOf, type Stream, wordsOf, type FrameworkContext } from './access.ts';
 import type { Launch as Accepted } from './allocation/allocator.ts';

@@ -23,7 +23,7 @@ import { need } from '../../admission/needs.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { ProposedState } from '../../admission/proposed-state.ts';
 import type { FollowContext } from '../../calls/context.ts';
-import { holderOf, locatesData, ownerOf } from '../../planning/volumes/locations.ts';
+import { holderOf, locatesData, ownerOf } from '../../state/volume-locations.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 
 const ANSWER_TIMEOUT_MS = 10_000;

@@ -13,7 +13,7 @@ import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { splitVersion } from '../../../stacks/plan/file-versions.ts';
 import { stackOf } from '../../admission/patterns.ts';
 import { lazy } from '../../admission/proposed-state.ts';
-import { locatesData } from '../../planning/volumes/locations.ts';
+import { locatesData } from '../../state/volume-locations.ts';
 import { definitionOf, objectPartsOf, revisionOf, revisionsOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';

@@ -321,7 +321,7 @@ const affinityFilter: Filter = {
   explain: (count) => `${phrases.affinity} on ${nodesText(count)}`,
 };
 
-/** Keeps a task on the nodes that hold the data of its local volumes (volume-affinity.ts). */
+/** Keeps a task on the nodes that hold the data of its local volumes (volumes/binding.ts). */
 const volumeFilter: Filter = {
   name: 'volumes',
   prepare: (_task, { holders } = {}) => (holders === undefined ? null : (info) => holders.has(info)),
@@ -388,12 +388,6 @@ export const eligibilityFilters: readonly Filter[] = [
   taintFilter,
   platformFilter,
 ];
-
-/** The constraints that must hold, with the alternatives as one of them; empty if any is invalid. */
-export function requiredOf({ spec }: Task): readonly Constraint[] {
-  const parsed = requiredConstraints(spec.placement);
-  return parsed.ok ? parsed.value : [];
-}
 
 /** Parses constraints; empty if any is invalid. */
 export function constraintsOf(texts: readonly string[]): readonly Constraint[] {

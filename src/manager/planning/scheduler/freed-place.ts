@@ -1,11 +1,11 @@
 /** Tells whether an update that dependencies hold would make a place for a task that found no node. */
 import type { Service, Task } from '../../../model/objects.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
+import { requiredOf } from '../../../model/placement/requirements.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { holdsPlace, isActive } from '../../../model/task-state.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { requiredOf } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { preparePipeline } from './pipeline.ts';
 import { draftSuccessor } from './successor-fit.ts';

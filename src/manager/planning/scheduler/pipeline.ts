@@ -1,5 +1,6 @@
 /** Prepares the filters and preferences of a group of tasks once, to evaluate them for many nodes. */
 import type { Task } from '../../../model/objects.ts';
+import { requiredOf } from '../../../model/placement/requirements.ts';
 import { unschedulableText } from '../../../model/status/texts.ts';
 import { untolerated } from '../../../model/placement/taints.ts';
 import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
@@ -11,7 +12,6 @@ import {
   type FilterInputs,
   filters,
   type NodeCheck,
-  requiredOf,
 } from './filters.ts';
 import { type PreparedLimit, prepareReplicaLimit, prepareSpreadLimit } from './limits.ts';
 import type { NodeInfo } from './node-info.ts';

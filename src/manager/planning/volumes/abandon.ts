@@ -8,7 +8,7 @@ import { localVolumes, removedId, volumeName } from '../../../model/placement/lo
 import { compareTaskStates, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
-import { holderOf, locatesData, recordedVolumes } from './locations.ts';
+import { holderOf, locatesData, recordedVolumes } from '../../state/volume-locations.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
 import { recordEmptyStart, retireRecord } from './records.ts';
 

@@ -5,39 +5,39 @@
  * - The wait counts from the task's creation, so a new leader continues it.
  * - The affinity is read from the service, so a change also applies to tasks that are already waiting.
  */
+import { assertNever } from '../../../base/assert.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import {
   abandonAdvice,
   deletedVolumeText,
-  type LocalVolume,
   localVolumes,
   locationId,
-  removedId,
   sharesLocalVolume,
   VOLUME_WAIT_MS,
   volumeName,
   writtenVolumes,
 } from '../../../model/placement/local-volumes.ts';
 import { isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
+import { requiredOf } from '../../../model/placement/requirements.ts';
 import { holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts';
 import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
-import { anonymousHolders, hasKnownPast, lastUser } from '../../state/anonymous-volumes.ts';
-import { constraintsOf, requiredOf } from '../scheduler/filters.ts';
+import { hasKnownPast, lastUser } from '../../state/anonymous-volumes.ts';
+import { constraintsOf } from '../scheduler/filters.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { type NodeInfo, tasksOf } from '../scheduler/node-info.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { holderOf, isDeleted, placedAt, requiredCopies } from './locations.ts';
-import { currentHolder, isRejoined, volumeIndex } from '../../state/volume-index.ts';
+import { hasRetiredRecord, holderOf, placedAt } from '../../state/volume-locations.ts';
+import { currentHolder, volumeIndex } from '../../state/volume-index.ts';
 import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
-import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
-import { holdsTasks } from '../../../model/volumes/objects.ts';
+import { liveVolumes } from '../../state/managed-volumes.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { dataOf, homeOf, recordedPlace, type TaskData } from '../../state/task-data.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
-import { doubtOf, doubtText } from '../../state/volume-doubts.ts';
+import { doubtText } from '../../state/volume-doubts.ts';
 
 const CHOICE = 'to choose, constrain the service to one of these nodes';
 
@@ -55,30 +55,24 @@ export interface VolumeBinding {
   readonly reason?: string;
 }
 
-/** A volume, its location record and the node that holds it now. */
-interface Home {
-  readonly volume: LocalVolume;
-  readonly record: VolumeLocation;
-  readonly info: NodeInfo;
+/** Data that a location record describes. */
+type RecordedData = TaskData & { readonly record: VolumeLocation };
+
+function isRecorded(data: TaskData): data is RecordedData {
+  return data.record !== undefined;
+}
+
+function homeInfo(view: StateView, data: TaskData): NodeInfo | undefined {
+  return view.derived(clusterUsage).get(homeOf(data)?.id ?? '');
 }
 
 function holderInfo(view: StateView, record: VolumeLocation): NodeInfo | undefined {
   return view.derived(clusterUsage).get(holderOf(view, record)?.id ?? '');
 }
 
-/** The task's own recorded volumes, the most recently placed first. */
-function homesOf(view: StateView, task: Task): readonly Home[] {
-  const homes = localVolumes(task).flatMap((volume): Home[] => {
-    const record = view.get('volume', volume.id);
-    const info = record && holderInfo(view, record);
-    return record === undefined || info === undefined ? [] : [{ volume, record, info }];
-  });
-  return homes.sort((a, b) => placedAt(b.record) - placedAt(a.record));
-}
-
 /** Whether moving the task would take it away from its data. */
 export function hasHome(view: StateView, task: Task): boolean {
-  return homesOf(view, task).length > 0 || anonymousHolders(view, task).length > 0;
+  return dataOf(view, task).some((data) => homeOf(data) !== undefined);
 }
 
 /** Whether the placement of the task may differ from that of the other tasks of its service. */
@@ -90,6 +84,8 @@ export function hasKnownVolumes(view: StateView, task: Task): boolean {
 
 /**
  * The task's restriction at this time; null if it may go anywhere. Tasks of global services are never restricted.
+ * The first of these decides: a managed volume that is held or unused, required data, the slot's own data, and data
+ * of the same name that the slot could take over.
  * @param isWaitOnly leaves out the nodes that the task prefers for their data, but would not wait for.
  */
 export function volumeBinding(
@@ -101,17 +97,18 @@ export function volumeBinding(
   if (!hasKnownVolumes(view, task)) return null;
   const { mode, task: spec = task.spec } = view.get('service', task.serviceId)?.spec ?? {};
   if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
-  const volumes = localVolumes(task);
   const search = { view, task, time, isWaitOnly, isRequired: spec.placement.volumeAffinity === 'required' };
-  const required = volumes.flatMap((volume) => requiredCopies(view, task, volume));
-  const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
-  const managed = bindToManaged(search, required);
+  const data = dataOf(view, task, time.nowMs);
+  const required = data.filter(isRecorded).filter(({ isRequired }) => isRequired);
+  const managed = bindToManaged(view, data, required);
   if (managed !== null) return managed;
-  const anonymous = isGivenUp ? null : bindToAnonymous(search, spec.placement.volumeAffinity !== 'preferred');
+  const volumes = localVolumes(task);
+  const isGivenUp = hasRetiredRecord(view, volumes);
+  const anonymous = isGivenUp ? null : bindToAnonymous(search, data);
   // They count as required, so another service's volume, once it is mounted too, does not draw the task away.
   if (
     anonymous?.untilMs === null &&
-    required.every(({ user }) => user?.service !== task.serviceAnnotations.name)
+    required.every(({ record }) => record.user?.service !== task.serviceAnnotations.name)
   )
     return required.length === 0
       ? unlessAmbiguous(search, anonymous)
@@ -119,13 +116,9 @@ export function volumeBinding(
   if (required.length > 0) return bindRequired(search, required);
   // A job, such as a backup, follows the data of the service it works on.
   const shared = mode?.kind === 'replicated-job' ? bindToOtherServices(search, true) : null;
-  if (shared !== null) return shared;
-  const homes = homesOf(view, task);
-  const [home] = homes;
-  if (home !== undefined) return bindPreferred(search, home, homes) ?? bindToOtherServices(search, false);
   // Further replicas that share a volume name are expected to get their own copies.
   const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
-  return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait) ?? anonymous;
+  return shared ?? bindToOptional(search, data, mayWait, anonymous);
 }
 
 interface Search {
@@ -136,47 +129,73 @@ interface Search {
   readonly isRequired: boolean;
 }
 
-/**
- * Binds to a managed volume, whatever the affinity, while an operation works on it, and if no task has used it yet, as
- * after a restore under a new name.
- */
-function bindToManaged({ view, task }: Search, required: readonly VolumeLocation[]): VolumeBinding | null {
-  for (const volume of managedFor(view, task)) {
-    const { id, name, nodeId, hostname, awaitsRecovery } = volume;
-    const doubt = doubtOf(view, volume);
-    const info = view.derived(clusterUsage).get(nodeId);
-    const operation = openOperationOf(view, id);
-    const mounted = localVolumes(task).find((one) => one.name === name);
-    const records = view.derived(volumeIndex).records(name);
-    const own = mounted && (view.get('volume', mounted.id) ?? view.get('volume', removedId(mounted.id)));
-    const isBusy =
-      doubt !== null ||
-      (operation !== undefined && (operation.epoch !== undefined || holdsTasks(operation))) ||
-      (awaitsRecovery === true && info === undefined && own?.abandoned !== true);
-    const isAllowed = info === undefined || constraintsHold(requiredOf(task), info.node);
-    const isIts = own ? own.nodeId === nodeId : isAllowed && (task.slot <= 1 || mounted?.isPerSlot !== false);
-    const isUnused = mounted !== undefined && records.length === 0 && liveVolumes(view, name).length === 1;
-    if (!isIts || !(isBusy || (isUnused && info !== undefined))) continue;
-    const apart = required.filter((record) => record.nodeId !== nodeId);
-    if (apart.length > 0 && !isUnused) continue;
-    const holders = [...new Set([info, ...apart.map((one) => holderInfo(view, one))])].flatMap(
-      (one) => one ?? [],
-    );
-    const nodes = new Set(apart.length === 0 ? holders : []);
-    const binding = { names: [name, ...apart.map(volumeName)], holders, nodes, untilMs: null };
-    if (!isBusy) return binding;
-    if (doubt !== null && operation?.epoch === undefined) return { ...binding, reason: doubtText(doubt) };
-    return {
-      ...binding,
-      reason: `waiting for the ${operation?.kind ?? 'restore'} of volume ${name} of node ${hostname}`,
-    };
+/** Binds a task that requires no data: to its slot's most recently placed volume, or else to one of the same name. */
+function bindToOptional(
+  search: Search,
+  data: readonly TaskData[],
+  mayWait: boolean,
+  anonymous: VolumeBinding | null,
+): VolumeBinding | null {
+  // The machine of a removed node may have rejoined. The slot finds that data through the node's report.
+  const homes = data
+    .filter(isRecorded)
+    .filter((one) => one.record.removedFrom === undefined && homeOf(one) !== undefined)
+    .sort((a, b) => placedAt(b.record) - placedAt(a.record));
+  if (homes.length > 0) return bindPreferred(search, homes) ?? bindToOtherServices(search, false);
+  return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait) ?? anonymous;
+}
+
+/** A managed volume that binds its task whatever the affinity. */
+interface ManagedTie {
+  readonly name: string;
+  readonly nodeId: string;
+  /** What the task waits for; absent if it may start. */
+  readonly reason?: string;
+}
+
+function managedTie({ name, place, isUnused }: TaskData): ManagedTie | null {
+  switch (place.kind) {
+    case 'moving': {
+      const { volume, operation } = place;
+      const reason = `waiting for the ${operation} of volume ${volume.name} of node ${volume.hostname}`;
+      return { name: volume.name, nodeId: volume.nodeId, reason };
+    }
+    case 'unconfirmed':
+      return { name: place.volume.name, nodeId: place.volume.nodeId, reason: doubtText(place.doubt) };
+    case 'at':
+      return isUnused ? { name, nodeId: place.node.id } : null;
+    case 'none':
+    case 'lost':
+      return null;
+    default:
+      return assertNever(place);
+  }
+}
+
+function bindToManaged(
+  view: StateView,
+  data: readonly TaskData[],
+  required: readonly RecordedData[],
+): VolumeBinding | null {
+  for (const one of data) {
+    const tie = managedTie(one);
+    if (tie === null) continue;
+    // Required data on another node decides instead. Only an unused volume has no record that would show the split.
+    const apart = required.filter(({ record }) => record.nodeId !== tie.nodeId);
+    if (apart.length > 0 && one.isUnused !== true) continue;
+    const infos = [view.derived(clusterUsage).get(tie.nodeId), ...apart.map((it) => homeInfo(view, it))];
+    const holders = [...new Set(infos)].flatMap((info) => info ?? []);
+    const names = [tie.name, ...apart.map(({ name }) => name)];
+    const binding = { names, holders, nodes: new Set(apart.length === 0 ? holders : []), untilMs: null };
+    return tie.reason === undefined ? binding : { ...binding, reason: tie.reason };
   }
   return null;
 }
 
-function bindRequired(search: Search, records: readonly VolumeLocation[]): VolumeBinding {
-  const holders = [...new Set(records.flatMap((record) => holderInfo(search.view, record) ?? []))];
-  const [loss] = records.flatMap((record) => lossOf(search, record) ?? []);
+function bindRequired(search: Search, required: readonly RecordedData[]): VolumeBinding {
+  const records = required.map(({ record }) => record);
+  const holders = [...new Set(required.flatMap((data) => homeInfo(search.view, data) ?? []))];
+  const [loss] = required.flatMap((data) => describeLoss(search.view, data) ?? []);
   const nodes = new Set(holders.length === 1 && loss === undefined ? holders : []);
   const binding = { names: [...new Set(records.map(volumeName))], holders, nodes, untilMs: null };
   // Giving up data is no advice for a node that is merely full.
@@ -215,25 +234,34 @@ function bindBoth(named: VolumeBinding, anonymous: VolumeBinding): VolumeBinding
   };
 }
 
-/** Why no node of the cluster has the record's data; null if one has. */
-function lossOf({ view, task, time }: Search, record: VolumeLocation): string | null {
-  const [name, node] = [volumeName(record), holderOf(view, record)];
-  if (node === undefined) {
-    const rejoined = [...view.all('node')].find((one) => isRejoined(record, one));
-    if (rejoined !== undefined)
-      return `waiting for volume ${name}, without which node ${rejoined.description.hostname} has rejoined: restore it there or, ${adviceFor(view, [record])}`;
-    return `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name} and was removed: join it again or, ${adviceFor(view, [record])}`;
+/** Why no node of the cluster has the data; null if one has. */
+function describeLoss(view: StateView, { name, record, place }: RecordedData): string | null {
+  const loss = recordedPlace(place);
+  if (loss.kind !== 'lost') return null;
+  switch (loss.cause) {
+    case 'deleted':
+      return deletedVolumeText(name, `node ${loss.node.description.hostname}`);
+    case 'rejoined-without': {
+      const lead = `waiting for volume ${name}, without which node ${loss.node.description.hostname} has rejoined`;
+      return `${lead}: restore it there or, ${adviceFor(view, [record])}`;
+    }
+    case 'node-removed': {
+      const lead = `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name}`;
+      return `${lead} and was removed: join it again or, ${adviceFor(view, [record])}`;
+    }
+    default:
+      return assertNever(loss);
   }
-  // The report of a node that is down may be older than the volume, and an engine that is away is missing from it.
-  const isReported = isNodeUp(node) && node.description.runtimes.includes(task.spec.runtime);
-  return isReported && isDeleted(record, node, time.nowMs)
-    ? deletedVolumeText(name, `node ${node.description.hostname}`)
-    : null;
 }
 
-function bindPreferred(search: Search, { info, record }: Home, homes: readonly Home[]): VolumeBinding | null {
+/** Binds to the node of the first of `homes`. */
+function bindPreferred(search: Search, homes: readonly RecordedData[]): VolumeBinding | null {
   const { view, task, time } = search;
-  const names = homes.filter((home) => home.info === info).map(({ volume }) => volume.name);
+  const [first] = homes;
+  const info = first && homeInfo(view, first);
+  if (first === undefined || info === undefined) return null;
+  const { record } = first;
+  const names = homes.filter((home) => homeInfo(view, home) === info).map(({ name }) => name);
   const binding = {
     names,
     holders: [info],
@@ -304,9 +332,11 @@ function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null
 }
 
 /** Binds a project's task to the anonymous volumes of its slot, unless a constraint excludes their node. */
-function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | null {
+function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBinding | null {
   const { view, task } = search;
-  if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return null;
+  const copies = data.filter(({ kind }) => kind === 'anonymous');
+  if (copies[0] === undefined) return null;
+  const { isRequired } = copies[0];
   const copiesOn = (nodeId: string): { name: string; info: NodeInfo }[] => {
     const info = view.derived(clusterUsage).get(nodeId);
     return info !== undefined && constraintsHold(requiredOf(task), info.node)
@@ -317,7 +347,7 @@ function bindToAnonymous(search: Search, isRequired: boolean): VolumeBinding | n
   const ranOn = view.get('node', last?.nodeId ?? '');
   // Its machine may have rejoined since.
   const lastId = ranOn === undefined ? '' : currentHolder(view, ranOn, anonymousPrefix(task)).id;
-  const reported = anonymousHolders(view, task).flatMap(({ id }) => copiesOn(id));
+  const reported = copies.flatMap((one) => copiesOn(homeOf(one)?.id ?? ''));
   if (reported.length > 0) {
     const latest = reported.filter(({ info }) => info.node.id === lastId);
     const binding = bindToCopies({ ...search, isRequired }, latest.length > 0 ? latest : reported, true);

@@ -20,7 +20,7 @@ import { compareIds, type NodeInfo } from '../scheduler/node-info.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { overlayProblem } from '../scheduler/overlay.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { holderOf, locatesData } from './locations.ts';
+import { holderOf, locatesData } from '../../state/volume-locations.ts';
 import { missingGlobalProvider, withoutInnerAffinities } from '../sharing/group-fit.ts';
 import { Groups } from '../replacement/groups.ts';
 import { namedAfter, recordsOn, type VolumeGroup, type VolumeUser } from './group.ts';

@@ -13,7 +13,7 @@ import { managedVolumesOn, openOperationOf, openOperations } from '../../state/m
 import { reverseIndex } from '../../state/reverse-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
-import { locatesData } from './locations.ts';
+import { locatesData } from '../../state/volume-locations.ts';
 import { chooseDestination } from './destination.ts';
 import { namedAfter, recordsOn, volumeGroup, volumesOn } from './group.ts';
 

@@ -14,7 +14,7 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { isOutdatedOn, mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { newTask } from '../replacement/task-factory.ts';
-import { holderOf, locatesData, ownerOf } from './locations.ts';
+import { holderOf, locatesData, ownerOf } from '../../state/volume-locations.ts';
 import { Groups } from '../replacement/groups.ts';
 import { nodesOfMachine, reportsVolume } from '../../state/volume-index.ts';
 

@@ -39,7 +39,7 @@ import {
   placedAt,
   recordedVolumes,
   requiredData,
-} from './locations.ts';
+} from '../../state/volume-locations.ts';
 import {
   currentHolder,
   existingVolumes,
@@ -55,8 +55,8 @@ import { openOperationOf } from '../../state/managed-volumes.ts';
 import { possibleRivals } from '../../state/volume-doubts.ts';
 import { isInDoubt } from '../../state/volume-holds.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
-import { requiredOf } from '../scheduler/filters.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { requiredOf } from '../../../model/placement/requirements.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { hostnameOf } from '../../state/hostname.ts';
 

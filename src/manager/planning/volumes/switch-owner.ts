@@ -12,7 +12,7 @@ import type { StateView } from '../../state/view.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { hasSlotLeft } from '../../state/anonymous-volumes.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
-import { locatesData, ownerOf } from './locations.ts';
+import { locatesData, ownerOf } from '../../state/volume-locations.ts';
 import { writeRecord } from './records.ts';
 import { recordsOn } from './group.ts';
 

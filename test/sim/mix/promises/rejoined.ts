@@ -1,5 +1,5 @@
 /** In the healed cluster, a project's service that was pinned to a machine has followed it to its new node. */
-import { holderOf } from '../../../../src/manager/planning/volumes/locations.ts';
+import { holderOf } from '../../../../src/manager/state/volume-locations.ts';
 import { volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { isOfProject, isPinnedTo } from '../../../../src/model/stack/project.ts';

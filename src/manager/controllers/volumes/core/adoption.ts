@@ -10,7 +10,7 @@ import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { protectsData } from '../../../../model/volumes/policy.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { holderOf, locatesData, ownerOf } from '../../../planning/volumes/locations.ts';
+import { holderOf, locatesData, ownerOf } from '../../../state/volume-locations.ts';
 import type { Action } from '../../../state/actions.ts';
 import { joinedSince } from '../../../state/join-order.ts';
 import {

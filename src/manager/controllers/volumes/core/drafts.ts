@@ -38,8 +38,8 @@ import { refillNotes } from './content.ts';
 import { skippedHookNote } from './hooks.ts';
 import { type BackupChoice, findBackup, predecessorsOf, recoveryBackup } from './lookup.ts';
 import { nodeRefusal } from './records.ts';
-import { anonymousHolders } from '../../../state/anonymous-volumes.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
+import { dataOf, homeOf } from '../../../state/task-data.ts';
 
 export interface Drafting {
   readonly view: StateView;
@@ -166,7 +166,8 @@ function unreportedNotes({ view, volume, cause }: Drafting): string[] {
   const { names, users } = volumeGroup(view, [volume.name], volume.nodeId);
   return users.flatMap(({ service, task }) => {
     const isNamed = names.some((name) => parseAnonymous(name)?.prefix === anonymousPrefix(task));
-    if (isNamed || !anonymousHolders(view, task).some(({ id }) => id === volume.nodeId)) return [];
+    const anonymous = dataOf(view, task).filter(({ kind }) => kind === 'anonymous');
+    if (isNamed || !anonymous.some((data) => homeOf(data)?.id === volume.nodeId)) return [];
     const lead = `the anonymous volumes of ${service.spec.name} on node ${volume.hostname} have no copy or backup`;
     if (cause === 'policy')
       reject(`${lead}; to start without them, run "swarmd volume failover ${volume.name}"`);

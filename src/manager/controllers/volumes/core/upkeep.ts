@@ -3,7 +3,7 @@ import type { NodeId } from '../../../../model/ids.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import type { FormerMachine, ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { ownerOf } from '../../../planning/volumes/locations.ts';
+import { ownerOf } from '../../../state/volume-locations.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf, managedVolumesNamed, openOperationOf } from '../../../state/managed-volumes.ts';

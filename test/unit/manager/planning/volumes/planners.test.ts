@@ -2,30 +2,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
-import {
-  chooseDestination,
-  destinationRefusal,
-} from '../../../../../src/manager/planning/volumes/destination.ts';
+import { chooseDestination } from '../../../../../src/manager/planning/volumes/destination.ts';
 import { drainedGroups, drainMoves, retryMoves } from '../../../../../src/manager/planning/volumes/drain.ts';
 import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.ts';
-import { relocationRefusal, usersStopped } from '../../../../../src/manager/planning/volumes/hold.ts';
-import { switchOwner } from '../../../../../src/manager/planning/volumes/switch-owner.ts';
+import { relocationRefusal } from '../../../../../src/manager/planning/volumes/hold.ts';
 import { planAbandonment } from '../../../../../src/manager/planning/volumes/abandon.ts';
 import { rollBackOrPause } from '../../../../../src/manager/planning/update/failure-action.ts';
 import { automaticRollback } from '../../../../../src/manager/planning/update/start.ts';
-import type { Action } from '../../../../../src/manager/state/actions.ts';
 import { defaultRestartPolicy } from '../../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
-import { NEW_META } from '../../../../../src/model/meta.ts';
-import type { TableName, Tables } from '../../../../../src/model/objects.ts';
-import type { Mount, NodeSpec, ServiceSpec } from '../../../../../src/model/spec.ts';
+import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { taskConditions } from '../../../../../src/model/status/conditions.ts';
-import type { ManagedVolume, VolumeOperation } from '../../../../../src/model/volumes/objects.ts';
-import { DEFAULT_CAPTURE } from '../../../../../src/model/volumes/policy.ts';
 import { pinsOf } from '../../../../../src/stacks/plan/project/members.ts';
-import { FakeCluster } from '../../../../support/fakes/cluster.ts';
-import { makeNetwork, makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { makeNetwork } from '../../../../support/fixtures/planner.ts';
+import { N1, N2, N3, Site, using } from '../../../../support/fixtures/volume-site.ts';
 import {
   current,
   DAY_MS,
@@ -37,95 +28,10 @@ import {
   specWith,
 } from '../../../../support/fixtures/volumes.ts';
 
-const [N1, N2, N3] = ['n1', 'n2', 'n3'] as [NodeId, NodeId, NodeId];
 const labels = { [PROJECT_LABEL]: 'true' };
 const pinned = { constraints: ['node.id==n3'], volumeAffinity: 'required' } as const;
 const job = { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 } as const;
-const mount = (source: string): Mount => ({
-  type: source.startsWith('/') ? 'bind' : 'volume',
-  source,
-  target: `/m/${source}`,
-  readOnly: false,
-});
-const using = (sources: string[], more: Parameters<typeof makeTaskSpec>[0] = {}): Partial<ServiceSpec> => ({
-  task: makeTaskSpec({ container: { mounts: sources.map(mount) }, ...more }),
-});
 const shares = [{ kind: 'network', service: 'svc' }] as const;
-
-class Site extends FakeCluster {
-  constructor(services: Record<string, Partial<ServiceSpec>> = { svc: using(['data']) }) {
-    super({ nodes: 0 });
-    this.apply([{ kind: 'raise-level', level: LEVEL_0_3 }]);
-    const description = { featureLevel: LEVEL_0_3, fencedRuntimes: ['docker'] } as const;
-    this.addNode(N3, { description });
-    for (const [name, spec] of Object.entries(services)) this.create(spec, name);
-    this.advance(60_000);
-    for (const id of [N1, N2]) this.addNode(id, { description });
-  }
-
-  change<T extends TableName>(table: T, id: string, fields: Partial<Tables[T]>): void {
-    const before = this.store.get(table, id) as Tables[T];
-    this.apply([
-      { kind: 'update', table, object: { ...before, ...fields }, expect: before.meta.version } as Action,
-    ]);
-    this.settle();
-  }
-
-  configure(id: NodeId, spec: Partial<NodeSpec>): void {
-    this.change('node', id, { spec: { ...this.node(id).spec, ...spec } });
-  }
-
-  manage(name: string, fields: Partial<ManagedVolume> = {}): void {
-    const place = {
-      id: name,
-      meta: NEW_META,
-      name,
-      stack: '',
-      nodeId: N3,
-      hostname: N3,
-      runtime: 'docker',
-    } as const;
-    const data = { labels: {}, epoch: 1, backupEpoch: 1, key: '', copies: [], formerNodes: [], failures: {} };
-    this.apply([{ kind: 'create', table: 'managedVolume', object: { ...place, ...data, ...fields } }]);
-  }
-
-  hold(fields: Partial<VolumeOperation> = {}, names = ['data']): void {
-    for (const name of names) if (!this.store.get('managedVolume', name)) this.manage(name);
-    const volumes = names.map((name) => ({ id: name, name }));
-    const what = {
-      id: 'op',
-      meta: NEW_META,
-      kind: 'move',
-      cause: 'user',
-      stack: '',
-      volumes,
-      epoch: 2,
-    } as const;
-    const state = { phase: 'holding', phaseSince: this.nowMs, error: '', notes: [] } as const;
-    const object = { ...what, ...state, fromNode: N3, toNode: N2, capture: DEFAULT_CAPTURE, ...fields };
-    this.apply([{ kind: 'create', table: 'volumeOperation', object }]);
-    assert.notEqual(this.status.waitsFor, '', 'the control loop has not confirmed it');
-    this.settle();
-  }
-
-  get operation(): VolumeOperation {
-    return this.store.get('volumeOperation', 'op') as VolumeOperation;
-  }
-
-  get status(): ReturnType<typeof usersStopped> {
-    return usersStopped(this.store, this.operation, { nowMs: this.nowMs });
-  }
-
-  finish(): void {
-    assert.equal(this.status.waitsFor, '');
-    this.apply(switchOwner(this.store, this.operation));
-    this.change('volumeOperation', 'op', { phase: 'done' });
-  }
-
-  refusal(to = N2): string {
-    return destinationRefusal(this.store, volumeGroup(this.store, ['data'], N3), to) ?? '';
-  }
-}
 
 test('a group has the volumes of all users and sharers, also without replicas', () => {
   const site = new Site({

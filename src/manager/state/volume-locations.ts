@@ -4,7 +4,7 @@
  * - `required` is a property of the data, kept in its record. It outlives the setting, the service and the node.
  * - It ends when a person abandons the volume, or changes its service to `preferred`. A rollback is no such change.
  */
-import { constraintsHold } from '../../../model/placement/constraint.ts';
+import { constraintsHold } from '../../model/placement/constraint.ts';
 import {
   abandonAdvice,
   isPerSlotRecord,
@@ -17,7 +17,7 @@ import {
   removedId,
   volumeName,
   writtenVolumes,
-} from '../../../model/placement/local-volumes.ts';
+} from '../../model/placement/local-volumes.ts';
 import {
   type ClusterNode,
   isNodeUp,
@@ -26,13 +26,13 @@ import {
   STACK_LABEL,
   type Task,
   type VolumeLocation,
-} from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { holdsPlace, isTerminalState } from '../../../model/task-state.ts';
-import type { StateView } from '../../state/view.ts';
-import { waitingTasks } from '../../state/waiting-tasks.ts';
-import { requiredOf } from '../scheduler/filters.ts';
-import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from '../../state/volume-index.ts';
+} from '../../model/objects.ts';
+import { requiredOf } from '../../model/placement/requirements.ts';
+import { isGlobal } from '../../model/workload/service-mode.ts';
+import { holdsPlace, isTerminalState } from '../../model/task-state.ts';
+import type { StateView } from './view.ts';
+import { waitingTasks } from './waiting-tasks.ts';
+import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from './volume-index.ts';
 
 /** After this long, a node has certainly reported a volume that a task created. */
 const REPORTED_MS = 30_000;
@@ -136,10 +136,15 @@ function choseAffinity(view: StateView, { spec, previousSpec, updateStatus }: Se
 }
 
 /** The record of this id that locates data, on a node of the cluster or on a removed one. */
-function dataRecord(view: StateView, id: VolumeLocation['id']): VolumeLocation | undefined {
+export function dataRecord(view: StateView, id: VolumeLocation['id']): VolumeLocation | undefined {
   return [view.get('volume', id), view.get('volume', removedId(id))].find(
     (record) => record !== undefined && locatesData(view, record),
   );
+}
+
+/** Whether the data of one of a slot's volumes was abandoned, or has left the cluster with its node. */
+export function hasRetiredRecord(view: StateView, volumes: readonly LocalVolume[]): boolean {
+  return volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
 }
 
 /** Why a framework may not launch the task on the node that it chose: its namesake's required data is elsewhere. */
