@@ -17,6 +17,7 @@ import { liveVolumes, openOperationOf, volumesByKey } from './managed-volumes.ts
 import { sharerIndex } from './sharer-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
+import { isInForce } from './volume-locations.ts';
 import { doubtOf, doubtText, pendingDoubt, seemsMoved } from './volume-doubts.ts';
 import { hostnameOf } from './hostname.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from './task-data.ts';
@@ -136,7 +137,7 @@ function isOrWouldBeOn(view: StateView, data: TaskData, node: ClusterNode): bool
       return view
         .derived(volumeIndex)
         .records(name)
-        .some(({ nodeId, abandoned }) => nodeId === node.id && abandoned !== true);
+        .some((one) => one.nodeId === node.id && isInForce(view, one));
     default:
       return assertNever(place);
   }
@@ -148,7 +149,7 @@ function hasDataOn(view: StateView, { id, spec }: Service, node: ClusterNode): b
   return view
     .derived(volumeIndex)
     .ofService.get(spec.name)
-    .filter(({ nodeId, abandoned }) => nodeId === node.id && abandoned !== true)
+    .filter((record) => record.nodeId === node.id && isInForce(view, record))
     .some((record) => sources.some((source) => isTemplate(source) || source === volumeName(record)));
 }
 

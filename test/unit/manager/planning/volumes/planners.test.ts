@@ -172,6 +172,19 @@ for (const spec of [{ availability: 'pause' }, { availability: 'drain', moveVolu
       assert.deepEqual([...places(site), ...places(site, 'side')], isDone ? [N2, N2] : [N3, N3]);
     });
 
+test('a drain that moves volumes takes no new task for a volume on which none has started', () => {
+  const site = new Site({});
+  site.fate = () => 'hang';
+  site.create(using(['data']), 'svc');
+  site.settle();
+  const first = current(site);
+  site.configure(first.nodeId as typeof N1, { availability: 'drain', moveVolumes: true });
+  for (const id of [N1, N2, N3]) if (id !== first.nodeId) site.configure(id, { availability: 'pause' });
+  site.report(first, 'rejected');
+  site.advance(60_000);
+  assert.equal(current(site).nodeId, '');
+});
+
 test('a drain names what cannot move, and repeats a failed move only on request', () => {
   const site = new Site({ svc: using(['data']), tied: using(['files', '/srv']), web: using([]) });
   site.manage('data', { failures: { move: { at: 0, message: 'no room' } } });
