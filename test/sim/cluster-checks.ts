@@ -4,7 +4,8 @@
  * - A task starts once, on its assigned node, and only if it was desired to run.
  * - A node without a leader starts it again only if a second copy would do no harm.
  * - No node is over-committed.
- * - An update has at most `parallelism` slots in progress.
+ * - A slot has one running task, unless a setting starts the next one first. With identity, none does.
+ * - An update or a rollback has at most `parallelism` slots in progress.
  * - An endpoint is published only for a task that was up.
  */
 import { containersOf } from '../../src/model/pod.ts';
@@ -12,7 +13,6 @@ import { isOfProject } from '../../src/model/stack/project.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { UPDATE_START_DEADLINE_MS } from '../../src/model/defaults.ts';
 import { mayStartSlowly } from '../../src/model/workload/slow-start.ts';
-import { slotsInChange } from '../support/fakes/cluster.ts';
 import type { TaskId } from '../../src/model/ids.ts';
 import type { Service, Task, UpdateState } from '../../src/model/objects.ts';
 import {
@@ -23,14 +23,16 @@ import {
 } from '../../src/model/placement/resource-claims.ts';
 import { isUnready } from '../../src/model/network/selected-endpoints.ts';
 import type { EndpointRecord } from '../../src/model/session/messages.ts';
-import { isUp, taskStateRank } from '../../src/model/task-state.ts';
-import { isCreatedByUpdate, slotKey } from '../../src/manager/planning/orchestrator/slots.ts';
+import { isActive, isTerminalState, isUp, taskStateRank } from '../../src/model/task-state.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import { isCanary } from '../../src/model/canary/status.ts';
+import type { Conditions, Exemptions } from './exemptions.ts';
 
 /** The last known state of a task. */
 interface TaskPast {
+  /** The entry with which it was first seen. */
+  readonly index: number;
   nodeId: string;
   rank: number;
   desired: number;
@@ -44,17 +46,19 @@ export class ClusterChecks {
   readonly #violation: (what: string) => void;
   readonly #tasks = new Map<TaskId, TaskPast>();
   readonly #started = new Map<TaskId, string>();
-  /** Services that may have two tasks in a slot. */
-  readonly #startFirst = new Set<string>();
-  readonly #sharing = new Set<string>();
+  readonly #exemptions: Exemptions;
+  /** By service name and setting, the last entry under which that setting allowed two tasks in a slot. */
+  readonly #overlaps = new Map<string, number>();
   /** The log index that wrote each register value and each idempotency key. */
   readonly #written = new Map<string, number>();
   /** The state was rewound, so the next one seen becomes the new baseline. */
   #isRewound = false;
   /** Tasks whose assignment was lost in a rewind, with the node that may still start them. */
   readonly #orphans = new Map<TaskId, string>();
-  /** Tasks that were up in the lost part of the history, and those of projects that were starting. */
+  /** Tasks that were up in the lost part of the history. */
   readonly #wereUp = new Set<string>();
+  /** The tasks of projects that were seen starting. */
+  readonly #publishedEarly = new Set<string>();
   /** The index up to which changes were checked. */
   #index = 0;
   changesChecked = 0;
@@ -73,8 +77,13 @@ export class ClusterChecks {
     preempted: 0,
   };
 
-  constructor(violation: (what: string) => void) {
+  constructor(violation: (what: string) => void, exemptions: Exemptions) {
     this.#violation = violation;
+    this.#exemptions = exemptions;
+  }
+
+  #breach(what: string, exemptions: Conditions): void {
+    if (!this.#exemptions.apply(exemptions)) this.#violation(what);
   }
 
   /**
@@ -101,11 +110,12 @@ export class ClusterChecks {
       const past = this.#tasks.get(task.id);
       const rank = taskStateRank[task.status.state];
       if (past !== undefined && past.nodeId !== task.nodeId) this.#orphans.set(task.id, past.nodeId);
-      if (isPublishedEarly(task)) this.#wereUp.add(task.id);
+      if (isPublishedEarly(task)) this.#publishedEarly.add(task.id);
       // Its node may have stopped and forgotten it since, and may be asked to start it again.
       if (past !== undefined && (past.nodeId !== task.nodeId || rank < past.rank))
         this.#started.delete(task.id);
       this.#tasks.set(task.id, {
+        index: 0,
         nodeId: task.nodeId,
         rank,
         desired: taskStateRank[task.desiredState],
@@ -135,6 +145,7 @@ export class ClusterChecks {
     for (const change of changes) {
       if (change.table === 'service' && change.after !== null) {
         services.add(change.id);
+        if (change.before !== null) this.#noteOverlaps(change.before);
         this.#countUpdate(change.before?.updateStatus?.state, change.after.updateStatus?.state);
         this.#run(change.before, change.after);
         this.#scaled(change.before, change.after);
@@ -168,11 +179,11 @@ export class ClusterChecks {
     const { nextAt: plannedAt = Infinity, leftOut } = before.scheduleStatus ?? {};
     const isPostponed =
       after.spec.job !== undefined && leftOut?.reason === 'running' && leftOut.dueAt === dueAt;
-    const isDue =
-      (dueAt >= plannedAt || (isPostponed && dueAt !== before.scheduleStatus?.lastRun?.dueAt)) &&
-      dueAt <= startedAt;
-    if (!isDue || nextAt <= dueAt || after.jobIteration !== (before.jobIteration ?? 0) + 1)
-      this.#violation(`service ${after.spec.name}: the run due at ${dueAt} starts at the wrong time`);
+    const what = `service ${after.spec.name}: the run due at ${dueAt} starts at the wrong time`;
+    if (dueAt > startedAt || nextAt <= dueAt || after.jobIteration !== (before.jobIteration ?? 0) + 1)
+      this.#violation(what);
+    else if (dueAt < plannedAt)
+      this.#breach(what, { runPostponed: isPostponed && dueAt !== before.scheduleStatus?.lastRun?.dueAt });
   }
 
   /** Autoscaling changes only the replica count, within its limits, and not during an update. */
@@ -183,14 +194,14 @@ export class ClusterChecks {
     const { mode, autoscale } = spec;
     const expected = { ...before, meta: after.meta, spec: { ...before.spec, mode }, autoscaleStatus: status };
     const isWithin = autoscale !== undefined && status.to >= autoscale.min && status.to <= autoscale.max;
-    // Ready canaries may wait for days, and do not stop autoscaling.
-    const isUpdated =
-      after.canaryStatus?.state !== 'ready' &&
-      updateStatus !== undefined &&
-      !updateStatus.state.endsWith('completed');
     const isRight = before.spec.mode.kind === 'replicated' && before.spec.mode.replicas === status.from;
-    if (!isWithin || isUpdated || !isRight || !isDeepStrictEqual(after, expected))
+    if (!isWithin || !isRight || !isDeepStrictEqual(after, expected))
       this.#violation(`service ${spec.name} was autoscaled incorrectly: ${JSON.stringify(status)}`);
+    // Ready canaries may wait for days, and do not stop autoscaling.
+    if (updateStatus?.state.endsWith('completed') === false)
+      this.#breach(`service ${spec.name} was autoscaled during an update`, {
+        canariesAwaitPromotion: after.canaryStatus?.state === 'ready',
+      });
   }
 
   #countUpdate(before: UpdateState | undefined, after: UpdateState | undefined): void {
@@ -209,6 +220,7 @@ export class ClusterChecks {
     const isDesired = task.nodeId !== '' && isToRun && rank >= taskStateRank.assigned;
     if (past === undefined) {
       this.#tasks.set(task.id, {
+        index: this.#index,
         nodeId: task.nodeId,
         rank,
         desired,
@@ -226,7 +238,7 @@ export class ClusterChecks {
     Object.assign(past, { nodeId: task.nodeId, rank, desired });
     if (isUp(task) && !past.wasUp) this.seen.up += 1;
     past.wasUp ||= isUp(task);
-    if (isPublishedEarly(task)) this.#wereUp.add(task.id);
+    if (isPublishedEarly(task)) this.#publishedEarly.add(task.id);
     past.wasDesired ||= isDesired;
   }
 
@@ -244,53 +256,66 @@ export class ClusterChecks {
     }
   }
 
-  /** A slot has at most one running task, unless its service has ever had a setting that starts the next one first. */
+  #noteOverlaps({ spec }: Service): void {
+    const { name, update, rollback, rebalance, disruptionBudget, identity } = spec;
+    const note = (service: string, setting: string): void =>
+      void this.#overlaps.set(`${service} ${setting}`, this.#index);
+    // A budget holds all services that share.
+    for (const share of spec.task.shares ?? []) for (const one of [name, share.service]) note(one, 'sharing');
+    if (identity !== undefined) return;
+    note(name, 'noIdentity');
+    if ([update, rollback].some(({ order, maxSurge }) => order === 'start-first' || maxSurge !== undefined))
+      note(name, 'startFirst');
+    if (rebalance !== undefined) note(name, 'rebalance');
+    if (disruptionBudget !== undefined) note(name, 'budget');
+  }
+
+  /** A slot has at most one running task, unless a setting has allowed two since the older one was created. */
   #slots(store: Store, id: string): void {
     const service = store.get('service', id);
-    if (service === undefined) return;
-    const { update, rollback, mode, rebalance, disruptionBudget } = service.spec;
-    const startsFirst = [update, rollback].some(
-      (one) => one.order === 'start-first' || one.maxSurge !== undefined,
-    );
-    if (startsFirst || (rebalance ?? disruptionBudget) !== undefined) this.#startFirst.add(id);
-    // A budget holds all services that share.
-    for (const share of service.spec.task.shares ?? [])
-      this.#sharing.add(service.spec.name).add(share.service);
-    if (this.#sharing.has(service.spec.name)) return;
-    if (mode.kind !== 'replicated' || this.#startFirst.has(id)) return;
-    const taken = new Set<string>();
-    for (const task of store.tasksOfService(service.id)) {
-      if (task.desiredState !== 'running') continue;
-      if (taken.has(slotKey(service, task)))
-        this.#violation(`service ${service.spec.name}: two tasks are wanted running in slot ${task.slot}`);
-      taken.add(slotKey(service, task));
+    if (service?.spec.mode.kind !== 'replicated') return;
+    const { name } = service.spec;
+    const released = [...store.tasksOfService(service.id)].filter((task) => task.desiredState === 'running');
+    const slots = Map.groupBy(released, (task) => `${task.slot}${isCanary(service, task) ? ' canary' : ''}`);
+    for (const [slot, tasks] of slots) {
+      if (tasks.length < 2) continue;
+      for (const one of store.all('service')) this.#noteOverlaps(one);
+      const since = Math.min(...tasks.map((task) => this.#tasks.get(task.id)?.index ?? 0));
+      const had = (setting: string): boolean => (this.#overlaps.get(`${name} ${setting}`) ?? -1) >= since;
+      this.#breach(`service ${name}: two tasks are wanted running in slot ${slot}`, {
+        'overlap.startFirst': had('startFirst'),
+        'overlap.rebalance': had('rebalance'),
+        'overlap.budget': had('budget'),
+        'overlap.sharing': had('sharing') && had('noIdentity'),
+      });
     }
   }
 
   #update(store: Store, id: string): void {
     const service = store.get('service', id);
-    const state = service?.updateStatus?.state;
-    if (service === undefined || service.spec.mode.kind !== 'replicated') return;
-    if (state !== 'updating' && state !== 'rollback_started') return;
-    const { parallelism, maxSurge, maxUnavailable } =
-      state === 'updating' ? service.spec.update : (service.previousSpec ?? service.spec).rollback;
-    // A rollout has other bounds, which mix/promises/rollouts.ts checks.
-    if ((maxSurge ?? maxUnavailable ?? service.spec.identity ?? service.spec.rollout) !== undefined) return;
-    const { updateStatus } = service;
+    const { state, startedAt } = service?.updateStatus ?? {};
+    if (service === undefined || (state !== 'updating' && state !== 'rollback_started')) return;
+    const { name, update, rollback, identity, rollout } = service.spec;
+    const { parallelism, maxSurge, maxUnavailable } = state === 'updating' ? update : rollback;
+    // These go by availability instead, which mix/promises/rollouts.ts checks.
+    if (parallelism === 0 || (maxSurge ?? maxUnavailable ?? identity ?? rollout) !== undefined) return;
     // A resumed update counts as a new one; tasks that were in progress before the pause do not count.
-    const created = [...store.tasksOfService(service.id)].filter(
-      (task) => updateStatus !== undefined && isCreatedByUpdate(service, updateStatus, task),
+    const starting = [...store.tasksOfService(service.id)].filter(
+      (task) =>
+        task.specVersion === service.specVersion && task.update?.startedAt === startedAt && isStarting(task),
     );
-    // Canaries replace no task, and all start at once.
-    const replacing = created.filter((task) => !isCanary(service, task));
-    // An unhealthy slow starter, or a task past its deadline, is a failure that the update may tolerate, and yet stays.
-    const isTolerated = (task: Task): boolean =>
-      task.update?.failedAt !== undefined &&
-      (mayStartSlowly(task, task.status) ||
-        task.update.failedAt - task.meta.createdAt >= UPDATE_START_DEADLINE_MS);
-    const down = slotsInChange(replacing.filter((task) => !isTolerated(task)));
-    if (parallelism > 0 && state === 'updating' && down > parallelism)
-      this.#violation(`service ${service.spec.name}: ${down} slots in change, parallelism is ${parallelism}`);
+    if (starting.length <= parallelism) return;
+    const fitsWithout = (isLeftOut: (task: Task) => boolean): boolean =>
+      starting.filter((task) => !isLeftOut(task)).length <= parallelism;
+    const kind = state === 'updating' ? 'update' : 'rollback';
+    this.#breach(
+      `service ${name}: its ${kind} has ${starting.length} slots in change, ${parallelism} allowed`,
+      {
+        // Canaries replace no task, and all start at once.
+        canary: fitsWithout((task) => isCanary(service, task)),
+        failureTolerated: fitsWithout((task) => isCanary(service, task) || isToleratedFailure(task)),
+      },
+    );
   }
 
   /** A proposal takes effect at most once. */
@@ -310,14 +335,14 @@ export class ClusterChecks {
         this.#violation(`task ${id} was started again on ${nodeId} without a leader`);
       return;
     }
-    if (this.#orphans.get(id) === nodeId) return;
-    const on = this.#started.get(id);
-    if (on !== undefined) this.#violation(`task ${id} was started on ${on} and again on ${nodeId}`);
-    this.#started.set(id, nodeId);
-    const past = this.#tasks.get(id);
-    if (past === undefined || past.nodeId !== nodeId)
-      this.#violation(`task ${id} was started on ${nodeId}, its place is ${past?.nodeId ?? 'nowhere'}`);
-    else if (!past.wasDesired) this.#violation(`task ${id} was started but never desired to run`);
+    const [on, past] = [this.#started.get(id), this.#tasks.get(id)];
+    const assignedInLostEntries = this.#orphans.get(id) === nodeId;
+    const breach = (what: string): void =>
+      this.#breach(`task ${id} was started ${what}`, { assignedInLostEntries });
+    if (on !== undefined) breach(`on ${on} and again on ${nodeId}`);
+    else if (past?.nodeId !== nodeId) breach(`on ${nodeId}, its place is ${past?.nodeId ?? 'nowhere'}`);
+    else if (!past.wasDesired) breach('but never desired to run');
+    if (!assignedInLostEntries) this.#started.set(id, nodeId);
   }
 
   /** A worker received these endpoints. */
@@ -326,10 +351,30 @@ export class ClusterChecks {
       if (isUnready(record)) continue;
       const id = record.taskId;
       this.seen.endpoints += 1;
-      if (this.#tasks.get(id)?.wasUp !== true && !this.#wereUp.has(id))
-        this.#violation(`${host} received the endpoint of task ${id}, which never ran healthy`);
+      if (this.#tasks.get(id)?.wasUp !== true)
+        this.#breach(`${host} received the endpoint of task ${id}, which never ran healthy`, {
+          projectServesWhileStarting: this.#publishedEarly.has(id),
+          upInLostEntries: this.#wereUp.has(id),
+        });
     }
   }
+}
+
+/** Whether an update's task has yet to come up for the first time. */
+function isStarting(task: Task): boolean {
+  return (
+    task.update?.runningAt === undefined &&
+    isActive(task) &&
+    !isUp(task) &&
+    !isTerminalState(task.status.state)
+  );
+}
+
+/** An unhealthy slow starter, or a task past its deadline, is a failure that the update may tolerate, and yet stays. */
+function isToleratedFailure(task: Task): boolean {
+  const failedAt = task.update?.failedAt;
+  if (failedAt === undefined) return false;
+  return mayStartSlowly(task, task.status) || failedAt - task.meta.createdAt >= UPDATE_START_DEADLINE_MS;
 }
 
 function isHarmlessTwice({ spec, desiredState, jobIteration, firstOrdinal }: Task): boolean {

@@ -1,5 +1,8 @@
 /** The cases in which a check accepts what would otherwise be a violation. The summary counts each by name. */
 
+/** By the name of an exemption, whether it applies. */
+export type Conditions = Readonly<Record<string, boolean>>;
+
 export class Exemptions {
   /** By `exempt.NAME`. */
   readonly seen: Record<string, number> = {};
@@ -11,7 +14,7 @@ export class Exemptions {
    * Compute each condition from the simulated world or from stored facts. A reason that swarmd states is what
    * the check has to verify, so it proves nothing.
    */
-  apply(conditions: Readonly<Record<string, boolean>>): boolean {
+  apply(conditions: Conditions): boolean {
     const name = Object.keys(conditions).find((one) => conditions[one]);
     if (name === undefined) return false;
     this.seen[`exempt.${name}`] = (this.seen[`exempt.${name}`] ?? 0) + 1;

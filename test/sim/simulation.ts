@@ -112,7 +112,7 @@ class Simulation {
       violation,
       note: (what) => this.#remember(what),
     });
-    this.#clusterChecks = new ClusterChecks(violation);
+    this.#clusterChecks = new ClusterChecks(violation, this.#exemptions);
     this.#releases = options.releases === true ? new Releases(violation) : null;
     const note = (what: string): void => this.#remember(what);
     this.#mix =

@@ -240,6 +240,7 @@ export function dataActions({ archive, ledger, machines, call, anyCaller }: Mean
       const volume = anyVolume();
       await call('volume.move', { ...volume, to: anyNode() });
       await sleep(10_000);
+      ledger.hasCancelled = true;
       await call('volume.cancel', volume);
     },
     // Its daemon stays away for a while, and its unfenced tasks write on.

@@ -6,7 +6,7 @@ import type { Change } from '../../../src/manager/state/actions.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import type { Exemptions } from '../exemptions.ts';
+import type { Conditions, Exemptions } from '../exemptions.ts';
 import type { Machine, World } from '../world/manager-host.ts';
 import type { Container } from '../world/runtime.ts';
 
@@ -41,8 +41,6 @@ export interface Run {
 
 /** One promise. It reports a breach to the world, and counts the occasions on which it could have found one. */
 export interface PromiseCheck {
-  /** It also holds after a forced new cluster has lost entries. */
-  readonly outlastsLoss?: true;
   /** Entries were lost. It comes before the first commit after that. */
   rewound?(store: Store): void;
   /** `atMs` is the wall clock of the replica that applied the entry first. */
@@ -81,6 +79,8 @@ export class Ledger {
   readonly abandoned = new Set<string>();
   /** The volumes for which the operator has called `volume accept`. */
   readonly accepted = new Set<string>();
+  /** Whether the operator has called `volume cancel`. */
+  hasCancelled = false;
   /** The permitted calls of `volume rm`, as `data|copies|backups NAME NODE`. */
   readonly removals = new Set<string>();
   /** The tasks for which the operator has called `task rm`. */
@@ -105,12 +105,18 @@ export class Ledger {
   }
 
   /** Whether one of the named conditions excuses a breach. See `Exemptions.apply`. */
-  exempt(conditions: Readonly<Record<string, boolean>>): boolean {
+  exempt(conditions: Conditions): boolean {
     return this.world.exemptions.apply(conditions);
   }
 
-  covers(volume: string): boolean {
-    return !this.hasLostEntries || this.knownVolumes.has(volume);
+  /** Reports a violation, unless an exemption applies. */
+  breach(what: string, exemptions: Conditions = {}): void {
+    if (!this.exempt(exemptions)) this.world.violation(what);
+  }
+
+  /** Whether the promises on this volume's data have lapsed, because the cluster lost entries. */
+  hasLostTrackOf(volume: string): boolean {
+    return this.hasLostEntries && !this.knownVolumes.has(volume);
   }
 
   /** The node's machine, which may have rejoined as another. */

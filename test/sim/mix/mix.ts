@@ -18,7 +18,8 @@ import { unsettled } from './promises/settled.ts';
 import { stops } from './promises/stops.ts';
 import { keptRemovals, withheld } from './promises/withheld.ts';
 import { VolumeSteps } from '../world/volume-steps.ts';
-import { backupContent, keptData, unfinishedData } from './promises/data.ts';
+import { backupContent, keptData } from './promises/data.ts';
+import { unfinishedOperations } from './promises/operations.ts';
 import { Archive } from '../world/archive.ts';
 import { knownVolumes } from './promises/known-volumes.ts';
 import { leftovers } from './promises/leftovers.ts';
@@ -116,7 +117,7 @@ export class Mix {
       ...leftOneOffs(state.store),
       ...keptRemovals(state.store),
       ...underived(this.ledger, state.store, clock.nowMs()),
-      ...unfinishedData(state.store, clock.nowMs()),
+      ...unfinishedOperations(this.ledger, state.store, clock.nowMs()),
       ...stalePins(this.ledger, state.store, machines.workers),
       ...staleRecords(this.ledger, state.store, machines.workers),
       ...missingCopies(this.ledger, state.store, machines.workers),
@@ -135,8 +136,7 @@ export class Mix {
         if (run === undefined) return;
         if (container.member.id === container.taskId) run.record.main = container;
         ledger.world.note(`engine: ${event} ${describeRun(run)} ${container.pod?.name ?? ''}`);
-        for (const check of ledger.checks)
-          if (!ledger.hasLostEntries || check.outlastsLoss) check[event]?.(run);
+        for (const check of ledger.checks) check[event]?.(run);
       };
     const removed = (volume: string): void => {
       for (const check of ledger.checks) check.removed?.(machine, volume);

@@ -4,23 +4,18 @@
  * - No fork: nothing starts on a former owner's data or on data that is not switched to yet, and only a person's word
  *   lets a volume go on beside a writer.
  * - Data that tasks are sent to is replaced only by a restore, and every recorded backup and copy exists.
- * - In the healed cluster, every hold ends, and every drain moves what it can.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { drainMoves } from '../../../../src/manager/planning/volumes/drain.ts';
-import { holdObstacle } from '../../../../src/manager/planning/volumes/hold.ts';
 import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { hasEnded, type VolumeBackup, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
+import type { Conditions } from '../../exemptions.ts';
 import type { Machine } from '../../world/manager-host.ts';
 import { namedVolumes } from '../../world/runtime.ts';
 import { isWritten, type VolumeSteps } from '../../world/volume-steps.ts';
 import { describeRun, type Ledger, type PromiseCheck, isWanted } from '../ledger.ts';
 import { TARGET } from '../service-settings.ts';
 import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
-
-/** A scheduled backup or copy that is younger is not late. */
-const ROUTINE_MS = 15_000;
 
 /** The operations that these changes end. */
 export function endedOperations(changes: readonly Change[]): VolumeOperation[] {
@@ -51,7 +46,7 @@ export function backupContent(
 }
 
 export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
-  const violation = (what: string): void => ledger.world.violation(`data: ${what}`);
+  const breach = (what: string, exemptions?: Conditions): void => ledger.breach(`data: ${what}`, exemptions);
   /** The snapshots and operations of a recovered state. Lost entries may have deleted or ended them. */
   const inherited = new Set<string>();
   /** By the id of a backup, or `VOLUME NODE` of a copy. */
@@ -60,9 +55,12 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
   function checkRecords(store: Store): void {
     for (const backup of store.all('volumeBackup')) {
       const [{ id }, content] = [backup, backupContent(steps, backup)];
-      if (ledger.expiredBackups.has(id)) continue;
       if (content !== undefined) saved.set(id, content);
-      else if (!inherited.has(backup.snapshot)) violation(`backup ${id} is recorded, and not at its target`);
+      else
+        breach(`backup ${id} is recorded, and not at its target`, {
+          backupExpiredAfterSave: ledger.expiredBackups.has(id),
+          snapshotOfLostEntries: inherited.has(backup.snapshot),
+        });
     }
     for (const { id, name, copies } of store.all('managedVolume')) {
       for (const { nodeId, snapshot } of copies) {
@@ -70,7 +68,10 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
         if (ledger.machineOf(nodeId)?.nodeId !== nodeId) continue;
         const content = steps.disk(nodeId).repositories.get(id)?.get(snapshot);
         if (content !== undefined) saved.set(`${id} ${nodeId}`, content);
-        else if (!inherited.has(snapshot)) violation(`a copy of ${name} is recorded, and not on its node`);
+        else
+          breach(`a copy of ${name} is recorded, and not on its node`, {
+            snapshotOfLostEntries: inherited.has(snapshot),
+          });
       }
     }
   }
@@ -85,21 +86,25 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
       const [old, next] = [from, to].map(({ engine }) => engine.volumes.get(name));
       if (old !== undefined) old.isOutdated = true;
       if (next !== undefined) next.isOutdated = false;
-      if (isInPlace || inherited.has(operationId)) continue;
-      if (isWritten(from, name) && (kind === 'move' || cause === 'policy' || from === to))
-        violation(`the ${kind} of ${name} is done while ${from.name} writes it`);
+      if (isInPlace) continue;
+      const operationOfLostEntries = inherited.has(operationId);
+      if (isWritten(from, name))
+        breach(`the ${kind} of ${name} is done while ${from.name} writes it`, {
+          operationOfLostEntries,
+          writerFailedOver: kind !== 'move' && cause !== 'policy' && from !== to,
+        });
       const expected = kind === 'move' ? old && [...old.writers] : saved.get(backupId ?? `${id} ${toNode}`);
-      const isDeleted =
+      const volumePruned =
         (!old && kind === 'move' && from.engine.pruned.has(name)) || (!next && to.engine.pruned.has(name));
-      if (!isDeleted && (!next || !isDeepStrictEqual([...next.writers], expected)))
-        violation(
+      if (!next || !isDeepStrictEqual([...next.writers], expected))
+        breach(
           `after the ${kind} to ${to.name}, ${name} has [${[...(next?.writers ?? [])].join()}], not [${expected?.join()}]`,
+          { operationOfLostEntries, volumePruned },
         );
     }
   }
 
   return {
-    outlastsLoss: true,
     rewound(store) {
       const copies = store.all('managedVolume').flatMap((one) => one.copies);
       for (const { snapshot } of [...store.all('volumeBackup'), ...copies]) inherited.add(snapshot);
@@ -125,19 +130,21 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
       checkRecords(store);
     },
     started(run) {
-      // A lost node may still start the task that it had been given.
-      if (run.record.wasLost && !isWanted(run.record.task)) return;
       for (const { source } of namedVolumes(run.container)) {
-        if (!ledger.covers(source)) continue;
-        if (ledger.hasLostEntries) ledger.count('check.dataAfterRecovery');
+        const volumeForgotten = ledger.hasLostTrackOf(source);
+        if (ledger.hasLostEntries && !volumeForgotten) ledger.count('check.dataAfterRecovery');
         if (run.machine.engine.volumes.get(source)?.isOutdated === true)
-          violation(`${describeRun(run)} starts on a ${source} that is not the volume's data`);
+          breach(`${describeRun(run)} starts on a ${source} that is not the volume's data`, {
+            // A lost node may still start the task that it had been given.
+            lateStartOnLostNode: run.record.wasLost && !isWanted(run.record.task),
+            volumeForgotten,
+          });
       }
     },
     settingAside({ nodeId, name: host, engine }, name) {
       ledger.count('check.setAside');
       const { store } = ledger;
-      if (store === null || !ledger.covers(name) || engine.volumes.get(name)?.isOutdated === true) return;
+      if (store === null || engine.volumes.get(name)?.isOutdated === true) return;
       const isRestored = [...store.all('volumeOperation')].some(
         (one) =>
           one.phase === 'switching' &&
@@ -147,35 +154,10 @@ export function keptData(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
       const isUsed = [...store.all('volume')].some(
         (one) => one.name === name && one.nodeId === nodeId && !one.abandoned && !one.unused,
       );
-      if (isUsed && !isRestored) violation(`${name} is set aside on ${host}, where tasks expect it`);
+      if (isUsed && !isRestored)
+        breach(`${name} is set aside on ${host}, where tasks expect it`, {
+          volumeForgotten: ledger.hasLostTrackOf(name),
+        });
     },
   };
-}
-
-/** What the healed cluster has yet to finish. */
-export function unfinishedData(store: Store, nowMs: number): string[] {
-  const open = [...store.all('volumeOperation')].filter((one) => !hasEnded(one));
-  // Its tasks run, and its time limit is longer than a run. Others may queue behind it.
-  const patient = open.filter(
-    (one) => one.phase === 'holding' && /budget|has not finished/.test(holdObstacle(store, one) ?? ''),
-  );
-  const isBusy = (name: string): boolean =>
-    patient.some(({ volumes }) => volumes.some((one) => one.name === name));
-  return [
-    ...open
-      .filter((one) => !patient.includes(one) && (one.phase !== 'queued' || patient.length === 0))
-      // Copies follow each other without end.
-      .filter(
-        ({ cause, phase, meta }) =>
-          cause !== 'policy' || phase === 'holding' || Math.abs(nowMs - meta.createdAt) > ROUTINE_MS,
-      )
-      .map(({ kind, phase, volumes }) => `data: the ${kind} of ${volumes[0]?.name} is still ${phase}`),
-    ...[...store.all('managedVolume')]
-      .filter(
-        ({ name, formerNodes }) =>
-          !isBusy(name) && formerNodes.some((id) => store.get('node', id)?.status.state === 'ready'),
-      )
-      .map(({ name }) => `data: an outdated ${name} is not set aside`),
-    ...drainMoves(store).map(({ name }) => `data: the drain does not move ${name}`),
-  ];
 }

@@ -8,10 +8,26 @@ import { type VolumeSteps, wipeOf } from '../../world/volume-steps.ts';
 import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { backupContent, countMeetings, endedOperations } from './data.ts';
 
+interface Loss {
+  readonly wipe: Wipe;
+  readonly hadBackup: boolean;
+  readonly hadLastingFiles: boolean;
+  /** It was captured while no policy protected it. */
+  wasUnprotected?: boolean;
+  /** A person has removed the nodes of its last copies, or their policy. */
+  hasNothingLeft?: boolean;
+}
+
+function formerState(changes: readonly Change[], volume: ManagedVolume): ManagedVolume {
+  const [before = volume] = changes.flatMap(
+    (one) => (one.table === 'managedVolume' && one.id === volume.id && one.before) || [],
+  );
+  return before;
+}
+
 export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
   /** The losses that nobody has answered, by the ids of their volumes. */
-  const open = new Map<string, { wipe: Wipe; hadBackup: boolean; hadLastingFiles: boolean }>();
-  const { violation } = ledger.world;
+  const open = new Map<string, Loss>();
 
   const backupsIn = (store: Store, { id }: ManagedVolume): (readonly string[])[] =>
     backupsOf(store, id)
@@ -34,11 +50,9 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     after.volumes.some((one) => one.id === id) &&
     after.volumes.some(({ name }) => ledger.accepted.has(name));
 
-  function answerTo(store: Store, changes: readonly Change[], volume: ManagedVolume): string | undefined {
+  function answerTo(changes: readonly Change[], volume: ManagedVolume): string | undefined {
     const { id, content } = volume;
-    const [before = volume] = changes.flatMap(
-      (one) => (one.table === 'managedVolume' && one.id === id && one.before) || [],
-    );
+    const before = formerState(changes, volume);
     if (before.content?.loss && !content?.loss && changes.some((one) => isAcceptance(one, id)))
       return 'accept';
     // After a forced new cluster, `volume accept` confirms what the owner has, in an operation that ends at once.
@@ -48,20 +62,23 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
       )
     )
       return 'confirm';
-    const { backup, copies } = policyOf(store, volume) ?? {};
-    const isCaptured = content?.hasLaterBackups || JSON.stringify(before.content) !== JSON.stringify(content);
-    if (!backup && !copies && isCaptured) return 'unprotected';
-    // A person has removed the nodes of its last copies, or their policy.
-    const areGivenUp =
-      before.copies.length > 0 &&
-      (!copies || before.copies.every(({ nodeId }) => !store.get('node', nodeId)));
-    if (areGivenUp && savedOf(store, volume).length === 0) return 'nothingLeft';
     return endedOperations(changes).find(
       ({ kind, phase, volumes }) =>
         phase === 'done' &&
         (kind === 'restore' || kind === 'failover') &&
         volumes.some((one) => one.id === id),
     )?.kind;
+  }
+
+  function noteLapses(store: Store, loss: Loss, before: ManagedVolume, volume: ManagedVolume): void {
+    const { content } = volume;
+    const { backup, copies } = policyOf(store, volume) ?? {};
+    const isCaptured = content?.hasLaterBackups || JSON.stringify(before.content) !== JSON.stringify(content);
+    loss.wasUnprotected ||= !backup && !copies && isCaptured;
+    const areGivenUp =
+      before.copies.length > 0 &&
+      (!copies || before.copies.every(({ nodeId }) => !store.get('node', nodeId)));
+    loss.hasNothingLeft ||= areGivenUp && savedOf(store, volume).length === 0;
   }
 
   return {
@@ -79,25 +96,31 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
     },
     committed(store, changes) {
       if (open.size > 0) countMeetings(ledger, changes, 'wipe');
-      for (const [id, { wipe, hadBackup, hadLastingFiles }] of open) {
+      for (const [id, loss] of open) {
+        const { wipe, hadBackup, hadLastingFiles } = loss;
         const volume = store.get('managedVolume', id);
-        const answer = volume ? answerTo(store, changes, volume) : 'removed';
+        const answer = volume ? answerTo(changes, volume) : 'removed';
         if (volume === undefined || answer !== undefined) {
           ledger.count(`check.wipe.${answer}`);
           open.delete(id);
           continue;
         }
+        noteLapses(store, loss, formerState(changes, volume), volume);
         const isBad = (content: readonly string[]): boolean => wipeOf.get(content) === wipe;
         const bad = savedOf(store, volume).filter(isBad);
         if (bad.length === 0) continue;
-        if (wipe.kind === 'recreated' || bad.some(({ length }) => length === 0))
-          violation(`good copies: ${volume.name} was ${wipe.kind}, and is saved unaccepted`);
+        const exemptions = {
+          wipedWithoutPolicy: loss.wasUnprotected === true,
+          noGoodCopyLeft: loss.hasNothingLeft === true,
+        };
+        const breach = (what: string, more = {}): void =>
+          ledger.breach(`good copies: ${volume.name} was ${what}`, { ...exemptions, ...more });
         // New files in the same directory may be a program's ordinary work, so backups go on.
-        ledger.count('check.wipe.refilled');
+        const volumeRefilled = wipe.kind === 'emptied' && bad.every(({ length }) => length > 0);
+        breach(`${wipe.kind}, and is saved unaccepted`, { volumeRefilled });
         if (hadBackup && backupsIn(store, volume).every(isBad))
-          violation(`good copies: ${volume.name} was refilled, and has no earlier backup left`);
-        if (hadLastingFiles && copiesIn(volume).some(isBad))
-          violation(`good copies: ${volume.name} was refilled, and is copied unaccepted`);
+          breach('refilled, and has no earlier backup left');
+        if (hadLastingFiles && copiesIn(volume).some(isBad)) breach('refilled, and is copied unaccepted');
       }
     },
   };

@@ -24,9 +24,10 @@ export function missingCopies(ledger: Ledger, store: Store, workers: readonly Wo
   const members = workers.filter(({ nodeId }) => store.get('node', nodeId) !== undefined);
   const undrained = members.filter(({ nodeId }) => store.get('node', nodeId)?.spec.availability !== 'drain');
   return [...store.all('image')].flatMap(({ id, holders }) => {
-    if (!members.some(({ nodeId }) => holders.includes(nodeId))) return [];
     ledger.count('check.imageCopies');
     const copies = undrained.filter(({ images }) => images.digests.has(id)).length;
-    return copies < Math.min(2, undrained.length) ? `image: ${id} has ${copies} copies` : [];
+    if (copies >= Math.min(2, undrained.length)) return [];
+    const imageLost = !members.some(({ nodeId }) => holders.includes(nodeId));
+    return ledger.exempt({ imageLost }) ? [] : `image: ${id} has ${copies} copies`;
   });
 }

@@ -28,7 +28,7 @@ export function knownVolumes(ledger: Ledger): PromiseCheck {
       for (const { table, before, after } of changes) {
         if (table !== 'volumeOperation' || after === null) continue;
         const { isInPlace, volumes, fromNode, toNode, phase, error } = after;
-        const isCancelled = error === 'it was cancelled' && before?.error === '';
+        const isCancelled = ledger.hasCancelled && error === 'it was cancelled' && before?.error === '';
         if (!isInPlace && !isCancelled) continue;
         if (isInPlace && !volumes.some(({ name }) => ledger.accepted.has(name)))
           ledger.world.violation(`data: the owner of ${volumes[0]?.name} is chosen without a person`);

@@ -20,7 +20,9 @@ export function oneOffs(ledger: Ledger): PromiseCheck {
       if (!isOneOff(serviceAnnotations)) return;
       ledger.count('check.oneOff');
       if (first.getOrInsert(serviceId, id) !== id)
-        ledger.world.violation(`one-off: ${describeRun(run)} is its second run`);
+        ledger.breach(`one-off: ${describeRun(run)} is its second run`, {
+          lostEntries: ledger.hasLostEntries,
+        });
     },
   };
 }
@@ -33,32 +35,39 @@ export function leftOneOffs(store: Store): string[] {
 
 export function staysDone(ledger: Ledger): PromiseCheck {
   /** The version of the service when each slot was done. */
-  const done = new Map<string, number>();
+  const done = new Map<string, { readonly specVersion: number; readonly clockWentBack: boolean }>();
   const keyOf = ({ serviceId, slot }: Task): string => `${serviceId}.${slot}`;
   return {
     committed(store, changes) {
       for (const { table, before, after } of changes) {
-        if (table !== 'task' || after === null || ledger.hasLostEntries) continue;
+        if (table !== 'task' || after === null) continue;
         const service = store.get('service', after.serviceId);
         if (service?.spec.mode.kind !== 'replicated' || !isOfProject(service.spec)) continue;
         const { specVersion, spec } = service;
         const key = keyOf(after);
-        if (before === null && done.has(key)) {
-          // A data container moves with those that share its volumes.
-          if (done.get(key) === specVersion && after.origin?.kind !== 'group')
-            ledger.world.violation(
-              `done: ${spec.name}.${after.slot} gets the task ${after.id.slice(0, 5)} unasked`,
-            );
+        const last = done.get(key);
+        if (before === null && last !== undefined) {
+          if (last.specVersion === specVersion)
+            ledger.breach(`done: ${spec.name}.${after.slot} gets the task ${after.id.slice(0, 5)} unasked`, {
+              lostEntries: ledger.hasLostEntries,
+              // A data container moves with those that share its volumes.
+              dataContainerMoves: store
+                .all('task')
+                .some(
+                  (one) => isWanted(one) && one.spec.shares?.some((share) => share.service === spec.name),
+                ),
+              // The earlier of two attempts then counts as the slot's last.
+              clockWentBack: last.clockWentBack,
+            });
           if (service.dependencyStatus?.restartVersion === specVersion) ledger.count('check.retried');
           done.delete(key);
         }
         const isOver = after.finished === true && ['complete', 'failed'].includes(after.status.state);
         if (!isOver || before?.finished === true || after.specVersion !== specVersion) continue;
-        // If the leader's clock went back between two attempts, the earlier one counts as the slot's last.
-        const isLater = (one: Task): boolean => isWanted(one) || one.meta.createdAt > after.meta.createdAt;
-        if ([...store.tasksOfService(service.id)].some((one) => one.slot === after.slot && isLater(one)))
-          continue;
-        done.set(key, specVersion);
+        const slot = [...store.tasksOfService(service.id)].filter((one) => one.slot === after.slot);
+        if (slot.some(isWanted)) continue;
+        const clockWentBack = slot.some(({ meta }) => meta.createdAt > after.meta.createdAt);
+        done.set(key, { specVersion, clockWentBack });
         ledger.count(`check.done.${after.status.state}`);
       }
     },

@@ -1,6 +1,7 @@
 /** In the healed cluster, the names of every ready task resolve to it on each machine that has a task on its network. */
 import { NameTable } from '../../../../src/dns/table.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
+import { isCanary } from '../../../../src/model/canary/status.ts';
 import type { WorkerHost } from '../../world/worker-host.ts';
 import { describeRun, type Ledger, type Run } from '../ledger.ts';
 import { NETWORK, PROJECT_NETWORK } from '../service-settings.ts';
@@ -8,10 +9,14 @@ import { readyRuns } from './settled.ts';
 
 function namesOf(store: Store, { container: { member } }: Run): string[] {
   const service = store.get('service', member.serviceId);
-  // A canary with a weight gets routed requests only.
-  if (service === undefined || (service.canaryStatus && service.spec.canary?.weight !== undefined)) return [];
+  if (service === undefined) return [];
   const { hostname } = member.spec.container;
   return [`tasks.${service.spec.name}`, ...(hostname === undefined ? [] : [hostname])];
+}
+
+function isWeightedCanary(store: Store, { record: { task } }: Run): boolean {
+  const service = store.get('service', task.serviceId);
+  return service?.spec.canary?.weight !== undefined && isCanary(service, task);
 }
 
 export function nameProblems(ledger: Ledger, store: Store, workers: readonly WorkerHost[]): string[] {
@@ -34,7 +39,9 @@ function problemsOn(network: string, ledger: Ledger, store: Store, workers: read
           .scope(networkId)
           ?.targets(name)
           .flatMap(({ addresses }) => addresses);
-        if (!found?.includes(addressOf(run) ?? ''))
+        if (found?.includes(addressOf(run) ?? '')) continue;
+        // A canary with a weight gets routed requests only.
+        if (!ledger.exempt({ weightedCanary: isWeightedCanary(store, run) }))
           problems.push(`names: on ${host.name}, ${name} lacks ${describeRun(run)}`);
       }
     }

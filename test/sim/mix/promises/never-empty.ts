@@ -1,15 +1,38 @@
 /** A `required` local volume that has had data starts empty only after the operator has abandoned or removed it. */
 import { managedVolumesNamed } from '../../../../src/manager/state/managed-volumes.ts';
 import { volumeIndex } from '../../../../src/manager/state/volume-index.ts';
+import type { Change } from '../../../../src/manager/state/actions.ts';
+import type { Store } from '../../../../src/manager/state/store.ts';
+import { localVolumes, volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
 import { endedOperations } from './data.ts';
+import { meetsConstraints } from './stop-cause.ts';
+import type { Conditions } from '../../exemptions.ts';
 import type { Machine } from '../../world/manager-host.ts';
 
-/** In slot 0 (a global task, a job's first) the template is the node's id, which gives no affinity. A change of the affinity applies to existing tasks too. */
+/** The last writer of a slot's data. */
+interface Written {
+  readonly source: string;
+  readonly run: Run;
+  /** The exemption that has applied to this data since. */
+  lapse?: string;
+}
+
+/** The circumstances in which a task got its node. */
+interface Placement {
+  readonly index: number;
+  /** The engines of the nodes that its constraints allowed. */
+  readonly allowed: ReadonlySet<string | undefined>;
+}
+
+/**
+ * In slot 0 (a global task, a job's first) the template is the node's id, which gives no affinity. A change of the
+ * affinity applies to existing tasks too.
+ */
 function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
   if (isPerSlot && task.slot === 0) return false;
   return [task.spec, ...specs.map((one) => one.task)].every(({ placement: { volumeAffinity } }) =>
@@ -17,19 +40,10 @@ function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
   );
 }
 
-/** Only its node's reports tell of an anonymous volume, and a constraint or an abandoned volume overrides it. */
-function mayLoseAnonymous({ abandoned }: Ledger, last: Run, next: Run, source: string): boolean {
-  const { constraints, anyOf } = next.record.task.spec.placement;
-  return (
-    last.record.isGivenUp === true ||
-    last.machine.engine.pruned.has(source) ||
-    namedVolumes(next.container).some((one) => abandoned.has(one.source)) ||
-    constraints.length > 0 ||
-    anyOf !== undefined
-  );
-}
-
-/** Whether a person's command said that this anonymous volume starts empty. An unreported one has only its service's name. */
+/**
+ * Whether a person's restore or failover warned that it leaves this anonymous volume behind. The warning is what is
+ * promised. An unreported volume has only its service's name.
+ */
 function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record, machine }: Run): boolean {
   const unreported = `the anonymous volumes of ${record.task.serviceAnnotations.name} on node ${machine.name} `;
   return (
@@ -43,48 +57,104 @@ function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record
 }
 
 export function neverEmpty(ledger: Ledger): PromiseCheck {
-  /** The last writer of each slot's data. */
-  const written = new Map<string, Run>();
-  const forget = (machine: Machine, volume: string): void => {
-    for (const [key, run] of written)
-      if (run.machine.engineId === machine.engineId && key.split(' ')[0] === volume) written.delete(key);
-  };
+  const written = new Map<string, Written>();
+  const placements = new Map<string, Placement>();
+  /** By volume, the last entry that gave up a record of it after the operator had asked for that. */
+  const abandonedAt = new Map<string, number>();
+
+  function lapse(machine: Machine, volume: string, exemption: string): void {
+    for (const one of written.values())
+      if (one.run.machine.engineId === machine.engineId && one.source === volume) one.lapse ??= exemption;
+  }
+
+  /** `volume accept --node` sets aside the namesakes of which the recovered state has no record. */
+  function chooseOwner(store: Store, { volumes, fromNode }: VolumeOperation): void {
+    for (const { name } of volumes) {
+      const known = [...managedVolumesNamed(store, name), ...store.derived(volumeIndex).records(name)];
+      const owners = [fromNode, ...known.map(({ nodeId }) => nodeId)].map(
+        (id) => ledger.machineOf(id)?.engineId,
+      );
+      for (const machine of ledger.machines)
+        if (!owners.includes(machine.engineId)) lapse(machine, name, 'otherOwnerChosen');
+    }
+  }
+
+  /** A restore or failover goes back in time. From then on, its data stands for the last writer's. */
+  function follow(operation: VolumeOperation): void {
+    const { kind, phase, volumes, fromNode, toNode, isInPlace } = operation;
+    const [from, machine] = [ledger.machineOf(fromNode), ledger.machineOf(toNode)];
+    if (phase !== 'done' || !machine || !['move', 'restore', 'failover'].includes(kind)) return;
+    for (const [key, one] of written) {
+      const { source, run } = one;
+      if (run.machine.engineId !== from?.engineId || one.lapse !== undefined) continue;
+      if (volumes.some(({ name }) => name === source)) {
+        written.set(key, { source, run: { ...run, machine } });
+        if (kind !== 'move' && !isInPlace)
+          machine.engine.volumes.get(source)?.writers.add(run.container.taskId);
+      } else if (kind !== 'move' && isAnnounced(operation, source, run)) one.lapse = 'anonymousLeftBehind';
+    }
+  }
+
+  function note(store: Store, { table, id, before, after }: Change): void {
+    if (table === 'task' && after?.nodeId && before?.nodeId !== after.nodeId) {
+      const nodes = store.all('node').filter((node) => ledger.machineOf(node.id)?.nodeId === node.id);
+      const allowed = nodes.filter((node) => meetsConstraints(node, after));
+      const engines = new Set(allowed.map((node) => ledger.machineOf(node.id)?.engineId));
+      placements.set(id, { index: store.index, allowed: engines });
+    } else if (table === 'volume' && before && (after === null || after.abandoned)) {
+      if (ledger.abandoned.has(volumeName(before))) abandonedAt.set(volumeName(before), store.index);
+    } else if (table === 'volumeOperation' && after?.isInPlace) {
+      if (after.phase === 'done' && before?.phase !== 'done') chooseOwner(store, after);
+    }
+  }
+
+  function exemptionsOf(
+    { source, run: last, lapse: earlier }: Written,
+    next: Run,
+    isAnonymous: boolean,
+  ): Conditions {
+    const { placement } = next.record.task.spec;
+    const isConstrained = placement.constraints.length > 0 || placement.anyOf !== undefined;
+    const isAllowed = placements.get(next.container.taskId)?.allowed.has(last.machine.engineId);
+    const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
+    return {
+      ...(earlier !== undefined && { [earlier]: true }),
+      volumeAbandoned: (abandonedAt.get(source) ?? -1) >= writtenAt,
+      volumeForgotten: ledger.hasLostTrackOf(source),
+      // Only its node's reports tell of an anonymous volume, and a constraint or an abandoned volume overrides it.
+      ...(isAnonymous && {
+        anonymousOnLostNode: last.record.isGivenUp === true,
+        anonymousPruned: last.machine.engine.pruned.has(source),
+        anonymousBesideAbandoned: namedVolumes(next.container).some((one) =>
+          ledger.abandoned.has(one.source),
+        ),
+        anonymousOnExcludedNode: isConstrained && isAllowed === false,
+      }),
+    };
+  }
+
   return {
-    outlastsLoss: true,
-    // A restore or failover goes back in time. From then on, its data stands for the last writer's.
-    committed(store, changes) {
-      // `volume accept --node` says that it sets aside the namesakes of which the recovered state has no record.
-      for (const { table, before, after } of changes) {
-        if (table !== 'volumeOperation' || before?.phase === 'done' || after?.phase !== 'done') continue;
-        for (const { name } of after.isInPlace ? after.volumes : []) {
-          const known = [...managedVolumesNamed(store, name), ...store.derived(volumeIndex).records(name)];
-          const owners = [after.fromNode, ...known.map(({ nodeId }) => nodeId)].map(
-            (id) => ledger.machineOf(id)?.engineId,
-          );
-          for (const machine of ledger.machines)
-            if (!owners.includes(machine.engineId)) forget(machine, name);
-        }
-      }
-      for (const operation of endedOperations(changes)) {
-        const { kind, phase, volumes, fromNode, toNode } = operation;
-        const [from, machine] = [ledger.machineOf(fromNode), ledger.machineOf(toNode)];
-        if (phase !== 'done' || !machine || !['move', 'restore', 'failover'].includes(kind)) continue;
-        for (const [key, run] of written) {
-          const [source = ''] = key.split(' ');
-          if (run.machine.engineId !== from?.engineId) continue;
-          if (volumes.some(({ name }) => name === source)) {
-            written.set(key, { ...run, machine });
-            if (kind !== 'move' && !operation.isInPlace)
-              machine.engine.volumes.get(source)?.writers.add(run.container.taskId);
-          } else if (kind !== 'move' && isAnnounced(operation, source, run)) {
-            written.delete(key);
-            ledger.count('check.anonymousAnnounced');
-          }
-        }
+    // Replicas may have volumes of one name. The recovered state may manage that name, and yet be older than a slot.
+    rewound(store) {
+      for (const one of written.values()) {
+        const own = localVolumes(one.run.record.task).find(({ name }) => name === one.source);
+        const isRecorded = store
+          .all('volume')
+          .some(({ id }) => id === own?.id || id === `removed/${own?.id}`);
+        if (
+          own?.isPerSlot === false &&
+          !isRecorded &&
+          one.run.record.specs[0].mode.kind.startsWith('replicated')
+        )
+          one.lapse ??= 'slotNewerThanState';
       }
     },
-    removed: forget,
-    wiped: forget,
+    committed(store, changes) {
+      for (const change of changes) note(store, change);
+      endedOperations(changes).forEach(follow);
+    },
+    removed: (machine, volume) => lapse(machine, volume, 'volumeRemoved'),
+    wiped: (machine, volume) => lapse(machine, volume, 'volumeWiped'),
     started(run) {
       for (const { source, target, readOnly } of namedVolumes(run.container)) {
         const volume = run.machine.engine.volumes.get(source);
@@ -95,18 +165,18 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           written.delete(key);
           continue;
         }
-        if (!readOnly) written.set(key, run);
-        if (last === undefined || !ledger.covers(source)) continue;
+        if (!readOnly) written.set(key, { source, run });
+        if (last === undefined) continue;
+        const { machine, container } = last.run;
         const isAnonymous = target === ANONYMOUS_PATH;
-        if (isAnonymous && mayLoseAnonymous(ledger, last, run, source)) continue;
-        if (last.machine !== run.machine && last.machine.engineId === run.machine.engineId)
+        if (machine !== run.machine && machine.engineId === run.machine.engineId)
           ledger.count('check.rejoinedVolume');
-        if (volume.writers.has(last.container.taskId))
+        if (volume.writers.has(container.taskId))
           ledger.count(isAnonymous ? 'check.anonymousKept' : 'check.volumeKept');
-        else if (ledger.abandoned.has(source)) ledger.count('check.volumeAbandoned');
         else
-          ledger.world.violation(
-            `never empty: ${describeRun(run)} starts on ${source} without what ${describeRun(last)} wrote`,
+          ledger.breach(
+            `never empty: ${describeRun(run)} starts on ${source} without what ${describeRun(last.run)} wrote`,
+            exemptionsOf(last, run, isAnonymous),
           );
       }
     },

@@ -23,14 +23,14 @@ export function noTrial(ledger: Ledger): PromiseCheck {
   return {
     committed(store, changes) {
       for (const { table, id, before, after } of changes) {
-        if (table !== 'service' || !before || !after || ledger.hasLostEntries) continue;
+        if (table !== 'service' || !before || !after) continue;
         if (isDeepStrictEqual(versionOf(before), versionOf(after))) continue;
         if (after.spec.canary !== undefined && isDeepStrictEqual(previous.get(id), versionOf(after))) {
           ledger.count('check.return');
           if (after.canaryStatus?.state === 'starting')
-            ledger.world.violation(
-              `no trial: ${after.spec.name} returns to its last good version with canaries`,
-            );
+            ledger.breach(`no trial: ${after.spec.name} returns to its last good version with canaries`, {
+              lostEntries: ledger.hasLostEntries,
+            });
         }
         previous.set(id, isGood(store, before) ? versionOf(before) : null);
       }

@@ -1,10 +1,12 @@
 /**
  * One writer, checked whenever a container starts:
- * - A fenced task never runs beside another task of its slot, except an unfenced one that was orphaned or whose node was removed.
+ * - A fenced task never runs beside another task of its slot, except an unfenced one that was orphaned or
+ *   whose node was removed.
  * - Nor does a task with stable identity, unless the other's node was lost and no volume binds the slot.
  * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
  */
 import { containersOf } from '../../../../src/model/pod.ts';
+import type { Conditions } from '../../exemptions.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
@@ -30,29 +32,39 @@ function bindingVolumes({ task, specs }: TaskRecord): string[] {
     .map(({ source }) => `${source} ${task.firstOrdinal}`);
 }
 
-/** The setting that forbids `next` to start while `old` of the same slot runs. */
-function slotRule(old: TaskRecord, next: TaskRecord): 'fence' | 'identity' | null {
-  // A lost node may still start the task that it had been given.
-  const pair = [old, next];
-  if (pair.some(isFenced) && pair.every((one) => isFenced(one) || one.isGivenUp !== true)) return 'fence';
-  const isBound = bindingVolumes(old).some((volume) => bindingVolumes(next).includes(volume));
-  return pair.every((one) => hasIdentity(one) && (!one.wasLost || isBound)) ? 'identity' : null;
-}
-
 /** The per-slot volumes that it writes. Local ones of the same name on two machines are two volumes. */
-function slotVolumes({ container, machine, record }: Run): string[] {
-  if (record.task.spec.shares !== undefined) return [];
-  // All tasks of a global service have ordinal 0.
-  const isGlobal = record.specs[0].mode.kind.startsWith('global');
+function slotVolumes({ container, machine }: Run): string[] {
   return namedVolumes(container)
-    .filter(({ source, target }) => target === SLOT_PATH && !(isGlobal && source.endsWith('-0')))
+    .filter(({ target }) => target === SLOT_PATH)
     .map(({ source }) =>
       machine.engine.volumes.get(source)?.isLocal ? `${source} of ${machine.nodeId}` : source,
     );
 }
 
+/** The rules that forbid the two tasks to run at once, each with its own exemptions. */
+function brokenRules(old: Run, next: Run): Map<string, Conditions> {
+  const rules = new Map<string, Conditions>();
+  const pair = [old.record, next.record];
+  const isOneSlot = slotOf(old.record) === slotOf(next.record);
+  // Either task may be the lost one, because a lost node may still start the task that it had been given.
+  if (isOneSlot && pair.some(isFenced))
+    rules.set('fence', { unfencedTaskGivenUp: pair.some((one) => !isFenced(one) && one.isGivenUp === true) });
+  if (isOneSlot && pair.every(hasIdentity)) {
+    const isBound = bindingVolumes(old.record).some((one) => bindingVolumes(next.record).includes(one));
+    rules.set('identity', { identityOnLostNode: !isBound && pair.some(({ wasLost }) => wasLost) });
+  }
+  const shared = slotVolumes(old).filter((one) => pair.every(isExclusive) && slotVolumes(next).includes(one));
+  for (const volume of shared)
+    rules.set(`volume ${volume}`, {
+      writerShares: pair.some(({ task }) => task.spec.shares !== undefined),
+      // All tasks of a global service have ordinal 0.
+      globalOrdinal:
+        /-0( |$)/.test(volume) && pair.some(({ specs }) => specs[0].mode.kind.startsWith('global')),
+    });
+  return rules;
+}
+
 export function oneWriter(ledger: Ledger): PromiseCheck {
-  const { violation } = ledger.world;
   /** The last task of each slot and volume. */
   const holders = new Map<string, TaskRecord>();
   const take = (key: string, record: TaskRecord, occasion: string): void => {
@@ -60,29 +72,28 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
     if (last !== record) ledger.count(last.wasLost ? `${occasion}AfterLoss` : occasion);
     holders.set(key, record);
   };
-  /** The operator vouched that its machine is off. */
-  const isReleased = ({ record }: Run): boolean =>
-    record.wasLost &&
-    !isFenced(record) &&
-    (record.isVouchedFor ??
-      ledger
-        .runs()
-        .some(
-          (one) =>
-            one.record === record &&
-            namedVolumes(one.container).some(({ source }) => ledger.abandoned.has(source)),
-        ));
-  /**
-   * A recovery lost `old`, and with it the reason to wait: the setting that made the slot exclusive or, where no fence
-   * ends the task, its node. `node rm` then vouches that the machine is off.
-   */
-  const isUnknowable = (old: Run, next: TaskRecord): boolean =>
-    ledger.hasLostEntries &&
-    ledger.store?.get('task', old.container.taskId)?.nodeId !== old.machine.nodeId &&
-    (!isExclusive(next) ||
-      (!isFenced(old.record) && ledger.store?.get('node', old.machine.nodeId) === undefined));
+  const hasAbandonedVolume = ({ record }: Run): boolean =>
+    ledger
+      .runs()
+      .filter((one) => one.record === record)
+      .some(({ container }) => namedVolumes(container).some(({ source }) => ledger.abandoned.has(source)));
+  const exemptionsOf = (old: Run, next: Run): Conditions => {
+    const { store, hasLostEntries } = ledger;
+    const lost = [old, next].filter(({ record }) => record.wasLost && !isFenced(record));
+    const isForgotten =
+      hasLostEntries && store?.get('task', old.container.taskId)?.nodeId !== old.machine.nodeId;
+    return {
+      // With these commands, the operator vouches that the lost machine is off.
+      writerFailedOver: lost.some(({ record }) => record.isVouchedFor === true),
+      writerAbandoned: lost.some(hasAbandonedVolume),
+      // A recovery lost the old task, and also the setting that made the slot exclusive.
+      exclusivityForgotten: isForgotten && !isExclusive(next.record),
+      // No fence ends the old task, and the recovered cluster does not have its node.
+      writersNodeForgotten:
+        isForgotten && !isFenced(old.record) && store?.get('node', old.machine.nodeId) === undefined,
+    };
+  };
   return {
-    outlastsLoss: true,
     started(run) {
       const { record } = run;
       if (ledger.hasLostEntries && isExclusive(record)) ledger.count('check.startAfterRecovery');
@@ -92,16 +103,12 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
       for (const volume of volumes) take(volume, record, 'check.slotVolume');
       for (const other of ledger.runs()) {
         // A recovered cluster could place one task a second time.
-        const isSame = other.record === record && other.machine === run.machine;
-        if (isSame || isReleased(other) || isReleased(run) || isUnknowable(other, record)) continue;
+        if (other.record === record && other.machine === run.machine) continue;
         const { state, error } = other.record.task.status;
         const verb = record.task.movedFrom === undefined ? 'starts' : 'is rebalanced to start';
         const both = `${describeRun(run)} ${verb} beside ${describeRun(other)}, recorded as ${state} ${error}`;
-        const rule = slotOf(other.record) === slotOf(record) ? slotRule(other.record, record) : null;
-        const shared = slotVolumes(other).find((volume) => volumes.includes(volume));
-        if (rule !== null) violation(`one writer, ${rule}: ${both}`);
-        else if (shared !== undefined && isExclusive(other.record))
-          violation(`one writer, volume ${shared}: ${both}`);
+        for (const [rule, own] of brokenRules(other, run))
+          ledger.breach(`one writer, ${rule}: ${both}`, { ...own, ...exemptionsOf(other, run) });
       }
     },
   };

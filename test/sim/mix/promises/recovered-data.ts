@@ -28,7 +28,6 @@ export function recoveredData(ledger: Ledger, { tables }: StoreContents): Promis
     for (const volume of awaited) if (volume.name === name) awaited.delete(volume);
   };
   return {
-    outlastsLoss: true,
     removed: forget,
     wiped: forget,
     committed(_store, changes) {
@@ -39,13 +38,13 @@ export function recoveredData(ledger: Ledger, { tables }: StoreContents): Promis
     started(run) {
       for (const { source, target } of namedVolumes(run.container)) {
         const data = run.machine.engine.volumes.get(source);
-        if (data?.isLocal !== true || ledger.abandoned.has(source)) continue;
+        if (data?.isLocal !== true) continue;
         for (const volume of awaited) {
           if (volume.name !== source || (target !== ANONYMOUS_PATH && !isUser(run, volume))) continue;
           if (data.writers.size === 0)
-            ledger.world.violation(
-              `recovery: ${describeRun(run)} starts on an empty ${source}, which has a backup`,
-            );
+            ledger.breach(`recovery: ${describeRun(run)} starts on an empty ${source}, which has a backup`, {
+              volumeAbandoned: ledger.abandoned.has(source),
+            });
           else if (restored.has(volume.id)) {
             awaited.delete(volume);
             ledger.count('check.bucket.started');

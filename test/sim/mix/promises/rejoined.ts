@@ -12,6 +12,7 @@ export function stalePins(ledger: Ledger, store: Store, present: readonly Machin
     const now = present.find(({ engineId }) => engineId === pinned?.engineId);
     if (!pinned || !now || !store.get('node', now.nodeId) || pendingDelete || !isOfProject(spec)) return [];
     if (now.engineId !== now.nodeId) ledger.count('check.rejoinedPin');
+    if (now === pinned) return [];
     // These follow only with `up`: what would run again, and a node whose engine nothing records.
     const wouldRunAgain =
       spec.mode.kind === 'global-job' ||
@@ -19,7 +20,7 @@ export function stalePins(ledger: Ledger, store: Store, present: readonly Machin
     const isKnown =
       store.get('node', pinned.nodeId)?.description.volumes !== undefined ||
       [...store.all('volume')].some(({ nodeId, machine }) => nodeId === pinned.nodeId && machine?.engineId);
-    return now === pinned || wouldRunAgain || !isKnown
+    return ledger.exempt({ pinWouldRunAgain: wouldRunAgain, pinnedEngineUnknown: !isKnown })
       ? []
       : `rejoined: ${spec.name} still waits for the former node of ${now.name}`;
   });

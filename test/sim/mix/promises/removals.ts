@@ -21,9 +21,11 @@ export async function checkRemoval(
 ): Promise<void> {
   const before = usersOf(ledger, volume);
   if (before.size > 0) ledger.count('check.usedVolume');
-  if (!(await remove()).isRemoved || ledger.hasLostEntries) return;
+  if (!(await remove()).isRemoved) return;
   ledger.count('check.volumeRemoved');
   const [user] = before.intersection(usersOf(ledger, volume));
   if (user !== undefined)
-    ledger.world.violation(`removal: ${volume} is deleted, but service ${user} mounts it`);
+    ledger.breach(`removal: ${volume} is deleted, but service ${user} mounts it`, {
+      lostEntries: ledger.hasLostEntries,
+    });
 }

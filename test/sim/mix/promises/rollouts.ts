@@ -1,19 +1,26 @@
 /**
- * The bounds of an update under `spec.rollout`, as Kubernetes documents them for its workloads:
+ * The bounds of an update that goes by availability: one with a surge, an unavailability, identity or `x-rollout`.
  * - It stops a ready task only if at most `maxUnavailable` slots then lack one. A share rounds down, for nodes up.
  * - It starts a task beside an old one only within `maxSurge`, which rounds up. With identity it never does.
  * - Under `recreate`, no new task is released while an old one runs.
  * - Without a surge, no task is released beside another version in its slot, whichever of them was lost meanwhile.
  * - While it is paused, under `on-delete` and below the partition, it takes no slot's ready task.
+ * - With identity, it begins with the highest slot. If the start is ordered, a new slot waits for the lower ones.
  *
- * A step is judged when the managers decide it, by what they could know.
+ * cluster-checks.ts bounds the updates that go by parallelism. A step is judged when the managers decide it,
+ * by what they could know.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
 import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
 import { isDesired } from '../../../../src/model/task-state.ts';
+import { isCanary } from '../../../../src/model/canary/status.ts';
+import { isOfProject } from '../../../../src/model/stack/project.ts';
+import type { UpdateConfig } from '../../../../src/model/spec.ts';
+import type { Conditions } from '../../exemptions.ts';
+import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
-import { stopCause } from './stop-cause.ts';
+import { isAbandonedCanary, stopCause } from './stop-cause.ts';
 
 const isReleased = (task: Task): boolean => isWanted(task) && task.desiredState === 'running';
 const isReady = (task: Task): boolean =>
@@ -22,6 +29,7 @@ const isReady = (task: Task): boolean =>
   task.status.healthy !== false &&
   task.outage !== 'waiting';
 const placeOf = ({ slot, nodeId }: Task): string | number => slot || nodeId;
+const versionOf = ({ container }: Task['spec']): string | undefined => container.env[0];
 
 function amount(count: TaskCount = 0, total: number, round: (value: number) => number): number {
   return typeof count === 'number' ? count : round((Number.parseFloat(count) * total) / 100);
@@ -40,21 +48,51 @@ function tasksOf(store: Store, { id, spec }: Service): Task[] {
   );
 }
 
-function boundsOf({ spec, updateStatus }: Service, tasks: readonly Task[]) {
-  const { maxSurge, maxUnavailable } = updateStatus?.state.startsWith('rollback')
-    ? spec.rollback
-    : spec.update;
-  const { mode } = spec;
+function replicasOf({ spec: { mode } }: Service): number {
+  return mode.kind === 'replicated' ? mode.replicas : Infinity;
+}
+
+function configOf({ spec, updateStatus }: Service): UpdateConfig {
+  return updateStatus?.state.startsWith('rollback') ? spec.rollback : spec.update;
+}
+
+function goesByAvailability(service: Service): boolean {
+  const { maxSurge, maxUnavailable } = configOf(service);
+  const { rollout, identity, mode } = service.spec;
+  return !mode.kind.endsWith('job') && (rollout ?? identity ?? maxSurge ?? maxUnavailable) !== undefined;
+}
+
+function boundsOf(service: Service, tasks: readonly Task[]) {
+  const { maxSurge, maxUnavailable } = configOf(service);
+  const { mode, identity } = service.spec;
   const total =
     mode.kind === 'replicated' ? mode.replicas : new Set(tasks.filter(isWanted).map(placeOf)).size;
   const unavailable = amount(maxUnavailable, total, mode.kind === 'global' ? Math.ceil : Math.floor);
-  const surge = spec.identity === undefined ? amount(maxSurge, total, Math.ceil) : 0;
-  // One task may make room, unless the settings ask for a surge and say that none may.
-  return { total, surge, unavailable: surge > 0 && maxUnavailable === 0 ? 0 : Math.max(1, unavailable) };
+  const surge = identity === undefined ? amount(maxSurge, total, Math.ceil) : 0;
+  return { total, surge, unavailable: surge === 0 ? Math.max(1, unavailable) : unavailable };
+}
+
+/** Whether no second task may run beside this one, so that a surge is of no use. */
+function forbidsOverlap(ledger: Ledger, service: Service, { id, spec, firstOrdinal }: Task): boolean {
+  const main = ledger.records.get(id)?.main;
+  const hasAnonymous = main && namedVolumes(main).some(({ target }) => target === ANONYMOUS_PATH);
+  const isUnique = [spec, service.spec.task].some(
+    ({ whenCutOff, networks }) => whenCutOff === 'stop' || networks.some(({ ipv4Address }) => ipv4Address),
+  );
+  return isUnique || firstOrdinal !== undefined || (isOfProject(service.spec) && hasAnonymous === true);
 }
 
 /** The ids of the tasks that one entry made ready or unready, and of the services that it changed. */
 const nothing = () => ({ ready: new Set<string>(), unready: new Set<string>(), services: new Set<string>() });
+
+/** One task that an entry stops, releases or creates. */
+interface Step {
+  readonly store: Store;
+  readonly service: Service;
+  readonly task: Task;
+  /** The exemptions of this step from every rule. */
+  readonly exemptions: Conditions;
+}
 
 export function rollouts(ledger: Ledger): PromiseCheck {
   /** The plan may be older than the entry before its own, so what that entry changed is not held against it. */
@@ -67,53 +105,117 @@ export function rollouts(ledger: Ledger): PromiseCheck {
     return outage !== undefined && meta.updatedAt >= outage.fromMs && meta.updatedAt < outage.toMs;
   }
 
-  function stopBreach(service: Service, tasks: readonly Task[], task: Task): string | null {
+  function breach({ service, task, exemptions }: Step, what: string, own: Conditions = {}): void {
+    const subject = `${service.spec.name}.${task.slot} (${task.id.slice(0, 5)})`;
+    ledger.breach(`rollout: ${subject} ${what}`, { ...own, ...exemptions });
+  }
+
+  function checkStop(step: Step): void {
+    const { store, service, task } = step;
     const { rollout, identity } = service.spec;
-    const ready = tasks.filter((one) => isReady(one) || recent.unready.has(one.id));
-    const places = new Set(ready.map(placeOf));
-    if (places.has(placeOf(task)) || recent.ready.has(task.id)) return null;
+    const tasks = tasksOf(store, service);
+    const places = new Set(tasks.filter(isReady).map(placeOf));
+    if (places.has(placeOf(task))) return;
+    const lost = new Set(tasks.filter(({ id }) => recent.unready.has(id)).map(placeOf)).difference(places);
+    const stale = {
+      plannedBeforeStart: recent.ready.has(task.id),
+      plannedBeforeFailure: lost.has(placeOf(task)),
+      plannedInOutage: wasPlannedInOutage(task),
+    };
     if (rollout?.paused || rollout?.strategy === 'on-delete' || task.slot <= (identity?.partition ?? -1))
-      return 'is held';
-    if (rollout?.strategy === 'recreate') return null;
-    ledger.count('check.rollout.unavailable');
+      return breach(step, 'is stopped, although its update is held', stale);
+    if (rollout?.strategy === 'recreate') return;
+    ledger.count(rollout ? 'check.rollout.unavailable' : 'check.limits.unavailable');
     for (const one of tasks) if (one.finished && one.status.state === 'complete') places.add(placeOf(one));
     const { total, unavailable } = boundsOf(service, tasks);
     const missing = total - places.size;
-    return missing > unavailable
-      ? `has ${missing} of ${total} slots unavailable, ${unavailable} allowed`
-      : null;
+    if (missing <= unavailable) return;
+    const isOnlyOne = missing - lost.size <= 1;
+    breach(
+      step,
+      `is stopped, which leaves ${missing} of ${total} slots unavailable, ${unavailable} allowed`,
+      {
+        ...stale,
+        plannedBeforeFailure: stale.plannedBeforeFailure || missing - lost.size <= unavailable,
+        // In these two cases the update could never go on, so one task may make room.
+        shareRoundsToZero: isOnlyOne && amount(configOf(service).maxUnavailable, 1, Math.ceil) > 0,
+        surgeImpossible:
+          isOnlyOne && [task, ...tasks.filter(isReady)].some((one) => forbidsOverlap(ledger, service, one)),
+      },
+    );
   }
 
-  function startBreach(store: Store, service: Service, tasks: readonly Task[], task: Task): string | null {
+  function checkStart(step: Step): void {
+    const { store, service, task } = step;
+    const tasks = tasksOf(store, service);
     if (service.spec.rollout?.strategy === 'recreate') {
       ledger.count('check.rollout.recreate');
-      const isOld = (one: Task): boolean =>
-        one.status.state === 'running' &&
-        one.spec.container.env[0] !== task.spec.container.env[0] &&
-        store.get('node', one.nodeId)?.status.state === 'ready' &&
-        store.get('node', one.nodeId)?.spec.availability === 'active';
-      return tasks.some(isOld) ? 'still runs an old task' : null;
+      const old = tasks
+        .filter(({ status, spec }) => status.state === 'running' && versionOf(spec) !== versionOf(task.spec))
+        .map(({ nodeId }) => store.get('node', nodeId));
+      if (old.length > 0)
+        breach(step, 'starts while an old task still runs', {
+          oldTaskOnLostNode: old.every((node) => node?.status.state !== 'ready'),
+        });
+      return;
     }
     const places = Map.groupBy(tasks.filter(isReleased), placeOf);
-    if (places.get(placeOf(task))?.length === 1) return null;
-    ledger.count('check.rollout.surge');
+    if (places.get(placeOf(task))?.length === 1) return;
+    ledger.count(service.spec.rollout ? 'check.rollout.surge' : 'check.limits.surge');
     const extra = places.values().reduce((sum, { length }) => sum + length - 1, 0);
     const { surge } = boundsOf(service, tasks);
-    return extra > surge ? `has ${extra} extra tasks, ${surge} allowed` : null;
+    // Canaries replace no task, and all start at once.
+    if (extra > surge)
+      breach(step, `starts as one of ${extra} extra tasks, ${surge} allowed`, {
+        canary: isCanary(service, task),
+      });
   }
 
-  function checkTurn(store: Store, { id, spec }: Service, task: Task): void {
+  function checkTurn(step: Step): void {
+    const { store, service, task } = step;
+    const { spec } = service;
     const hasSurge = [spec.update, spec.rollback].some(({ maxSurge }) => amount(maxSurge, 1, Math.ceil) > 0);
     if (spec.rollout?.strategy !== 'rolling' || spec.mode.kind !== 'replicated' || hasSurge) return;
-    const others = [...store.tasksOfService(id)].filter(
-      (one) =>
-        one.slot === task.slot && isDesired(one) && one.spec.container.env[0] !== task.spec.container.env[0],
+    const others = [...store.tasksOfService(service.id)].filter(
+      (one) => one.slot === task.slot && isDesired(one) && versionOf(one.spec) !== versionOf(task.spec),
     );
     if (others.length > 0) ledger.count('check.rollout.turn');
-    if (others.some(isReleased))
-      ledger.world.violation(
-        `rollout: ${spec.name} starts task ${task.id.slice(0, 5)} beside another version`,
-      );
+    if (others.some(isReleased)) breach(step, 'starts beside another version');
+  }
+
+  /** The update has created a successor for a ready task with identity. */
+  function checkDescent(step: Step): void {
+    const { store, service, task } = step;
+    const slots = Map.groupBy([...store.tasksOfService(service.id)].filter(isDesired), ({ slot }) => slot);
+    if (!slots.get(task.slot)?.some(isReady)) return;
+    ledger.count('check.identity.descent');
+    const isUntouched = (one: Task): boolean => isReady(one) && versionOf(one.spec) !== versionOf(task.spec);
+    const skipped = [...slots].flatMap(([slot, tasks]) =>
+      slot > task.slot && tasks.every(isUntouched) ? tasks : [],
+    );
+    if (skipped.length > 0)
+      breach(step, `is updated before slot ${skipped[0]?.slot}`, {
+        plannedBeforeStart: skipped.every(({ id }) => recent.ready.has(id)),
+      });
+  }
+
+  /** The slots, as `SERVICE.SLOT`, that have started a task since scaling last added them. */
+  const begun = new Set<string>();
+
+  function checkFirstStart(step: Step): void {
+    const { store, service, task } = step;
+    const isOrdered = ledger.records
+      .get(task.id)
+      ?.specs.every(({ identity }) => identity?.start === 'ordered');
+    if (!isOrdered || begun.has(`${service.id}.${task.slot}`) || task.slot <= 1) return;
+    ledger.count('check.identity.firstStart');
+    const lower = [...store.tasksOfService(service.id)].filter(({ slot }) => slot < task.slot);
+    const count = (isCounted: (one: Task) => boolean): number =>
+      new Set(lower.filter(isCounted).map(placeOf)).size;
+    if (count(isReady) < task.slot - 1)
+      breach(step, 'starts before the lower slots are ready', {
+        plannedBeforeFailure: count((one) => isReady(one) || recent.unready.has(one.id)) === task.slot - 1,
+      });
   }
 
   return {
@@ -126,25 +228,34 @@ export function rollouts(ledger: Ledger): PromiseCheck {
           if (after?.status.state === 'down') outages.set(id, { fromMs: atMs, toMs: atMs });
           else if (outage !== undefined && before?.status.state === 'down') outage.toMs = atMs;
         }
-        if (table !== 'task' || after === null) continue;
-        const service = store.get('service', after.serviceId);
-        if (service?.spec.rollout === undefined) continue;
+        const service = table === 'task' && after && store.get('service', after.serviceId);
+        if (!service) continue;
+        const exemptions = {
+          lostEntries: ledger.hasLostEntries,
+          plannedBeforeChange: recent.services.has(service.id),
+          canaryAbandoned: isAbandonedCanary(changes, after),
+        };
+        const step = { store, service, task: after, exemptions };
         const isLost = before !== null && isReady(before) && !isReady(after);
-        const isGivenUp = isLost && !isWanted(after) && !wasPlannedInOutage(after);
-        const isStop = isGivenUp && stopCause(store, after, new Map()) === 'update';
-        if (isLost && !isStop) next.unready.add(id);
-        if (isReady(after) && before !== null && !isReady(before)) next.ready.add(id);
-        if (ledger.hasLostEntries || recent.services.has(service.id)) continue;
+        const isStop = isLost && !isWanted(after) && stopCause(store, after, new Map()) === 'update';
         const isRelease = isReleased(after) && before?.desiredState !== 'running';
-        if (isRelease) checkTurn(store, service, after);
-        const isStart = isRelease && after.update !== undefined && after.specVersion === service.specVersion;
-        if (!isStop && !isStart) continue;
-        const tasks = tasksOf(store, service);
-        const breach = isStop ? stopBreach(service, tasks, after) : startBreach(store, service, tasks, after);
-        if (breach !== null)
-          ledger.world.violation(
-            `rollout: ${service.spec.name} ${isStop ? 'stops' : 'starts'} task ${id.slice(0, 5)}, and ${breach}`,
-          );
+        const isOfUpdate = after.update !== undefined && after.specVersion === service.specVersion;
+        if (isLost && (!isStop || wasPlannedInOutage(after))) next.unready.add(id);
+        if (isReady(after) && before !== null && !isReady(before)) next.ready.add(id);
+        if (goesByAvailability(service)) {
+          if (isStop) checkStop(step);
+          if (isRelease) checkTurn(step);
+          if (isRelease) checkFirstStart(step);
+          if (isRelease && isOfUpdate) checkStart(step);
+          if (before === null && isOfUpdate && service.spec.identity) checkDescent(step);
+        }
+        if (isRelease) begun.add(`${service.id}.${after.slot}`);
+        if (
+          after.desiredState === 'remove' &&
+          before?.desiredState !== 'remove' &&
+          after.slot > replicasOf(service)
+        )
+          begun.delete(`${service.id}.${after.slot}`);
       }
       recent = next;
     },

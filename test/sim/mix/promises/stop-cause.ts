@@ -1,24 +1,83 @@
 /** Infers why the managers gave a task up from its circumstances, since the cause that they state is under test. */
 import { isDeepStrictEqual } from 'node:util';
+import type { Change } from '../../../../src/manager/state/actions.ts';
+import { isCanary } from '../../../../src/model/canary/status.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ClusterNode, Service, Task } from '../../../../src/model/objects.ts';
 import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
 import { isWanted } from '../ledger.ts';
 import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
 
-/** `forced` is whatever no promise limits: failures, scaling, removal, a forced drain, a node that no longer suits. */
-export type StopCause = 'forced' | 'update' | 'drain' | 'rebalance' | 'preemption' | 'engine' | 'volume';
+/** The causes that a disruption budget limits. */
+const voluntaryCauses = ['drain', 'rebalance', 'preemption', 'volume'] as const;
 
-/** Understands the constraints and taints that the mix draws. */
-function suits({ id, spec }: ClusterNode, task: Task): boolean {
-  const { constraints, anyOf = [[]], tolerations = [] } = task.spec.placement;
+/** The promises on updates limit `update` and `engine`. No promise limits the causes after those. */
+export type StopCause =
+  | (typeof voluntaryCauses)[number]
+  | 'update'
+  | 'engine'
+  | 'removal'
+  | 'deadline'
+  | 'nodeLost'
+  | 'nodeUnsuitable'
+  | 'failure'
+  | 'forcedDrain'
+  | 'providerReplaced'
+  | 'pairedAnew'
+  | 'updateOrDrain'
+  | 'noSuccessor'
+  | 'surplus';
+
+export function isVoluntary(cause: StopCause): boolean {
+  return voluntaryCauses.some((one) => one === cause);
+}
+
+/** Understands the constraints that the mix draws. */
+export function meetsConstraints({ id, spec }: ClusterNode, task: Task): boolean {
+  const { constraints, anyOf = [[]] } = task.spec.placement;
   const holds = (constraint: string): boolean => {
     const [key, operator, value] = constraint.split(/([=!]=)/);
     if (key === 'node.id') return id === value;
     return ((key === 'node.role' ? spec.role : spec.labels['zone']) === value) === (operator === '==');
   };
-  const isEvicted = tolerations.length === 0 && spec.taints?.some(({ effect }) => effect === 'no-execute');
-  return !isEvicted && constraints.every(holds) && anyOf.some((list) => list.every(holds));
+  return constraints.every(holds) && anyOf.some((list) => list.every(holds));
+}
+
+function suits(node: ClusterNode, task: Task): boolean {
+  const isTolerant = (task.spec.placement.tolerations?.length ?? 0) > 0;
+  const isEvicted = !isTolerant && node.spec.taints?.some(({ effect }) => effect === 'no-execute');
+  return !isEvicted && meetsConstraints(node, task);
+}
+
+/**
+ * Whether the sharer now pairs with another slot of the provider's service. Sharers without a slot of their own
+ * number take the provider's slots in turn. So `web.3` joins `vpn.1` of two, and must leave it once there is a `vpn.3`.
+ */
+function isPairedAnew(store: Store, sharer: Service, task: Task, provider: Task): boolean {
+  const mode = store.get('service', provider.serviceId)?.spec.mode;
+  if (mode === undefined || [mode, sharer.spec.mode].some(({ kind }) => kind.startsWith('global')))
+    return false;
+  const firstSlot = (kind: string): number => (kind === 'replicated' ? 1 : 0);
+  const occupies = (one: Task): boolean =>
+    isWanted(one) || (one.desiredState !== 'remove' && (one.finished ?? one.desiredState !== 'shutdown'));
+  const slots = new Set(
+    [...store.tasksOfService(provider.serviceId)].filter(occupies).map(({ slot }) => slot),
+  );
+  const position = task.slot - firstSlot(sharer.spec.mode.kind);
+  const same = position + firstSlot(mode.kind);
+  const inTurn = [...slots].sort((a, b) => a - b)[position % slots.size];
+  return provider.slot !== (slots.has(same) ? same : inTurn);
+}
+
+/** Whether these changes end the task's trial. That stops the canaries, whatever the state of the old tasks. */
+export function isAbandonedCanary(changes: readonly Change[], task: Task): boolean {
+  return changes.some(
+    ({ table, before }) =>
+      table === 'service' &&
+      before?.id === task.serviceId &&
+      before.canaryStatus?.state === 'abandoned' &&
+      isCanary(before, task),
+  );
 }
 
 function isUpdated({ spec, specVersion, updateStatus }: Service, task: Task): boolean {
@@ -30,10 +89,13 @@ function isUpdated({ spec, specVersion, updateStatus }: Service, task: Task): bo
 export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, StopCause>): StopCause {
   const service = store.get('service', task.serviceId);
   const node = store.get('node', task.nodeId);
-  if (service === undefined || service.pendingDelete || task.desiredState === 'remove') return 'forced';
-  if (task.removedAt !== undefined || task.eviction === TASK_DEADLINE_ERROR) return 'forced';
-  if (node === undefined || node.status.state === 'down' || !suits(node, task)) return 'forced';
-  if (task.status.healthy === false || !['running', 'rejected'].includes(task.status.state)) return 'forced';
+  if (service === undefined || service.pendingDelete || task.desiredState === 'remove') return 'removal';
+  // withheld.ts verifies these two marks.
+  if (task.removedAt !== undefined) return 'removal';
+  if (task.eviction === TASK_DEADLINE_ERROR) return 'deadline';
+  if (node === undefined || node.status.state === 'down') return 'nodeLost';
+  if (!suits(node, task)) return 'nodeUnsuitable';
+  if (task.status.healthy === false || !['running', 'rejected'].includes(task.status.state)) return 'failure';
   if (task.preemptedBy !== undefined) return 'preemption';
   const isHeld = [...store.all('volumeOperation')].some(
     ({ phase, fromNode, volumes, meta }) =>
@@ -42,20 +104,25 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
       meta.version === task.meta.version &&
       volumes.some(({ name }) => mountKeys(task).includes(mountKey(name))),
   );
-  if (isHeld) return node.spec.forceDrain === true ? 'forced' : 'volume';
+  if (isHeld) return node.spec.forceDrain === true ? 'forcedDrain' : 'volume';
   const isDrained = node.spec.availability === 'drain';
   for (const { taskId } of task.providers ?? []) {
     const provider = store.get('task', taskId);
-    if (provider !== undefined && isWanted(provider)) continue;
+    if (provider !== undefined && isWanted(provider)) {
+      if (isPairedAnew(store, service, task, provider)) return 'pairedAnew';
+      continue;
+    }
     const cause = known.get(taskId) ?? (provider && stopCause(store, provider, known));
-    return cause === undefined || cause === 'update' ? 'forced' : cause;
+    return cause === undefined || cause === 'update' ? 'providerReplaced' : cause;
   }
   const hasEngine = node.description.runtimes.includes(task.spec.runtime);
   if (!hasEngine && task.eviction !== undefined && isUpdated(service, task)) return 'engine';
-  if (isUpdated(service, task)) return isDrained ? 'forced' : 'update';
-  if (isDrained) return node.spec.forceDrain === true ? 'forced' : 'drain';
+  if (isUpdated(service, task) && !isDrained) return 'update';
+  // Each of the two may have stopped it within its own limits, unless the update is paused.
+  if (isUpdated(service, task) && !service.updateStatus?.state.endsWith('paused')) return 'updateOrDrain';
+  if (isDrained) return node.spec.forceDrain === true ? 'forcedDrain' : 'drain';
   const siblings = [...store.tasksOfService(service.id)];
-  if (!siblings.some((one) => one.slot === task.slot && isWanted(one))) return 'forced';
+  if (!siblings.some((one) => one.slot === task.slot && isWanted(one))) return 'noSuccessor';
   if (siblings.some(({ movedFrom }) => movedFrom === task.id)) return 'rebalance';
-  return hasEngine ? 'forced' : 'engine';
+  return hasEngine ? 'surplus' : 'engine';
 }

@@ -8,16 +8,19 @@
  * stop signal.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
-import { isCanary } from '../../../../src/model/canary/status.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
 import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
+import type { Conditions } from '../../exemptions.ts';
 import { isUnpullable } from '../../world/runtime.ts';
 import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
 import { FOREIGN_ARCHITECTURE } from '../service-settings.ts';
-import { type StopCause, stopCause } from './stop-cause.ts';
+import { isAbandonedCanary, isVoluntary, type StopCause, stopCause } from './stop-cause.ts';
 
-const voluntary: readonly StopCause[] = ['drain', 'rebalance', 'preemption', 'volume'];
+interface Verdict {
+  readonly breach: string;
+  readonly exemptions: Conditions;
+}
 
 /** The services whose tasks count for this one's budget. */
 function budgetMembers(store: Store, service: Service): Service[] {
@@ -28,7 +31,9 @@ function budgetMembers(store: Store, service: Service): Service[] {
   return [...store.all('service')].filter((one) => groupOf(one) === groupOf(service));
 }
 
-function budgetBreach(store: Store, service: Service, serves: (task: Task) => boolean): string | null {
+/** How the service's budget is exceeded if only the tasks that `serves` accepts are left; null if it is kept. */
+export function budgetBreach(store: Store, service: Service, serves: (task: Task) => boolean): string | null {
+  if (service.spec.disruptionBudget === undefined) return null;
   const members = budgetMembers(store, service);
   let [total, ready] = [0, 0];
   for (const { id, spec } of members) {
@@ -70,41 +75,57 @@ function countThreats(ledger: Ledger, store: Store, before: ClusterNode, after: 
   }
 }
 
+/** Why the tasks that an update has in store for the slot cannot start; null if one can. */
+function successorProblem(store: Store, service: Service, task: Task, slot: readonly Task[]): string | null {
+  const successors = slot.filter((one) => isWanted(one) && (task.slot > 0 || one.nodeId === task.nodeId));
+  const isFutile = ({ spec, desiredState }: Task): boolean => desiredState === 'ready' && isUnpullable(spec);
+  if (successors.length > 0 && successors.every(isFutile)) return 'cannot be pulled';
+  const next = slot.filter(isWanted).map(({ spec }) => startProblem(store, spec));
+  const [problem = null] =
+    next.length === 0 && task.slot === 0 ? [startProblem(store, service.spec.task)] : next;
+  return problem === null || next.includes(null) ? null : `needs ${problem}`;
+}
+
 export function stops(ledger: Ledger): PromiseCheck {
   const causes = new Map<string, StopCause>();
   /** The index of the entry that reported each task as running. */
   const runningAt = new Map<string, number>();
-  const verdicts = new Map<string, string>();
+  const verdicts = new Map<string, Verdict>();
 
-  function judge(store: Store, task: Task, cause: StopCause, serves: (task: Task) => boolean): string | null {
+  function judge(
+    store: Store,
+    task: Task,
+    cause: StopCause,
+    serves: (task: Task) => boolean,
+  ): Verdict | null {
     const service = store.get('service', task.serviceId);
     if (service === undefined || service.spec.mode.kind.endsWith('job')) return null;
     const slot = [...store.tasksOfService(service.id)].filter(
       (one) => one.slot === task.slot && one.id !== task.id,
     );
-    if (cause === 'engine')
-      return isBoundToNode(task.spec) ? 'cannot start: its volume is on the failed engine' : null;
+    if (cause === 'engine' && isBoundToNode(task.spec))
+      return { breach: 'cannot start: its volume is on the failed engine', exemptions: {} };
     // The plan may be older than the entry before its own.
-    if (runningAt.get(task.id) === task.meta.version - 1) return null;
+    const plannedBeforeStart = runningAt.get(task.id) === task.meta.version - 1;
     if (cause === 'update') {
       ledger.count('check.updateStop');
-      const successors = slot.filter((one) => isWanted(one) && (task.slot > 0 || one.nodeId === task.nodeId));
-      const isFutile = ({ spec, desiredState }: Task): boolean =>
-        desiredState === 'ready' && isUnpullable(spec);
-      if (successors.length > 0 && successors.every(isFutile))
-        return 'cannot start: the next task cannot be pulled';
-      const next = slot.filter(isWanted).map(({ spec }) => startProblem(store, spec));
-      const [problem = null] =
-        next.length === 0 && task.slot === 0 ? [startProblem(store, service.spec.task)] : next;
-      return problem === null || next.includes(null) ? null : `cannot start: the next task needs ${problem}`;
+      const problem = successorProblem(store, service, task, slot);
+      if (problem !== null)
+        return { breach: `cannot start: the next task ${problem}`, exemptions: { plannedBeforeStart } };
     }
-    if (!voluntary.includes(cause) || service.spec.disruptionBudget === undefined) return null;
-    // A sharer stops with a removed provider, on any node.
-    if (task.providers?.some((one) => store.byName('service', one.service) === undefined) === true)
-      return null;
-    ledger.count(`check.budget.${task.providers === undefined ? cause : 'sharer'}`);
-    const breach = slot.some(serves) ? null : budgetBreach(store, service, serves);
-    return breach && `budget, ${cause}${task.providers === undefined ? '' : ' of a sharer'}: ${breach}`;
+    if (service.spec.disruptionBudget !== undefined && isVoluntary(cause))
+      ledger.count(`check.budget.${task.providers === undefined ? cause : 'sharer'}`);
+    const breach = budgetBreach(store, service, (one) => one.id !== task.id && serves(one));
+    if (breach === null || slot.some(serves)) return null;
+    return {
+      breach: `budget, ${cause}${task.providers === undefined ? '' : ' of a sharer'}: ${breach}`,
+      exemptions: {
+        [`unbudgeted.${cause}`]: !isVoluntary(cause),
+        plannedBeforeStart,
+        // A sharer stops with a removed provider, on any node.
+        providerRemoved: task.providers?.some((one) => !store.byName('service', one.service)) === true,
+      },
+    };
   }
 
   return {
@@ -115,26 +136,19 @@ export function stops(ledger: Ledger): PromiseCheck {
       const givenUp = new Map<Task, StopCause>();
       for (const { table, before, after } of changes)
         if (table === 'task' && before && after && isWanted(before) && !isWanted(after))
-          givenUp.set(after, before.status.state === 'running' ? stopCause(store, after, causes) : 'forced');
+          givenUp.set(after, before.status.state === 'running' ? stopCause(store, after, causes) : 'failure');
       for (const { table, before, after } of changes)
         if (table === 'node' && before && after) countThreats(ledger, store, before, after);
       // The same entry may take another task for a cause that no budget limits.
       const serves = (task: Task): boolean =>
         ledger.records.get(task.id)?.main?.isHealthy === true &&
-        (isWanted(task) || !voluntary.includes(givenUp.get(task) ?? 'drain'));
+        (isWanted(task) || !isVoluntary(givenUp.get(task) ?? 'drain'));
       for (const [task, cause] of givenUp) {
         causes.set(task.id, cause);
-        // A rollback stops the canaries, whatever the state of the old tasks beside them.
-        const isAbandoned = changes.some(
-          ({ table, before }) =>
-            table === 'service' &&
-            before?.id === task.serviceId &&
-            before.canaryStatus?.state === 'abandoned' &&
-            isCanary(before, task),
-        );
-        if (isAbandoned) continue;
         const verdict = judge(store, task, cause, serves);
-        if (verdict !== null) verdicts.set(task.id, verdict);
+        if (verdict === null) continue;
+        const exemptions = { ...verdict.exemptions, canaryAbandoned: isAbandonedCanary(changes, task) };
+        verdicts.set(task.id, { ...verdict, exemptions });
       }
       for (const { table, after } of changes) {
         if (table !== 'task' || after === null || !isUnpullable(after.spec)) continue;
@@ -146,7 +160,10 @@ export function stops(ledger: Ledger): PromiseCheck {
     stopping(run) {
       const verdict = verdicts.get(run.container.member.id);
       if (verdict !== undefined && run.container.isHealthy)
-        ledger.world.violation(`${verdict}, yet ${describeRun(run)} is stopped`);
+        ledger.breach(`${verdict.breach}, yet ${describeRun(run)} is stopped`, {
+          ...verdict.exemptions,
+          lostEntries: ledger.hasLostEntries,
+        });
     },
   };
 }

@@ -12,7 +12,7 @@ export function withheld(ledger: Ledger): PromiseCheck {
   return {
     started({ record: { task } }) {
       if (task.spec.waitsFor !== undefined)
-        ledger.world.violation(`task ${task.id.slice(0, 5)} starts, although it ${task.spec.waitsFor}`);
+        ledger.breach(`withheld: task ${task.id.slice(0, 5)} starts, although it ${task.spec.waitsFor}`);
     },
     committed(_, changes) {
       for (const { table, id, before, after } of changes) {
@@ -20,7 +20,7 @@ export function withheld(ledger: Ledger): PromiseCheck {
         if (after.removedAt !== undefined && before?.removedAt === undefined) {
           ledger.count('check.removedTask');
           if (!ledger.removedTasks.has(id))
-            ledger.world.violation(`task ${id.slice(0, 5)} is removed unasked`);
+            ledger.world.violation(`task rm: task ${id.slice(0, 5)} is removed unasked`);
         }
         const { nowMs } = ledger.world.time;
         const elapsedMs = after.activeSince === undefined ? 0 : nowMs - beganMs.getOrInsert(id, nowMs);
@@ -29,7 +29,7 @@ export function withheld(ledger: Ledger): PromiseCheck {
         const activeMs = Math.max(elapsedMs, after.meta.updatedAt - (after.activeSince ?? Infinity));
         const specs = ledger.records.get(id)?.specs;
         if (specs?.every(({ taskDeadlineMs = Infinity }) => activeMs < taskDeadlineMs))
-          ledger.world.violation(`task ${id.slice(0, 5)} is stopped as late after ${activeMs} ms`);
+          ledger.world.violation(`deadline: task ${id.slice(0, 5)} is stopped as late after ${activeMs} ms`);
       }
     },
   };
@@ -39,5 +39,5 @@ export function keptRemovals(store: Store): string[] {
   return store
     .all('task')
     .filter((task) => task.removedAt !== undefined && isWanted(task))
-    .map(({ id }) => `task ${id.slice(0, 5)} was removed, but is still wanted`);
+    .map(({ id }) => `task rm: task ${id.slice(0, 5)} was removed, but is still wanted`);
 }

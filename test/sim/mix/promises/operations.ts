@@ -1,0 +1,116 @@
+/** In the healed cluster, every operation on a volume ends, and every drain moves what it can. */
+import type { Store } from '../../../../src/manager/state/store.ts';
+import type { ClusterNode, Service, Task } from '../../../../src/model/objects.ts';
+import { volumeName } from '../../../../src/model/placement/local-volumes.ts';
+import { hasEnded, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
+import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
+import { namedVolumes } from '../../world/runtime.ts';
+import { isWanted, type Ledger } from '../ledger.ts';
+import { budgetBreach } from './stops.ts';
+
+/** A scheduled backup or copy that is younger is not late. */
+const ROUTINE_MS = 15_000;
+
+/** The tasks that mount the operation's volumes on their node, and those that share with one of them. */
+function usersOf(ledger: Ledger, store: Store, { fromNode, volumes }: VolumeOperation): Task[] {
+  const tasks = [...store.tasksOfNode(fromNode)].filter(isWanted);
+  const mounts = (task: Task): boolean => {
+    const main = ledger.records.get(task.id)?.main;
+    const mounted = main === undefined ? [] : namedVolumes(main).map(({ source }) => source);
+    return volumes.some(({ name }) => mounted.includes(name) || mountKeys(task).includes(mountKey(name)));
+  };
+  const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
+  const users = new Set(tasks.filter(mounts));
+  for (const user of users) for (const one of tasks) if (uses(one, user) || uses(user, one)) users.add(one);
+  return [...users];
+}
+
+/** Why the operation may leave its tasks running. Its time limit is longer than a run. */
+function obstaclesOf(ledger: Ledger, store: Store, operation: VolumeOperation) {
+  const users = operation.phase === 'holding' ? usersOf(ledger, store, operation) : [];
+  const services = store.all('service').filter(({ id }) => users.some(({ serviceId }) => serviceId === id));
+  const isAwaited = (name: string): boolean =>
+    store
+      .all('service')
+      .flatMap(({ spec }) => spec.dependsOn ?? [])
+      .some(({ service, condition }) => service === name && condition === 'completed');
+  const stays = (task: Task): boolean =>
+    isWanted(task) &&
+    ledger.records.get(task.id)?.main?.isHealthy === true &&
+    task.status.state === 'running' &&
+    !users.includes(task);
+  return {
+    holdAwaitsJob: services.some(({ spec }) => spec.mode.kind.endsWith('job') || isAwaited(spec.name)),
+    holdAwaitsBudget: services.some((service) => budgetBreach(store, service, stays) !== null),
+  };
+}
+
+/** Whether the service's tasks fit on every open node, and need no other service. */
+function runsAnywhere({ spec: { mode, task, endpoint, networkPolicy } }: Service): boolean {
+  const { volumeAffinity: _affinity, strategy: _strategy, ...rules } = task.placement;
+  const hasRule = Object.values(rules).some((one) => (Array.isArray(one) ? one.length > 0 : Boolean(one)));
+  const needs = task.shares ?? task.resources.reservations ?? task.engineRuntime ?? networkPolicy;
+  const isMovable = mode.kind === 'replicated' && task.runtime === 'docker' && endpoint.ports.length === 0;
+  return isMovable && !hasRule && needs === undefined;
+}
+
+/**
+ * The volumes that a drain has left although another node could take them. It names only the cases that need no
+ * scheduler to tell: all services run anywhere, and an open node has no volume of the same name as the drained one.
+ */
+function unmoved(ledger: Ledger, store: Store, node: ClusterNode): string[] {
+  const namesOn = ({ id }: ClusterNode): Set<string> =>
+    new Set([
+      ...(ledger.machineOf(id)?.engine.volumes.keys() ?? []),
+      ...store
+        .all('volume')
+        .filter(({ nodeId }) => ledger.machineOf(nodeId) === ledger.machineOf(id))
+        .map(volumeName),
+      ...store.all('managedVolume').flatMap(({ name, nodeId }) => (nodeId === id ? name : [])),
+    ]);
+  const isOpen = ({ spec, status }: ClusterNode): boolean =>
+    status.state === 'ready' && spec.availability === 'active' && !spec.taints?.length;
+  const hasDestination = store
+    .all('node')
+    .some((one) => isOpen(one) && namesOn(one).isDisjointFrom(namesOn(node)));
+  // A move that failed is repeated only on request.
+  const hasFailed = store.all('managedVolume').some((one) => one.nodeId === node.id && one.failures.move);
+  if (!hasDestination || hasFailed || !store.all('service').every(runsAnywhere)) return [];
+  const volumes = ledger.machineOf(node.id)?.engine.volumes;
+  return store
+    .all('volume')
+    .filter(({ nodeId, unused, abandoned }) => nodeId === node.id && !unused && !abandoned)
+    .map(volumeName)
+    .filter((name) => volumes?.get(name)?.isLocal === true);
+}
+
+export function unfinishedOperations(ledger: Ledger, store: Store, nowMs: number): string[] {
+  const open = store.all('volumeOperation').filter((one) => !hasEnded(one));
+  const held = open.filter((one) => ledger.exempt(obstaclesOf(ledger, store, one)));
+  const isExcused = ({ cause, phase, meta }: VolumeOperation): boolean =>
+    ledger.exempt({
+      queuedBehindHold: phase === 'queued' && held.length > 0,
+      // Copies follow each other without end.
+      routineOperation:
+        cause === 'policy' && phase !== 'holding' && Math.abs(nowMs - meta.createdAt) <= ROUTINE_MS,
+    });
+  const isHeld = (name: string): boolean =>
+    held.some(({ volumes }) => volumes.some((one) => one.name === name));
+  const draining = store
+    .all('node')
+    .filter(({ spec, status }) => spec.moveVolumes && status.state === 'ready');
+  return [
+    ...open
+      .filter((one) => !held.includes(one) && !isExcused(one))
+      .map(({ kind, phase, volumes }) => `operations: the ${kind} of ${volumes[0]?.name} is still ${phase}`),
+    ...store
+      .all('managedVolume')
+      .filter(({ formerNodes }) => formerNodes.some((id) => store.get('node', id)?.status.state === 'ready'))
+      .filter(({ name }) => !ledger.exempt({ queuedBehindHold: isHeld(name) }))
+      .map(({ name }) => `operations: an outdated ${name} is not set aside`),
+    ...draining
+      .flatMap((node) => unmoved(ledger, store, node))
+      .filter(() => !ledger.exempt({ queuedBehindHold: held.length > 0 }))
+      .map((name) => `operations: the drain does not move ${name}`),
+  ];
+}
