@@ -257,7 +257,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     network: { ...network, loss: Math.min(network.loss, 100), reset: Math.min(network.reset, 3) },
     ballastBytes: 0,
     movesData: seed % 4 === 2,
-    // Not drawn, so that the fixed seeds keep their features.
+    // Not drawn, so that every range of seeds has its share of each.
     hasPressure: seed % 17 === 4,
     hasControllers: [13, 19].includes(seed % 23),
     hasObjects: seed % 21 === 19,

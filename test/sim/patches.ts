@@ -3,9 +3,12 @@
  * the text of the source, so a mutant outlasts a restructuring.
  */
 import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import type { Action } from '../../src/manager/state/actions.ts';
+import { Store } from '../../src/manager/state/store.ts';
 import type { Planner } from '../../src/manager/state/planner.ts';
 import type { Follower, StateView } from '../../src/manager/state/view.ts';
-import type { TableName, Tables } from '../../src/model/objects.ts';
+import type { Service, TableName, Tables } from '../../src/model/objects.ts';
+import type { ServiceSpec } from '../../src/model/spec.ts';
 
 type Undo = () => void;
 
@@ -44,6 +47,37 @@ export function wrapPlanners(names: readonly string[] | 'all', wrap: (plan: Plan
 /** Gives planners a distorted view of the state. */
 export function planWith(names: readonly string[] | 'all', distortion: Distortion): Undo {
   return wrapPlanners(names, (plan) => (view, context) => plan(distorted(view, distortion), context));
+}
+
+/** Has planners misread the specs of services. A service that they write keeps its true spec. */
+export function planWithSpecs(
+  names: readonly string[] | 'all',
+  change: (spec: ServiceSpec) => ServiceSpec,
+): Undo {
+  const originals = new WeakMap<ServiceSpec, ServiceSpec>();
+  const misread = (service: Service): Service => {
+    const spec = change(service.spec);
+    originals.set(spec, service.spec);
+    return { ...service, spec };
+  };
+  const restored = (action: Action): Action => {
+    if (action.kind !== 'update' || action.table !== 'service') return action;
+    const { object } = action;
+    return { ...action, object: { ...object, spec: originals.get(object.spec) ?? object.spec } };
+  };
+  return wrapPlanners(names, (plan) => (view, context) => {
+    const result = plan(distorted(view, { service: misread }), context);
+    return { ...result, actions: result.actions.map(restored) };
+  });
+}
+
+/** Changes or drops the actions of every entry, alike on all replicas. It reaches the API and the controllers. */
+export function rewriteActions(change: (action: Action) => Action | readonly Action[]): Undo {
+  return patch(Store.prototype, 'apply', (apply) => {
+    return function (this: Store, index, batch) {
+      return apply.call(this, index, { ...batch, actions: batch.actions.flatMap(change) });
+    };
+  });
 }
 
 function distorted(view: StateView, distortion: Distortion): StateView {

@@ -10,6 +10,7 @@ export function describeFailure(
   const variant = broken === null ? '' : ` --broken ${broken}`;
   const given = [
     options.mix === true ? ' --mix' : '',
+    options.stake ? ` --stake ${options.stake}` : '',
     faults === null ? '' : ` --faults ${faults.join(',')}`,
     managers === null ? '' : ` --managers ${managers}`,
     workers === null ? '' : ` --workers ${workers}`,

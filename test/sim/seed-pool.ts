@@ -6,6 +6,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { BrokenVariant } from './broken.ts';
 import type { FaultKind } from './draws.ts';
+import type { MutantName } from './mix/mutants/all.ts';
 import { simulate, type SimulationOptions, type SimulationResult } from './simulation.ts';
 
 /** The settings common to all seeds. Null leaves a choice to the seed. */
@@ -13,6 +14,7 @@ export interface SeedJob {
   readonly events: number;
   readonly mix: boolean;
   readonly broken: BrokenVariant | null;
+  readonly stake: MutantName | null;
   readonly faults: readonly FaultKind[] | null;
   readonly managers: number | null;
   readonly workers: number | null;
@@ -20,14 +22,14 @@ export interface SeedJob {
 
 export function optionsOf(
   seed: number,
-  { events, mix, broken, faults, managers, workers }: SeedJob,
+  { events, mix, broken, stake, faults, managers, workers }: SeedJob,
 ): SimulationOptions {
   const draws = {
     ...(faults === null ? {} : { faults: new Set(faults) }),
     ...(managers === null ? {} : { managers }),
     ...(workers === null ? {} : { workers }),
   };
-  return { seed, events, mix, broken, draws };
+  return { seed, events, mix, broken, stake, draws };
 }
 
 /**

@@ -1,18 +1,23 @@
 /**
  * `npm run sim -- [--from N | --seed N] [--seeds K] [--events M] [--jobs J] [--broken VARIANT] [--faults A,B]
- * [--mix] [--managers N] [--workers N] [--keep-going] [--verbose] [--trace]`
+ * [--mix] [--stake MUTANT] [--coverage] [--managers N] [--workers N] [--keep-going] [--verbose] [--trace]`
  *
  * Simulates K seeds, starting at N, in J processes. A failure is printed with the command that reproduces it, and ends
  * the run with status 1 (with `--keep-going`, after all seeds). The summary gives the clean seeds, the speed and the
  * faults.
+ *
+ * `npm run sim -- --hunt [--from N] [--seeds K] [--broken MUTANT]` hunts the mutants of the mix instead, and prints the
+ * seeds that each needed. It ends with status 1 if one escapes K seeds.
  */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { systemRandom } from '../../src/base/random.ts';
 import { brokenVariants } from './broken.ts';
 import { faultKinds } from './draws.ts';
+import { HUNT_SEEDS_MAX, hunt } from './hunt.ts';
 import { MIX_EVENTS } from './mix/mix.ts';
-import { mutantNamed } from './mix/mutants/all.ts';
+import { type MutantName, mutantNames } from './mix/mutants/all.ts';
+import { OCCASIONS } from './mix/occasions.ts';
 import { describeFailure } from './report.ts';
 import { optionsOf, runSeeds, type SeedJob } from './seed-pool.ts';
 import { freshSeed, simulate, type SimulationResult } from './simulation.ts';
@@ -24,7 +29,10 @@ const { values } = parseArgs({
     from: { type: 'string' },
     events: { type: 'string' },
     mix: { type: 'boolean', default: false },
-    seeds: { type: 'string', default: '1' },
+    hunt: { type: 'boolean', default: false },
+    coverage: { type: 'boolean', default: false },
+    stake: { type: 'string' },
+    seeds: { type: 'string' },
     jobs: { type: 'string' },
     broken: { type: 'string' },
     faults: { type: 'string' },
@@ -49,18 +57,24 @@ function count(name: string, text: string): number {
 
 const start = values.from ?? values.seed;
 const first = start === undefined ? freshSeed(systemRandom()) : count('seed', start);
-const seeds = count('seeds', values.seeds);
+const seeds = count('seeds', values.seeds ?? String(values.hunt ? HUNT_SEEDS_MAX : 1));
 const broken = brokenVariants.find((variant) => variant === values.broken) ?? null;
 if (values.broken !== undefined && broken === null)
   usage(`--broken takes one of ${brokenVariants.join(', ')}`);
 const named = values.faults?.split(',');
 const unknown = named?.find((name) => !faultKinds.some((kind) => kind === name));
 if (unknown !== undefined) usage(`there is no fault ${unknown}; --faults takes ${faultKinds.join(', ')}`);
-const mix = values.mix || mutantNamed(broken) !== undefined;
+const mutant = mutantNames.find((name) => name === broken);
+const stake = mutantNames.find((name) => name === values.stake) ?? null;
+if (values.stake !== undefined && stake === null) usage(`--stake takes one of ${mutantNames.join(', ')}`);
+if (values.hunt && broken !== null && mutant === undefined)
+  usage(`--hunt takes a mutant of the mix, not ${broken}`);
+const mix = values.mix || mutant !== undefined || stake !== null;
 const job: SeedJob = {
   events: count('events', values.events ?? String(mix ? MIX_EVENTS : 20_000)),
   mix,
   broken,
+  stake,
   faults: named === undefined ? null : faultKinds.filter((kind) => named.includes(kind)),
   managers: values.managers === undefined ? null : count('managers', values.managers),
   workers: values.workers === undefined ? null : count('workers', values.workers),
@@ -87,10 +101,37 @@ function take(result: SimulationResult): boolean {
   return !isInterrupted && (isClean || values['keep-going']);
 }
 
-if (values.trace) {
-  const trace = (line: string): void => void process.stdout.write(`${line}\n`);
-  take(await simulate({ ...optionsOf(first, job), trace }));
-} else await runSeeds(first, seeds, job, Math.min(jobs, seeds), take);
+/** Returns whether every seed was clean. */
+async function simulateSeeds(): Promise<boolean> {
+  if (values.trace) {
+    const trace = (line: string): void => void process.stdout.write(`${line}\n`);
+    take(await simulate({ ...optionsOf(first, job), trace }));
+  } else await runSeeds(first, seeds, job, Math.min(jobs, seeds), take);
+  process.stdout.write(`${totals.describe((performance.now() - startedMs) / 1_000)}\n`);
+  const missed = values.coverage ? OCCASIONS.filter((name) => !totals.hasSeen(`check.${name}`)) : [];
+  if (missed.length > 0) process.stdout.write(`never at stake: ${missed.join(', ')}\n`);
+  return totals.failed === 0 && missed.length === 0;
+}
 
-process.stdout.write(`${totals.describe((performance.now() - startedMs) / 1_000)}\n`);
-process.exitCode = totals.failed === 0 ? 0 : 1;
+/** Returns whether every mutant was caught. */
+async function huntMutants(names: readonly MutantName[]): Promise<boolean> {
+  let caught = 0;
+  for (const name of names) {
+    if (isInterrupted) break;
+    const found = await hunt(name, first, seeds);
+    const outcome = found
+      ? `${String(found.seed - first + 1).padStart(2)} seeds, caught by ${found.seed}: ${found.violation}`
+      : `ESCAPED ${seeds} seeds from ${first}`;
+    process.stdout.write(`${name.padEnd(28)} ${outcome}\n`);
+    // The defect is the cause only if the same seed is clean without it.
+    const control = { ...job, events: MIX_EVENTS, mix: true, broken: null, stake: name };
+    const result = found && (await simulate(optionsOf(found.seed, control)));
+    if (result?.problems.length === 0) caught += 1;
+    else if (result) process.stdout.write(`${describeFailure(result, control)}\n`);
+  }
+  process.stdout.write(`${caught} of ${names.length} mutants caught\n`);
+  return caught === names.length;
+}
+
+const isGood = await (values.hunt ? huntMutants(mutant ? [mutant] : mutantNames) : simulateSeeds());
+process.exitCode = isGood ? 0 : 1;

@@ -17,7 +17,7 @@ import { Exemptions } from './exemptions.ts';
 import { Faults } from './faults/faults.ts';
 import { Frameworks } from './frameworks/models.ts';
 import { Mix } from './mix/mix.ts';
-import { mutantNamed } from './mix/mutants/all.ts';
+import { type MutantName, mutantNamed } from './mix/mutants/all.ts';
 import { together } from './patches.ts';
 import { PlanChecks } from './plan-checks.ts';
 import { ResumeChecks } from './resume-checks.ts';
@@ -37,6 +37,8 @@ export interface SimulationOptions {
   /** The number of events under faults, not counting the healing phase. */
   readonly events: number;
   readonly broken?: BrokenVariant | null;
+  /** Uses the stake of this mutant, without its defect. */
+  readonly stake?: MutantName | null;
   /** Overrides of the seed's parameters, to narrow a search. */
   readonly draws?: Partial<Pick<Draws, 'managers' | 'workers' | 'faults'>>;
   /** Users release one application with dependencies, instead of changing services at random. */
@@ -101,7 +103,7 @@ class Simulation {
     this.#options = options;
     this.draws = drawWith(options.seed, {
       ...(options.mix === true && mixDraws(options.seed)),
-      ...mutantNamed(options.broken)?.stake,
+      ...mutantNamed(options.stake ?? options.broken)?.stake,
       ...options.draws,
     });
     const dice = new Dice(options.seed ^ 0x5bd1e995);
@@ -205,6 +207,7 @@ class Simulation {
     if (this.#frameworks !== null) this.#every(1_000, 'frameworks', () => this.#frameworks?.act());
     this.#every(draws.faultEveryMs, 'fault', () => this.#faults.strike());
     while (time.events < this.#options.events && this.failedAt === null) await this.#step();
+    if (mutantNamed(this.#options.broken)?.skipsHealing) return;
     if (this.failedAt === null) await this.#heal();
     if (this.failedAt === null) this.#unjudged = this.#workload.checkHistories();
     if (time.leaks.length > 0) this.#fail(`not repeatable: ${time.leaks.join('; ')}`);

@@ -27,6 +27,10 @@ export class Totals {
         count(name.startsWith('exempt.') ? this.#exempt : this.#facts, name, value);
   }
 
+  hasSeen(fact: string): boolean {
+    return (this.#facts.get(fact) ?? 0) > 0;
+  }
+
   /** A few lines about all runs. */
   describe(seconds: number): string {
     const speed = Math.round(this.#events / seconds);

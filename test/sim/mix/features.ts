@@ -16,6 +16,7 @@ export const actionNames = [
   'scale',
   'bounce',
   'rollback',
+  'revert',
   'promote',
   'runJob',
   'removeTask',
@@ -71,7 +72,7 @@ const themes: readonly (readonly Feature[])[] = [
   ['budget', 'rebalance', 'taint', 'drain'],
   ['budget', 'priority', 'reservations', 'bounce', 'recreate'],
   ['secret', 'config', 'platform', 'autoRollback', 'rotateFile', 'rollback', 'reconfigure'],
-  ['canary', 'secret', 'promote', 'deploy', 'stackRollback', 'push', 'rotateFile'],
+  ['canary', 'secret', 'promote', 'revert', 'deploy', 'stackRollback', 'push', 'rotateFile'],
   ['quota', 'limits', 'autoscale', 'canary', 'scale', 'rollback', 'deploy'],
   ['network', 'hostname', 'job', 'gang', 'selector', 'runJob'],
   [],
@@ -126,12 +127,15 @@ export function drawFeatures(dice: Dice, draws: Draws): Features {
     ...(hasControllers ? ([...controllerFeatures, 'job', 'schedule', 'runJob', 'surge'] as const) : []),
     ...(hasControllers || hasObjects ? (['rollback', 'drain'] as const) : []),
   ];
+  const isOffered = (feature: Feature): boolean =>
+    (movesData || !dataFeatures.includes(feature)) &&
+    !controllerFeatures.includes(feature) &&
+    feature !== 'pressure';
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
-    all
-      .filter((feature) => movesData || !dataFeatures.includes(feature))
-      .filter((feature) => hasPressure || feature !== 'pressure')
-      .filter((feature) => theme.includes(feature) || !controllerFeatures.includes(feature))
-      .filter((feature) => theme.includes(feature) || dice.chance(draws.theme ? 30 : permille));
+    all.filter(
+      (feature) =>
+        theme.includes(feature) || (isOffered(feature) && dice.chance(draws.theme ? 30 : permille)),
+    );
   return {
     theme,
     kinds: some(Object.keys(serviceKinds) as ServiceKind[], 300),

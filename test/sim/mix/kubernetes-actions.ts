@@ -1,6 +1,4 @@
-/** The operator's changes of Kubernetes objects, one at a time and in any order, and what must follow from them. */
-import { loadDerivation } from '../../../src/manager/controllers/kubernetes/load.ts';
-import type { Store } from '../../../src/manager/state/store.ts';
+/** The operator's changes of Kubernetes objects, one at a time and in any order. */
 import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../src/model/api.ts';
 import type { KubernetesDocument } from '../../../src/model/kubernetes/document.ts';
@@ -8,12 +6,9 @@ import { keepsRunning } from '../../../src/model/task-state.ts';
 import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts';
 import type { Dice } from '../draws.ts';
 import type { Ledger } from './ledger.ts';
-import { changeReach, unrouted } from './reach-actions.ts';
+import { changeReach } from './reach-actions.ts';
 
-// An import takes real time, which a run must not wait for.
-const { prepareObjects } = await loadDerivation();
-
-const NAMESPACE = 'kube';
+export const NAMESPACE = 'kube';
 const DEPLOYER: Caller = { name: 'ci', role: 'deployer', stacks: [NAMESPACE], via: 'socket', from: 'sim' };
 
 export type Call = <M extends ApiMethod>(
@@ -153,31 +148,4 @@ export async function changeObject(ledger: Ledger, call: Call): Promise<void> {
     );
   }
   ledger.count(`action.object.${way}`);
-}
-
-/** Every stored workload has its service, no service lacks its object, and deriving again would change nothing. */
-export function underived(ledger: Ledger, store: Store, nowMs: number): string[] {
-  const owned = new Set(store.all('kubernetesObject').map(({ service }) => service));
-  const strays = store
-    .all('service')
-    .filter(
-      ({ spec, pendingDelete }) =>
-        !pendingDelete && spec.name.startsWith(`${NAMESPACE}_`) && !owned.has(spec.name),
-    )
-    .map(({ spec }) => `objects: service ${spec.name} has no object`);
-  if (owned.size === 0) return strays;
-  ledger.count('check.derived');
-  const context = { view: store, random: { uint32: () => 1 }, nowMs: () => nowMs };
-  const request = { stack: NAMESPACE, definition: null, revision: null, prune: false };
-  const { changes } = prepareObjects(context, request, { writes: [], removals: [] }).plan;
-  return [
-    ...strays,
-    ...unrouted(store),
-    ...[...owned].flatMap((name) =>
-      name && !store.byName('service', name) ? `objects: ${name} is missing` : [],
-    ),
-    ...changes
-      .filter(({ kind, action }) => kind === 'service' && action !== 'keep')
-      .map(({ name }) => `objects: ${name} is outdated`),
-  ];
 }

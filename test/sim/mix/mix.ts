@@ -2,7 +2,6 @@
 import type { Machines } from '../faults/membership.ts';
 import type { Machine, World } from '../world/manager-host.ts';
 import type { Container, EngineObserver } from '../world/runtime.ts';
-import { underived } from './kubernetes-actions.ts';
 import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
 import { missingCopies, sharedImages } from './promises/images.ts';
@@ -10,6 +9,7 @@ import { leftOneOffs, oneOffs, slowStarts, staysDone } from './promises/lifecycl
 import { nameProblems } from './promises/names.ts';
 import { neverEmpty } from './promises/never-empty.ts';
 import { noTrial } from './promises/no-trial.ts';
+import { underived } from './promises/objects.ts';
 import { oneWriter } from './promises/one-writer.ts';
 import { quotas } from './promises/quotas.ts';
 import { stalePins, staleRecords } from './promises/rejoined.ts';

@@ -107,6 +107,11 @@ export class Operator {
       await this.#scale(name, this.#dice.between(1, 3));
     },
     rollback: async (name) => await this.#call('service.rollback', await this.#current(name)),
+    // As when a person deploys the previous file again.
+    revert: async (ref) => {
+      const { meta, spec, previousSpec = spec } = await this.#call('service.inspect', { ref });
+      await this.#call('service.update', { ref, version: meta.version, spec: previousSpec });
+    },
     promote: async (name) => {
       const ready = SERVICES.find((one) => this.#ledger.store?.byName('service', one)?.canaryStatus);
       await this.#call('service.promote', await this.#current(ready ?? name));

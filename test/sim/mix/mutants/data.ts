@@ -1,9 +1,18 @@
 /** Mutants that lose or confuse the data of volumes. */
 import { Job } from '../../../../src/manager/controllers/volumes/job.ts';
+import { Run } from '../../../../src/manager/controllers/volumes/run.ts';
+import { ProposedState } from '../../../../src/manager/admission/proposed-state.ts';
+import { Manager } from '../../../../src/manager/manager.ts';
+import { emptyPlan } from '../../../../src/manager/state/planner.ts';
+import { isObject } from '../../../../src/base/is-object.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import type { Captured } from '../../../../src/model/volumes/steps.ts';
-import { patch, planWith } from '../../patches.ts';
-import type { Mutant } from './mutant.ts';
+import { patch, planWith, rewriteActions, wrapPlanners } from '../../patches.ts';
+import type { Draws } from '../../draws.ts';
+import type { Feature } from '../features.ts';
+import { calm, type Mutant } from './mutant.ts';
+
+const onData = (theme: readonly Feature[]): Partial<Draws> => calm(theme, { movesData: true });
 
 export const dataMutants = {
   'ignore-emptied': {
@@ -11,14 +20,16 @@ export const dataMutants = {
     promise: 'good-copies',
     violation: /^good copies: .* emptied/,
     patch: () => captureWith((one) => ({ ...one, sizeBytes: one.sizeBytes || 1 })),
-    stake: { movesData: true },
+    skipsHealing: true,
+    stake: onData(['backup', 'wipe']),
   },
   'ignore-recreated': {
     defect: 'the leader does not notice that a volume was created again',
     promise: 'good-copies',
     violation: /^good copies: .* recreated/,
     patch: () => captureWith((one) => ({ ...one, createdAt: '' })),
-    stake: { movesData: true },
+    skipsHealing: true,
+    stake: onData(['backup', 'wipe']),
   },
   'recover-without-data': {
     defect: 'a cluster that starts from a backup forgets its volumes',
@@ -32,7 +43,8 @@ export const dataMutants = {
           return { ...rest, tables: { ...tables, managedVolume: [], volumeBackup: [], volume: [] } };
         };
       }),
-    stake: { movesData: true },
+    skipsHealing: true,
+    stake: onData(['backup', 'loseCluster']),
   },
   'order-joins-by-time': {
     defect: 'the newest node of a machine is the one with the latest time of creation',
@@ -40,7 +52,7 @@ export const dataMutants = {
     violation: /rejoined: /,
     // cluster-machines.ts admits the nodes, and has this defect itself.
     patch: () => () => {},
-    stake: { movesData: true },
+    stake: onData(['slotVolume', 'rejoin']),
   },
   'trust-restored-state': {
     defect: 'a restored cluster believes its old records of where volumes are',
@@ -48,7 +60,110 @@ export const dataMutants = {
     violation: /^(data|never empty): .* starts on/,
     // A recovery doubts no removed volume.
     patch: () => planWith(['recovery'], { managedVolume: (volume) => ({ ...volume, removed: true }) }),
-    stake: { movesData: true },
+    skipsHealing: true,
+    stake: onData(['backup', 'restoreSnapshot']),
+  },
+  'skip-last-pass': {
+    defect: 'a move does not copy what was written before the tasks stopped',
+    promise: 'data',
+    violation: /^data: after the move/,
+    skipsHealing: true,
+    patch: () =>
+      patch(Run.prototype, 'capture', (capture) => {
+        const first = new WeakMap<Run, ReturnType<typeof capture>>();
+        return function (this: Run, ...args) {
+          return first.getOrInsertComputed(this, () => capture.apply(this, args));
+        };
+      }),
+    stake: onData(['backup', 'move']),
+  },
+  'choose-owner-unasked': {
+    defect: 'a move takes what its destination has for the data, as `volume accept` does',
+    promise: 'known-volumes',
+    violation: /^data: the owner .* without a person/,
+    skipsHealing: true,
+    patch: () =>
+      rewriteActions((action) =>
+        action.kind === 'create' && action.table === 'volumeOperation' && action.object.kind === 'move'
+          ? { ...action, object: { ...action.object, isInPlace: true } }
+          : action,
+      ),
+    stake: onData(['backup', 'move']),
+  },
+  'never-hold-tasks': {
+    defect: 'an operation waits for ever to stop the tasks of its volumes',
+    promise: 'operations',
+    violation: /operations: the \w+ of .* is still/,
+    patch: () => patch(Run.prototype, 'hold', () => () => new Promise(() => {})),
+    stake: onData(['backup', 'move']),
+  },
+  'drain-moves-nothing': {
+    defect: 'a drain that is to move the volumes begins no move',
+    promise: 'operations',
+    violation: /operations: the drain does not move/,
+    patch: () =>
+      patch(Store.prototype, 'apply', (apply) => {
+        return function (this: Store, index, batch) {
+          const isOfDrain = batch.actions.some(
+            (one) => one.kind === 'create' && one.table === 'volumeOperation' && one.object.cause === 'drain',
+          );
+          return apply.call(this, index, isOfDrain ? { ...batch, actions: [] } : batch);
+        };
+      }),
+    stake: onData(['backup', 'evacuate']),
+  },
+  'forget-volume-records': {
+    defect: 'the scheduler takes every volume for abandoned',
+    promise: 'never-empty',
+    violation: /^never empty: /,
+    skipsHealing: true,
+    patch: () => planWith(['scheduler'], { volume: (record) => ({ ...record, abandoned: true }) }),
+    stake: calm(['volume', 'volumeAffinity', 'slotVolume', 'drain']),
+  },
+  'forget-anonymous-volumes': {
+    defect: 'the scheduler takes a task with a constraint away from its anonymous volumes',
+    promise: 'never-empty',
+    violation: /^never empty: /,
+    skipsHealing: true,
+    patch: () =>
+      planWith(['scheduler'], {
+        task: (task) =>
+          task.spec.placement.constraints.length > 0
+            ? { ...task, serviceAnnotations: { ...task.serviceAnnotations, labels: {} } }
+            : task,
+      }),
+    stake: calm(['anonymousVolume', 'constraint', 'drain']),
+  },
+  'remove-used-volumes': {
+    defect: '`volume rm` finds no service that mounts the volume',
+    promise: 'removals',
+    violation: /^removal: .* mounts it/,
+    skipsHealing: true,
+    patch: () => patch(ProposedState.prototype, 'volumeUses', () => () => () => []),
+    stake: calm(['oneShot', 'volume', 'removeVolume']),
+  },
+  'confuse-leftovers': {
+    defect: '`volume rm --leftovers` deletes the other kind of leftovers',
+    promise: 'leftovers',
+    violation: /^leftovers: .* unasked/,
+    skipsHealing: true,
+    patch: () =>
+      patch(Manager.prototype, 'callAs', (callAs) => {
+        return function (this: Manager, caller, method, params, signal) {
+          if (!isObject(params) || !params['leftovers'])
+            return callAs.call(this, caller, method, params, signal);
+          const leftovers = params['leftovers'] === 'copies' ? 'backups' : 'copies';
+          return callAs.call(this, caller, method, { ...params, leftovers }, signal);
+        };
+      }),
+    stake: onData(['backup', 'copies', 'dropLeftovers']),
+  },
+  'keep-stale-pins': {
+    defect: "a project's service does not follow its machine to a new node",
+    promise: 'rejoined',
+    violation: /rejoined: .* waits for the former node/,
+    patch: () => wrapPlanners(['rejoined'], () => () => emptyPlan),
+    stake: calm(['volume', 'rejoin'], { workloadEveryMs: 5_000 }),
   },
 } satisfies Record<string, Mutant>;
 

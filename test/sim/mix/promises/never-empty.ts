@@ -10,7 +10,7 @@ import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
 import { endedOperations } from './data.ts';
-import { meetsConstraints } from './stop-cause.ts';
+import { meetsConstraints } from '../stop-cause.ts';
 import type { Conditions } from '../../exemptions.ts';
 import type { Machine } from '../../world/manager-host.ts';
 

@@ -127,7 +127,8 @@ export function unsettled(ledger: Ledger, store: Store, nowMs: number): string[]
   if (problems.length > 0) return problems;
   // The sharer of a task that keeps ending is always `Starting`: each of its tasks is replaced before it counts as slow.
   for (const [problem, blockers] of silent)
-    if (!ledger.exempt({ 'unstated.providerRestarts': blockers.has('ProviderRestarts') })) problems.push(problem);
+    if (!ledger.exempt({ 'unstated.providerRestarts': blockers.has('ProviderRestarts') }))
+      problems.push(problem);
   if (problems.length === 0) for (const outcome of outcomes) ledger.count(`end.${outcome}`);
   return problems;
 }

@@ -15,7 +15,7 @@ import type { Conditions } from '../../exemptions.ts';
 import { isUnpullable } from '../../world/runtime.ts';
 import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
 import { FOREIGN_ARCHITECTURE } from '../service-settings.ts';
-import { isAbandonedCanary, isVoluntary, type StopCause, stopCause } from './stop-cause.ts';
+import { isAbandonedCanary, isVoluntary, type StopCause, stopCause } from '../stop-cause.ts';
 
 interface Verdict {
   readonly breach: string;

@@ -1,12 +1,12 @@
 /** Infers why the managers gave a task up from its circumstances, since the cause that they state is under test. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Change } from '../../../../src/manager/state/actions.ts';
-import { isCanary } from '../../../../src/model/canary/status.ts';
-import type { Store } from '../../../../src/manager/state/store.ts';
-import type { ClusterNode, Service, Task } from '../../../../src/model/objects.ts';
-import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
-import { isWanted } from '../ledger.ts';
-import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
+import type { Change } from '../../../src/manager/state/actions.ts';
+import { isCanary } from '../../../src/model/canary/status.ts';
+import type { Store } from '../../../src/manager/state/store.ts';
+import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
+import { TASK_DEADLINE_ERROR } from '../../../src/model/status/texts.ts';
+import { isWanted } from './ledger.ts';
+import { mountKey, mountKeys } from '../../../src/manager/state/volume-holds.ts';
 
 /** The causes that a disruption budget limits. */
 const voluntaryCauses = ['drain', 'rebalance', 'preemption', 'volume'] as const;

@@ -1,0 +1,112 @@
+/** Mutants that stop or start too many tasks in updates and drains. */
+import type { UpdateConfig } from '../../../../src/model/spec.ts';
+import { taskStateRank } from '../../../../src/model/task-state.ts';
+import { planWith, planWithSpecs, rewriteActions } from '../../patches.ts';
+import { calm, type Mutant } from './mutant.ts';
+
+/** Has the updater misread the settings of updates and rollbacks. */
+function updateWith(change: (config: UpdateConfig) => Partial<UpdateConfig>): () => void {
+  return planWithSpecs(['updates'], (spec) => ({
+    ...spec,
+    update: { ...spec.update, ...change(spec.update) },
+    rollback: { ...spec.rollback, ...change(spec.rollback) },
+  }));
+}
+
+const ofRollouts = { promise: 'rollouts', skipsHealing: true } as const;
+const ofStops = { promise: 'stops', skipsHealing: true } as const;
+
+export const updateMutants = {
+  'ignore-unavailability': {
+    ...ofRollouts,
+    defect: 'an update stops all old tasks at once, whatever its unavailability',
+    violation: /^rollout: .* slots unavailable/,
+    patch: () => updateWith(({ maxUnavailable }) => (maxUnavailable ? { maxUnavailable: '100%' } : {})),
+    stake: calm(['surge', 'rollback']),
+  },
+  'ignore-surge': {
+    ...ofRollouts,
+    defect: 'an update starts all new tasks at once, whatever its surge',
+    violation: /^rollout: .* extra tasks/,
+    patch: () => updateWith(({ maxSurge }) => (maxSurge ? { maxSurge: '100%' } : {})),
+    stake: calm(['surge', 'rollback']),
+  },
+  'update-upwards': {
+    ...ofRollouts,
+    defect: 'an update with identity begins with the lowest slot',
+    violation: /^rollout: .* is updated before slot/,
+    patch: () => planWithSpecs(['updates'], ({ identity: _identity, ...spec }) => spec),
+    stake: calm(['identity']),
+  },
+  'start-unordered': {
+    ...ofRollouts,
+    defect: 'slots with an ordered start do not wait for the lower ones',
+    violation: /^rollout: .* before the lower slots/,
+    patch: () =>
+      planWithSpecs(['delayed-starts'], (spec) =>
+        spec.identity ? { ...spec, identity: { ...spec.identity, start: 'parallel' } } : spec,
+      ),
+    stake: calm(['identity', 'bounce']),
+  },
+  'ignore-held-rollouts': {
+    ...ofRollouts,
+    defect: 'a rollout goes on while it is paused, or waits for deletions',
+    violation: /^rollout: .* is held/,
+    patch: () =>
+      planWithSpecs(['updates'], (spec) =>
+        spec.rollout ? { ...spec, rollout: { strategy: 'rolling' } } : spec,
+      ),
+    stake: calm(['rolloutStrategy', 'recreate']),
+  },
+  'recreate-too-early': {
+    ...ofRollouts,
+    defect: 'the strategy `recreate` does not wait for the old tasks of other slots',
+    violation: /^rollout: .* an old task still runs/,
+    patch: () => planWithSpecs(['delayed-starts'], ({ rollout: _rollout, ...spec }) => spec),
+    stake: calm(['rolloutStrategy', 'remove']),
+  },
+  'roll-back-at-once': {
+    defect: 'a rollback ignores its parallelism',
+    promise: 'cluster-checks',
+    violation: /its rollback has \d+ slots in change/,
+    skipsHealing: true,
+    patch: () =>
+      planWithSpecs(['updates'], (spec) => ({ ...spec, rollback: { ...spec.rollback, parallelism: 0 } })),
+    stake: calm(['rollback']),
+  },
+  'ignore-budgets': {
+    ...ofStops,
+    defect: 'disruption budgets are ignored',
+    violation: /^budget, /,
+    patch: () => planWithSpecs('all', ({ disruptionBudget: _budget, ...spec }) => spec),
+    stake: calm(['budget', 'drain'], { workloadEveryMs: 5_000 }),
+  },
+  'stop-before-pull': {
+    ...ofStops,
+    defect: 'an update takes a new task for prepared as soon as it has a node',
+    violation: /^cannot start: the next task cannot be pulled/,
+    patch: () =>
+      planWith(['updates'], {
+        task: (task) =>
+          task.desiredState === 'ready' &&
+          task.nodeId !== '' &&
+          taskStateRank[task.status.state] < taskStateRank.ready
+            ? { ...task, status: { ...task.status, state: 'ready' } }
+            : task,
+      }),
+    stake: calm([]),
+  },
+  'forget-proven-versions': {
+    defect: 'a service forgets which versions have passed their trial',
+    promise: 'no-trial',
+    violation: /^no trial: /,
+    skipsHealing: true,
+    patch: () =>
+      rewriteActions((action) =>
+        action.kind === 'update' && action.table === 'service' && action.object.provenVersions
+          ? { ...action, object: { ...action.object, provenVersions: [] } }
+          : action,
+      ),
+    stake: calm(['canary', 'promote', 'revert'], { workloadEveryMs: 5_000 }),
+  },
+} satisfies Record<string, Mutant>;

@@ -1,0 +1,36 @@
+/** In the healed cluster, the services are what the stored Kubernetes objects say. */
+import { loadDerivation } from '../../../../src/manager/controllers/kubernetes/load.ts';
+import type { Store } from '../../../../src/manager/state/store.ts';
+import { NAMESPACE } from '../kubernetes-actions.ts';
+import type { Ledger } from '../ledger.ts';
+import { unrouted } from '../reach-actions.ts';
+
+// An import takes real time, which a run must not wait for.
+const { prepareObjects } = await loadDerivation();
+
+/** Every stored workload has its service, no service lacks its object, and deriving again would change nothing. */
+export function underived(ledger: Ledger, store: Store, nowMs: number): string[] {
+  const owned = new Set(store.all('kubernetesObject').map(({ service }) => service));
+  const strays = store
+    .all('service')
+    .filter(
+      ({ spec, pendingDelete }) =>
+        !pendingDelete && spec.name.startsWith(`${NAMESPACE}_`) && !owned.has(spec.name),
+    )
+    .map(({ spec }) => `objects: service ${spec.name} has no object`);
+  if (owned.size === 0) return strays;
+  ledger.count('check.derived');
+  const context = { view: store, random: { uint32: () => 1 }, nowMs: () => nowMs };
+  const request = { stack: NAMESPACE, definition: null, revision: null, prune: false };
+  const { changes } = prepareObjects(context, request, { writes: [], removals: [] }).plan;
+  return [
+    ...strays,
+    ...unrouted(store),
+    ...[...owned].flatMap((name) =>
+      name && !store.byName('service', name) ? `objects: ${name} is missing` : [],
+    ),
+    ...changes
+      .filter(({ kind, action }) => kind === 'service' && action !== 'keep')
+      .map(({ name }) => `objects: ${name} is outdated`),
+  ];
+}
