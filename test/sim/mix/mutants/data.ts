@@ -1,18 +1,18 @@
 /** Mutants that lose or confuse the data of volumes. */
 import { Job } from '../../../../src/manager/controllers/volumes/job.ts';
 import { Run } from '../../../../src/manager/controllers/volumes/run.ts';
-import { ProposedState } from '../../../../src/manager/admission/proposed-state.ts';
 import { Manager } from '../../../../src/manager/manager.ts';
 import { emptyPlan } from '../../../../src/manager/state/planner.ts';
 import { isObject } from '../../../../src/base/is-object.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import type { Captured } from '../../../../src/model/volumes/steps.ts';
-import { patch, planWith, rewriteActions, wrapPlanners } from '../../patches.ts';
+import { patch, planWith, rewriteActions, together, wrapPlanners } from '../../patches.ts';
 import type { Draws } from '../../draws.ts';
 import type { Feature } from '../features.ts';
 import { calm, type Mutant } from './mutant.ts';
 
-const onData = (theme: readonly Feature[]): Partial<Draws> => calm(theme, { movesData: true });
+const onData = (theme: readonly Feature[], more: Partial<Draws> = {}): Partial<Draws> =>
+  calm(theme, { movesData: true, ...more });
 
 export const dataMutants = {
   'ignore-emptied': {
@@ -29,7 +29,7 @@ export const dataMutants = {
     violation: /^good copies: .* recreated/,
     patch: () => captureWith((one) => ({ ...one, createdAt: '' })),
     skipsHealing: true,
-    stake: onData(['backup', 'wipe']),
+    stake: onData(['backup', 'wipe'], { workloadEveryMs: 1_000 }),
   },
   'recover-without-data': {
     defect: 'a cluster that starts from a backup forgets its volumes',
@@ -139,7 +139,7 @@ export const dataMutants = {
     promise: 'removals',
     violation: /^removal: .* mounts it/,
     skipsHealing: true,
-    patch: () => patch(ProposedState.prototype, 'volumeUses', () => () => () => []),
+    patch: hideServicesFromRemovals,
     stake: calm(['oneShot', 'volume', 'removeVolume']),
   },
   'confuse-leftovers': {
@@ -175,4 +175,23 @@ function captureWith(change: (found: Captured) => Captured): () => void {
       return result && 'captured' in result ? { ...result, captured: result.captured.map(change) } : result;
     } as typeof step;
   });
+}
+
+/** Empties the list of services for as long as a call of `volume.remove` lasts. */
+function hideServicesFromRemovals(): () => void {
+  let calls = 0;
+  return together(
+    patch(Manager.prototype, 'callAs', (callAs) => {
+      return function (this: Manager, caller, method, params, signal) {
+        const step = Number(method === 'volume.remove');
+        calls += step;
+        return callAs.call(this, caller, method, params, signal).finally(() => (calls -= step));
+      };
+    }),
+    patch(Store.prototype, 'all', (all) => {
+      return function (this: Store, table) {
+        return calls > 0 && table === 'service' ? [] : all.call(this, table);
+      } as typeof all;
+    }),
+  );
 }

@@ -6,10 +6,13 @@ import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { readyRuns } from './settled.ts';
 
 const versionOf = ({ spec }: Service): unknown => [spec.task, spec.endpoint, spec.routes, spec.identity];
+const programOf = ({ spec }: Service): unknown => spec.task.container.env;
 
 export function noTrial(ledger: Ledger): PromiseCheck {
   /** By service, if it was good. */
   const previous = new Map<string, unknown>();
+  /** By service, the programs that it has had, oldest first. */
+  const programs = new Map<string, unknown[]>();
   const isGood = (store: Store, { id, spec, updateStatus }: Service): boolean => {
     const ready = readyRuns(ledger, store).filter(
       ({ record: { task } }) => task.serviceId === id && isDeepStrictEqual(task.spec, spec.task),
@@ -25,10 +28,17 @@ export function noTrial(ledger: Ledger): PromiseCheck {
       for (const { table, id, before, after } of changes) {
         if (table !== 'service' || !before || !after) continue;
         if (isDeepStrictEqual(versionOf(before), versionOf(after))) continue;
+        const earlier = programs.getOrInsert(id, []);
+        // The service went back from that version, perhaps because it was bad.
+        const leftBehindByReturn = earlier
+          .slice(0, -1)
+          .some((one) => isDeepStrictEqual(one, programOf(before)));
+        earlier.push(programOf(before));
         if (after.spec.canary !== undefined && isDeepStrictEqual(previous.get(id), versionOf(after))) {
           ledger.count('check.return');
           if (after.canaryStatus?.state === 'starting')
             ledger.breach(`no trial: ${after.spec.name} returns to its last good version with canaries`, {
+              leftBehindByReturn,
               lostEntries: ledger.hasLostEntries,
             });
         }

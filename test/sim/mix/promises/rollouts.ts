@@ -191,7 +191,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
     ledger.count('check.identity.descent');
     const isUntouched = (one: Task): boolean => isReady(one) && versionOf(one.spec) !== versionOf(task.spec);
     const skipped = [...slots].flatMap(([slot, tasks]) =>
-      slot > task.slot && tasks.every(isUntouched) ? tasks : [],
+      slot > task.slot && slot <= replicasOf(service) && tasks.every(isUntouched) ? tasks : [],
     );
     if (skipped.length > 0)
       breach(step, `is updated before slot ${skipped[0]?.slot}`, {
