@@ -21,6 +21,7 @@ import { runSameTasks } from '../../../model/task-currency.ts';
 import { hasFailed, isActive, isUp, hasEnded } from '../../../model/task-state.ts';
 import { readinessOf } from '../../planning/dependencies/readiness.ts';
 import { owesRestart } from '../../planning/dependencies/restarts.ts';
+import { settlesAt } from '../../planning/replacement/settling.ts';
 import { isDue } from '../../state/deadline.ts';
 import { nodeVerdict } from '../../planning/orchestrator/global.ts';
 import { byCreation, slotKey, slotsOf } from '../../planning/orchestrator/slots.ts';
@@ -197,22 +198,21 @@ function tallySlots(view: StateView, service: Service, tasks: readonly Task[]): 
   return { done: nodes.filter(({ id }) => done.has(id)).length, desired: nodes.length };
 }
 
-/** When the service's new tasks will have been up for its monitor time; Infinity if they have. */
-function monitoredUntil(
-  { spec, specVersion, updateStatus }: Service,
-  tasks: readonly Task[],
-  nowMs: number,
-): number {
+/** When the next of the service's new tasks settles, or passes its monitor time; Infinity if all have. */
+function monitoredUntil(service: Service, tasks: readonly Task[], nowMs: number): number {
+  const { spec, specVersion, updateStatus } = service;
   const { monitorMs } = policyFor(spec, 'update');
   // The update may yet count the exit as a failure.
   const isUnderReview = ({ status }: Task): boolean =>
     status.state === 'complete' && isUpdating(updateStatus);
-  const ends = tasks
-    .filter((task) => task.specVersion === specVersion && (isUp(task) || isUnderReview(task)))
+  const fresh = tasks.filter((task) => task.specVersion === specVersion);
+  const settling = fresh.map((task) => settlesAt(service, task, nowMs)).filter((atMs) => atMs > nowMs);
+  const ends = fresh
+    .filter((task) => isUp(task) || isUnderReview(task))
     .map((task) => (restartsOf(task.status) > 0 ? undefined : task.update?.runningAt) ?? task.meta.updatedAt)
     .filter((since) => !isDue(since, monitorMs, nowMs))
     .map((since) => since + monitorMs);
-  return ends.reduce((earliest, end) => Math.min(earliest, end), Infinity);
+  return ends.concat(settling).reduce((earliest, end) => Math.min(earliest, end), Infinity);
 }
 
 /** Names a late service that does not itself wait for another late one. */

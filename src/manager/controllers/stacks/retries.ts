@@ -2,7 +2,7 @@
  * Starts again what has stopped in a stack, as `docker compose up` does (ADR 98).
  * Invariant: no spec changes, so a retry makes no revision and keeps every rollback target.
  */
-import { type Service, STACK_LABEL } from '../../../model/objects.ts';
+import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { hasFailed, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
@@ -10,6 +10,7 @@ import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
 import { holdRestart } from '../../planning/orchestrator/hold.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
+import { settlesAt } from '../../planning/replacement/settling.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { startUpdate } from '../../planning/update/start.ts';
 import { dependencyIndex } from '../../state/dependency-index.ts';
@@ -47,15 +48,19 @@ function retried(view: StateView, service: Service, nowMs: number): Service {
   if (isJob(spec)) return hasGivenUp(view, service) ? startUpdate(service, spec, nowMs) : service;
   if (canaryStatus === undefined && hasStoppedSlot(view, service))
     return holdRestart(service, restarted(service, nowMs));
-  return isPaused(updateStatus) && !wouldSpread(view, service) ? startUpdate(service, spec, nowMs) : service;
+  return isPaused(updateStatus) && !wouldSpread(view, service, nowMs)
+    ? startUpdate(service, spec, nowMs)
+    : service;
 }
 
 /** Whether the new version still keeps a slot down, so that resuming would cost one that serves. */
-function wouldSpread(view: StateView, service: Service): boolean {
+function wouldSpread(view: StateView, service: Service, nowMs: number): boolean {
   const isDirty = dirtyCheck(view, service);
+  const isReady = (task: Task): boolean =>
+    isDirty(task) ? isUp(task) : settlesAt(service, task, nowMs) <= nowMs;
   const slots = slotsOf(view, service).map(({ active }) => active);
   return (
-    slots.some((tasks) => !tasks.some(isUp) && !tasks.every(isDirty)) &&
+    slots.some((tasks) => !tasks.some(isReady) && !tasks.every(isDirty)) &&
     slots.flat().some((task) => isUp(task) && isDirty(task))
   );
 }

@@ -1,6 +1,7 @@
 /** Atomic deployments, concluded by the leader without a client. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
 
 const ATOMIC = { atomicTimeoutMs: 30_000 };
@@ -76,6 +77,18 @@ it('succeeds once the changed services have been up for their monitor time, what
   await cluster.run(4);
   assert.equal(atomicOf(cluster)?.state, 'watching');
   await cluster.run(4);
+  assert.equal(atomicOf(cluster)?.state, 'succeeded');
+});
+
+it('succeeds only once the new tasks have settled, if that takes longer than the monitor time', async () => {
+  const cluster = new StackCluster(LEVEL_0_3);
+  await cluster.elect();
+  const deploy = '{x-rollout: {strategy: rolling}, update_config: {delay: 40s}}';
+  await cluster.apply(target(`services: {web: {image: web, deploy: ${deploy}}}`), ATOMIC);
+  // The timeout of 30 s has passed by then, but it applies only to tasks that are not up.
+  await cluster.run(35);
+  assert.equal(atomicOf(cluster)?.state, 'watching');
+  await cluster.run(10);
   assert.equal(atomicOf(cluster)?.state, 'succeeded');
 });
 

@@ -149,6 +149,31 @@ test('repeating a broken update costs no further replica, and it resumes once th
   assert.deepEqual(running(), ['b', 'b']);
 });
 
+test('a paused rollout resumes only once its new task has settled', async () => {
+  const project = new Project();
+  const deploy = `deploy: {replicas: 2, x-rollout: {}, update_config: {delay: 60s, failure_action: rollback}}`;
+  const stack = (image: string, more = ''): string =>
+    `services: {web: {image: ${image}, ${deploy}, ${more}}}`;
+  const retry = async (): Promise<string | undefined> => {
+    await project.apply(target(stack('b')), { retry: true });
+    await project.run(1);
+    return project.service('shop_web').updateStatus?.state;
+  };
+  await project.elect();
+  await project.call('secret.create', { spec: { name: 'tls', labels: {}, data: 'eA==' } });
+  await project.apply(target(`${stack('a', 'secrets: [tls]')}\nsecrets: {tls: {external: true}}`));
+  await project.run(1);
+  // The first new task crashes, and the rollout pauses because the old spec has lost its secret.
+  project.crashes = ({ origin, spec }) => spec.container.image === 'b' && origin?.kind !== 'ended';
+  await project.apply(target(stack('b')));
+  await project.call('secret.remove', { ref: 'tls' });
+  await project.run(20);
+  project.crashes = () => false;
+  assert.equal(await retry(), 'paused');
+  await project.run(60);
+  assert.equal(await retry(), 'updating');
+});
+
 const AWAITS = 'web: {image: web, depends_on: {job: {condition: service_completed_successfully}}}';
 
 for (const text of ['job: {image: crash}', `job: {image: crash, ports: [80]}, ${AWAITS}`])
