@@ -358,7 +358,6 @@ function reasonOfState(view: StateView, task: Task, nodes: readonly NodeExplanat
   const statusText = task.status.error === '' ? task.status.message : task.status.error;
   const { state } = task.status;
   const service = view.get('service', task.serviceId);
-  const again = service !== undefined && isJob(service.spec) ? 'run' : 'update --force';
   if (!isDesired(task) && state !== 'failed' && state !== 'rejected' && state !== 'complete') {
     const reason = task.preemptedBy
       ? preemptedText(task.preemptedBy)
@@ -387,14 +386,7 @@ function reasonOfState(view: StateView, task: Task, nodes: readonly NodeExplanat
       return { reason: 'completed successfully', help: [] };
     case 'failed':
     case 'rejected':
-      return {
-        reason: `${state}: ${statusText}`,
-        help: [
-          task.finished === true
-            ? `its restart policy allows no further attempt; correct the cause, then "swarmd service ${again} ${task.serviceAnnotations.name}"`
-            : `see "swarmd service logs ${task.id}"`,
-        ],
-      };
+      return { reason: `${state}: ${statusText}`, help: [failureHelp(service, task)] };
     case 'shutdown':
     case 'remove':
     case 'orphaned':
@@ -402,6 +394,13 @@ function reasonOfState(view: StateView, task: Task, nodes: readonly NodeExplanat
     default:
       return assertNever(state);
   }
+}
+
+function failureHelp(service: Service | undefined, task: Task): string {
+  if (task.finished !== true) return `see "swarmd service logs ${task.id}"`;
+  const again = service !== undefined && isJob(service.spec) ? 'run' : 'update --force';
+  const command = `swarmd service ${again} ${task.serviceAnnotations.name}`;
+  return `its restart policy allows no further attempt; correct the cause, then "${command}"`;
 }
 
 function dependencyHelp(service: Service | undefined): string[] {

@@ -109,6 +109,16 @@ function* holdersInWay(
     for (const [id, former] of index.holdersOf(claimKeys.service(name)))
       if (id !== service.id) yield* former.values().filter((one) => !hasSlotsLike(service, one));
   }
+  yield* writersInWay(view, index, service, task, reach);
+}
+
+function* writersInWay(
+  view: StateView,
+  index: ClaimIndex,
+  service: Service,
+  task: Task,
+  reach: Reach,
+): Generator<Task> {
   for (const { name: volume, isLocal, isPerSlot } of possibleVolumes(view, task)) {
     if (isPerSlot !== (reach === 'slot')) continue;
     for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {

@@ -175,7 +175,7 @@ function backOffGate({ time }: GateContext): Gate {
       : { reason: 'back-off', blocker: null, until: delayedStart.notBefore };
 }
 
-/** A successor waits for a predecessor without a claim, but usually not for longer than a stop should take. */
+/** A successor waits for a predecessor without a claim, but usually only as long as a stop should take. */
 function predecessorGate({ view, service, time }: GateContext): Gate {
   return (task) => {
     const old = task.delayedStart && view.get('task', task.delayedStart.afterTask);

@@ -74,14 +74,20 @@ export class WaitReader {
   #startWait(task: Task): Wait | null {
     const service = this.#view.get('service', task.serviceId);
     if (service === undefined) return null;
-    const waits = this.#gatesOf(service).flatMap((gate) => gate(task) ?? []);
-    const wait = waits.find(needsPerson) ?? waits.find(({ reason }) => reason !== 'kept-task') ?? waits[0];
-    if (wait !== undefined || this.#time.steadySinceMs !== undefined) return wait ?? null;
+    let first: Wait | null = null;
+    for (const gate of this.#gatesOf(service)) {
+      const wait = gate(task);
+      if (wait === null) continue;
+      if (needsPerson(wait)) return wait;
+      if (first === null || (first.reason === 'kept-task' && wait.reason !== 'kept-task')) first = wait;
+    }
+    if (first !== null || this.#time.steadySinceMs !== undefined) return first;
     // The leader counts a fence anew if it cannot rule out a jump of its clock, and only the leader knows
     // that. The task is still held, so assume that this has just happened.
     const { nowMs } = this.#time;
-    this.#afterJump ??= new WaitReader(this.#view, { nowMs, steadySinceMs: nowMs });
-    return this.#afterJump.#startWait(task);
+    const reader = this.#afterJump ?? new WaitReader(this.#view, { nowMs, steadySinceMs: nowMs });
+    this.#afterJump = reader;
+    return reader.#startWait(task);
   }
 
   #gatesOf(service: Service): readonly Gate[] {

@@ -106,7 +106,8 @@ const WAITS: { readonly [Reason in WaitReason]: Entry<Reason> } = {
   budget: {
     code: { type: 'DrainHeld', reason: 'DisruptionBudget' },
     text: ({ owner, ready, total, required }) =>
-      `the disruption budget of ${owner} holds the drain: ${ready} of ${total} tasks ready, ${required} required`,
+      `the disruption budget of ${owner} holds the drain: ` +
+      `${ready} of ${total} tasks ready, ${required} required`,
   },
   'volume-move': {
     code: { type: 'DrainHeld', reason: 'AwaitingVolume' },
