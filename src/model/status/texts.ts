@@ -301,7 +301,7 @@ const AWAITS_DEPENDENCY_PREFIX = 'waiting for dependenc';
 export const AWAITS_DEPENDENCIES_MESSAGE = `${AWAITS_DEPENDENCY_PREFIX}ies`;
 
 /** The status of a task that is held until `service` has reached `goal`, such as `be healthy`. */
-export function awaitsDependencyText(service: string, goal: string): string {
+export function dependencyWaitText(service: string, goal: string): string {
   return `${AWAITS_DEPENDENCY_PREFIX}y ${service} to ${goal}`;
 }
 

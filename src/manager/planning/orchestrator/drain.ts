@@ -6,7 +6,7 @@ import { isUpToDate } from '../../../model/task-currency.ts';
 import { isUp } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import { chargedTasks } from '../replacement/budgets.ts';
-import { generationsOf, isHeld, mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { exceedsBudget, generationsOf, mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { asOfSlot } from '../replacement/template.ts';
 import { advanceHandover } from './advance-handover.ts';
 import type { PlanBuilder } from './plan-builder.ts';
@@ -31,7 +31,7 @@ export function superviseOrDrain(
 
 /** Whether a budget holds the ready task on a drained node, but all that goes with it can start elsewhere first. */
 function movesAhead(builder: PlanBuilder, view: StateView, task: Task): boolean {
-  if (!isUp(task) || restartCause(view, task) !== 'drain' || !isHeld(builder, view, task, 'drain'))
+  if (!isUp(task) || restartCause(view, task) !== 'drain' || !exceedsBudget(builder, view, task, 'drain'))
     return false;
   return chargedTasks(view, task, 'drain').every((one) => {
     const service = view.get('service', one.serviceId);
@@ -81,7 +81,7 @@ function withoutOutdated(
       task.specVersion !== specVersion &&
       task.specVersion < releasedTemplate(service).specVersion &&
       (task.nodeId === '' || (!isUp(task) && !isUpToDate(service, task))) &&
-      isHeld(builder, view, leaving, 'drain'),
+      exceedsBudget(builder, view, leaving, 'drain'),
   );
   for (const task of outdated) stopTask(builder, view, task, 'surplus');
   return active.filter((task) => !outdated.includes(task));

@@ -7,7 +7,7 @@
  * - A slot that completed is not run again.
  */
 import type { Service, Task } from '../../../model/objects.ts';
-import { isHeld, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { exceedsBudget, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
 import type { StopCause } from '../replacement/rules.ts';
 import { addTask } from '../replacement/task-factory.ts';
@@ -34,7 +34,7 @@ export function planGang(
 ): boolean {
   const causeOf = (task: Task): StopCause | null => {
     const cause = restartCause(view, task);
-    return cause === null || isHeld(builder, view, task, cause) ? null : cause;
+    return cause === null || exceedsBudget(builder, view, task, cause) ? null : cause;
   };
   const members: Task[] = [];
   const vacant: number[] = [];

@@ -120,13 +120,15 @@ function planRun(
   }
   if (succeeded >= mode.totalCompletions) return ended();
   const own = asOfRun(view, service, run.iteration, tasks.toSorted(byCreation).at(-1));
-  const isHeld = holdsNewTasks(own);
-  const dueMs = isHeld ? Infinity : surelyDueAt(startedAt, job.deadlineMs ?? Infinity, builder.context);
+  const awaitsDependencies = holdsNewTasks(own);
+  const dueMs = awaitsDependencies
+    ? Infinity
+    : surelyDueAt(startedAt, job.deadlineMs ?? Infinity, builder.context);
   if (nowMs >= dueMs) return ended('DeadlineExceeded');
   if (!planSlots(own, tasks, mode))
     return ended(job.failureLimit === undefined ? 'FailedIndexes' : 'BackoffLimitExceeded');
   if (dueMs < Infinity) wakeBy(builder, dueMs);
-  return isHeld ? run : { ...run, startedAt };
+  return awaitsDependencies ? run : { ...run, startedAt };
 }
 
 /** The failures of containers that did not end their task. */

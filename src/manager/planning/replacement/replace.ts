@@ -40,7 +40,7 @@ export function stopTask(
   marks?: StopMarks,
 ): boolean {
   if (rules[cause].isBudgeted) {
-    if (isHeld(builder, view, task, cause)) return false;
+    if (exceedsBudget(builder, view, task, cause)) return false;
     spend(builder.budgets, view, chargedTasks(view, task, cause));
   }
   const desiredState = cause === 'removal' ? 'remove' : 'shutdown';
@@ -55,7 +55,7 @@ export function stopTask(
 }
 
 /** Whether a disruption budget keeps the task from stopping for this cause. */
-export function isHeld(builder: PlanBuilder, view: StateView, task: Task, cause: StopCause): boolean {
+export function exceedsBudget(builder: PlanBuilder, view: StateView, task: Task, cause: StopCause): boolean {
   const tasks = chargedTasks(view, task, cause);
   if (exceededBudget(builder.budgets, view, tasks) === null) return false;
   if (tasks.length > 1) builder.blocked.add(task.serviceId);
@@ -132,7 +132,7 @@ export function replaceTasks(
   const isBeside =
     request.order === 'start-first' && tasks.every((task) => mayOverlap(view, service, task, cause));
   const stopping = isBeside || request.order === 'place-first' ? tasks.filter(hasEnded) : tasks;
-  if (stopping.some((task) => isHeld(builder, view, task, cause))) return 'held';
+  if (stopping.some((task) => exceedsBudget(builder, view, task, cause))) return 'held';
   const template = asOfSlot(view, service, last, cause);
   const successor = addTask(builder, view, template, {
     ...inheritance(builder, view, template, last, cause, request.reason),

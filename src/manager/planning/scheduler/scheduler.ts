@@ -172,7 +172,7 @@ function placerOf(draft: Draft): Placer {
   };
   return {
     assign(task, info, pipeline, more) {
-      if (isRecordPending(draft, task) || awaitsVolume(draft, task, info)) return false;
+      if (isRecordPending(draft, task) || deferForVolume(draft, task, info)) return false;
       if (task.nodeId === '') recordVolumes(draft, task, info);
       assign(draft, task, info, pipeline, more);
       return true;
@@ -256,7 +256,7 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
     if (info === undefined) continue;
     if (!pipeline.accepts(info))
       draft.unplaced.push({ key, tasks: [task], pipeline, node: info, binding: null });
-    else if (!awaitsVolume(draft, task, info)) assign(draft, task, info, pipeline);
+    else if (!deferForVolume(draft, task, info)) assign(draft, task, info, pipeline);
   }
 }
 
@@ -278,7 +278,7 @@ function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
       draft.unplaced.push({ key, tasks: tasks.slice(index), pipeline, node: null, binding });
       return;
     }
-    if (awaitsVolume(draft, task, info)) continue;
+    if (deferForVolume(draft, task, info)) continue;
     recordVolumes(draft, task, info);
     const changesOthers = assign(draft, task, info, pipeline);
     if (index === tasks.length - 1) return;
@@ -361,7 +361,7 @@ function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
  * Holds a task back while an operation holds its volume, or its predecessor still uses it, as on a node that returns after
  * a partition. A task that starts after that very predecessor anyway is assigned, so that it can pull its image meanwhile.
  */
-function awaitsVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
+function deferForVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
   const hold = volumeHold(draft.view, task, info.node.id);
   const awaited = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
   const old = stoppingUser(draft.view, task, info, awaited);

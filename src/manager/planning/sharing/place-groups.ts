@@ -138,7 +138,7 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
     if (typeof next === 'string' || isPulled(run.view, next)) continue;
     if (replaced.some((old) => awaitedPuller(builder, run.view, old, next, home.node.id))) unpulled = member;
   }
-  if (builder.actions.length > 0 && awaitsImages(run, members.filter(isPending), home)) return null;
+  if (builder.actions.length > 0 && deferForImages(run, members.filter(isPending), home)) return null;
   // This comes after the requests to pull, or two groups could wait for each other.
   if (unpulled !== undefined)
     return `${memberName(unpulled)} has to move too, and no node has prepared its update`;
@@ -169,7 +169,7 @@ function findHome(
 }
 
 /** Holds a move back while the pending members that update a ready task lack their images. */
-function awaitsImages({ view, time, placer }: Run, pending: readonly Member[], home: NodeInfo): boolean {
+function deferForImages({ view, time, placer }: Run, pending: readonly Member[], home: NodeInfo): boolean {
   const builder = newPlanBuilder(time);
   const pulling = pending.filter(({ service, current }) => {
     const task = current as Task;

@@ -167,9 +167,9 @@ export interface StopStatus {
 }
 
 function onlyReads(task: Task, keys: readonly string[]): boolean {
-  const isHeld = ({ name }: { readonly name: string }): boolean => keys.includes(name);
+  const isOfOperation = ({ name }: { readonly name: string }): boolean => keys.includes(name);
   if (task.providers !== undefined || keys.includes(anonymousPrefix(task))) return false;
-  return localVolumes(task).some(isHeld) && !writtenVolumes(task).some(isHeld);
+  return localVolumes(task).some(isOfOperation) && !writtenVolumes(task).some(isOfOperation);
 }
 
 function mayStillRun(
