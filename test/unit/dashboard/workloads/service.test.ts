@@ -114,6 +114,12 @@ test('a promotion counts the tasks that are left, and needs canaries', async () 
   await assert.rejects(planAction(apiWith(view()), { kind: 'promote', id: 'web' }, signal), /no canaries/);
 });
 
+test('the settings show the pace that the strategy recreate really has', () => {
+  const lines = serviceLines(view({ rollout: { strategy: 'recreate' } }), [], 0);
+  assert.match(JSON.stringify(lines), /all at once, stop-first/);
+  assert.doesNotMatch(JSON.stringify(lines), /at a time/);
+});
+
 test('a forecast says that a task would start without its data', async () => {
   const move = {
     kind: 'move',
