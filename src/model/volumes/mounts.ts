@@ -52,13 +52,20 @@ export function classifyMount({ type, source = '', readOnly, volume }: Mount): M
     return { kind: 'task-volume', lifetime: 'task', locality: 'node', nameDependsOn, isWritten };
   const locality = volume === undefined || isLocalStorage(volume) ? 'node' : 'driver';
   if (source !== '')
-    return { kind: 'named', lifetime: 'unlimited', locality, nameDependsOn: dependencyOf(source), isWritten };
+    return {
+      kind: 'named',
+      lifetime: 'unlimited',
+      locality,
+      nameDependsOn: nameDependency(source),
+      isWritten,
+    };
   // Nodes give a lasting name only to the anonymous volumes that have neither a driver nor its options.
   const lifetime = (volume?.driver ?? volume?.driverOptions) === undefined ? 'slot' : 'task';
   return { kind: 'anonymous', lifetime, locality, nameDependsOn, isWritten };
 }
 
-function dependencyOf(source: string): MountClass['nameDependsOn'] {
+/** What the name of a volume with this source depends on. */
+export function nameDependency(source: string): MountClass['nameDependsOn'] {
   // A fixed name may contain dots, as in `app.Node.data`.
   if (!source.includes('{{')) return 'nothing';
   if (/\.Task\.(ID|Name)/.test(source)) return 'task';

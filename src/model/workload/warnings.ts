@@ -3,6 +3,7 @@ import { localVolumeSources, volumeAffinityWarning, writtenSources } from '../pl
 import { containersOf } from '../pod.ts';
 import { isGlobal } from './service-mode.ts';
 import type { ServiceSpec } from '../spec.ts';
+import { nameDependency } from '../volumes/mounts.ts';
 import { overlapObstacle } from './exclusivity.ts';
 import { policyFor } from './update-policy.ts';
 
@@ -30,13 +31,13 @@ function contradictions(spec: ServiceSpec): string[] {
     warnings.push(
       `a container of ${name} runs without its artifacts. Name a task volume for them with x-artifacts-directory or --artifacts-dir`,
     );
-  if (spec.mode.kind === 'replicated-job' && local.some((volume) => volume.name.includes('.Task.Slot')))
+  if (spec.mode.kind === 'replicated-job' && local.some((volume) => nameDependency(volume.name) === 'slot'))
     warnings.push(
       `in the first task of job ${name}, {{.Task.Slot}} is the node's id, so its volume is empty on another node. Use {{.Task.Ordinal}}`,
     );
   if (task.placement.volumeAffinity === 'required') {
     const sources = localVolumeSources(task);
-    const byNodeId = isGlobal({ spec }) ? sources.find((one) => one.includes('.Task.Slot')) : undefined;
+    const byNodeId = isGlobal({ spec }) ? sources.find((one) => nameDependency(one) === 'slot') : undefined;
     if (byNodeId !== undefined)
       warnings.push(
         `the volume affinity of global service ${name} has no effect on volume ${byNodeId}. Give it a fixed name: each node has its own`,

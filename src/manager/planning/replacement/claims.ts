@@ -11,6 +11,7 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import { awaitsNode, holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { nodeRemovedAt } from '../../../model/status/texts.ts';
+import { nameDependency } from '../../../model/volumes/mounts.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { enforcesFence, fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
@@ -139,7 +140,7 @@ function* writersInWay(
 
 /** In slot 0, `.Task.Slot` is the node's id, and a job's first task is released before it has a node. */
 function possibleVolumes(view: StateView, task: Task): ReturnType<typeof writtenVolumes> {
-  if (task.slot > 0 || !writtenSources(task.spec).some(({ name }) => name.includes('.Task.Slot')))
+  if (task.slot > 0 || !writtenSources(task.spec).some(({ name }) => nameDependency(name) === 'slot'))
     return writtenVolumes(task);
   const nodeIds = task.nodeId === '' ? Array.from(view.all('node'), ({ id }) => id) : [task.nodeId];
   const volumes = ['' as const, ...nodeIds].flatMap((nodeId) => writtenVolumes({ ...task, nodeId }));
