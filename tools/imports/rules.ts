@@ -131,7 +131,7 @@ export const importRules: readonly ImportRule[] = [
   // These ask the scheduler where a task would go.
   {
     files: [
-      'manager/planning/orchestrator/{rebalance,lost-runtime,handover}.ts',
+      'manager/planning/orchestrator/{rebalance,lost-runtime,stop-first}.ts',
       'manager/planning/update/slot-step.ts',
       'manager/planning/sharing/**',
       'manager/planning/preemption/**',

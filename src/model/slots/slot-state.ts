@@ -13,9 +13,16 @@ export type SlotState =
   | { readonly kind: 'empty' }
   /** Its last task has ended, and the restart policy does not replace it. */
   | { readonly kind: 'finished'; readonly task: Task }
-  /** `surplus` has the other active tasks, such as the successor of a drain that was called off. */
-  | { readonly kind: TaskPhase; readonly task: Task; readonly surplus: readonly Task[] }
+  | SingleTask
   | Handover;
+
+/** A slot that one task fills, in that task's phase. */
+interface SingleTask {
+  readonly kind: TaskPhase;
+  readonly task: Task;
+  /** The other active tasks, such as the successor of a drain that was called off. */
+  readonly surplus: readonly Task[];
+}
 
 /** A slot in which `next` is to take over from `old`. Both are still active. */
 export interface Handover {
@@ -63,7 +70,9 @@ export function classifySlot(
   if (task === undefined) return finished === null ? EMPTY : { kind: 'finished', task: finished };
   if (active.length === 1) return { kind: taskPhase(task), task, surplus: NO_TASKS };
   // An old task that must leave its node comes first, whatever its successor was created for.
-  return drainOf(active, facts) ?? moveOf(active) ?? engineLossOf(active, facts) ?? byVersion(active, facts);
+  return (
+    drainOf(active, facts) ?? moveOf(active) ?? engineLossOf(active, facts) ?? classifyVersions(active, facts)
+  );
 }
 
 export function handover(cause: HandoverCause, old: Task, next: Task, surplus = NO_TASKS): Handover {
@@ -122,8 +131,11 @@ function engineLossOf([old, next, third]: readonly Task[], facts: SlotFacts): Ha
   return isLoss ? handover('engine-lost', old, next) : undefined;
 }
 
-/** The best up-to-date task takes over from the best outdated one. */
-function byVersion(active: readonly Task[], facts: SlotFacts): SlotState {
+/**
+ * The state of several active tasks by their versions alone: the best up-to-date task takes over from the
+ * best outdated task.
+ */
+export function classifyVersions(active: readonly Task[], facts: SlotFacts): SingleTask | Handover {
   const current = active.filter((task) => !facts.isOutdated(task));
   const outdated = active.filter((task) => !current.includes(task));
   const [next, old] = [bestOf(current), bestOf(outdated)];

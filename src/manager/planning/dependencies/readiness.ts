@@ -11,7 +11,7 @@ import { isActive, isReleased, isTerminalState, isUp } from '../../../model/task
 import { isDue } from '../../state/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
-import { byCreation, slotKey } from '../orchestrator/slots.ts';
+import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { stableService } from '../../../model/canary/status.ts';

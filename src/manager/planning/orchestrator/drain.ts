@@ -8,7 +8,7 @@ import type { StateView } from '../../state/view.ts';
 import { chargedTasks } from '../replacement/budgets.ts';
 import { exceedsBudget, generationsOf, mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { asOfSlot } from '../replacement/template.ts';
-import { advanceHandover } from './advance-handover.ts';
+import { advanceHandover } from './handover.ts';
 import type { PlanBuilder } from './plan-builder.ts';
 import { restartCause, superviseSlot } from './restart.ts';
 import { slotFacts } from './slot-facts.ts';

@@ -17,7 +17,8 @@ import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './pla
 import { isDrained, isLost } from './node-fit.ts';
 import { removeAllTasks } from './replicated.ts';
 import { restartCause, superviseSlot } from './restart.ts';
-import { isOccupied, slotsOf, type Slot } from './slots.ts';
+import { isOccupied, type Slot } from '../../../model/slots/slot.ts';
+import { slotsOf } from './slots.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { barringTaint, evictingTaint, matchesExclusive } from '../../../model/placement/taints.ts';
 import { taintIndex } from '../../state/taint-index.ts';

@@ -19,7 +19,7 @@ import { surelyDueAt } from '../../state/deadline.ts';
 import { type PlanBuilder, updateService, wakeBy } from './plan-builder.ts';
 import { removeAllTasks } from './replicated.ts';
 import { isRunning, withRunEnded } from './schedules.ts';
-import { byCreation } from './slots.ts';
+import { byCreation } from '../../../model/slots/slot.ts';
 
 /** Kubernetes' defaults. */
 const KEPT = { complete: 3, failed: 1 } as const;

@@ -21,7 +21,7 @@ import { leaveNode, nodeVerdict } from './global.ts';
 import { removeAllTasks } from './replicated.ts';
 import { superviseSlot } from './restart.ts';
 import { isRunning, withRunEnded } from './schedules.ts';
-import { byCreation, slotKey } from './slots.ts';
+import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import { planJobRuns } from './job-runs.ts';
 import { planGang, type Run } from './gangs.ts';
 import type { ReplicatedJob } from '../../../model/workload/jobs.ts';

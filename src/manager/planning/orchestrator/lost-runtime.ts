@@ -17,7 +17,7 @@ import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isExclusive } from '../replacement/claims.ts';
 import { withCompanions } from '../replacement/companions.ts';
-import { advanceHandover } from './advance-handover.ts';
+import { advanceHandover } from './handover.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
 import { reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
@@ -25,7 +25,8 @@ import { hasHome } from '../volumes/binding.ts';
 import { newMemo } from '../../state/memo.ts';
 import type { StateView } from '../../state/view.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
-import { type Slot, slotsOf } from './slots.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
+import { slotsOf } from './slots.ts';
 
 /** Neither room elsewhere nor a task's exit marks the node as dirty, so it is examined again at this interval. */
 const RECHECK_MS = 3_000;

@@ -14,7 +14,8 @@ import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './pla
 import { superviseOrDrain } from './drain.ts';
 import { awaitsDependants } from './removal-order.ts';
 import { keepOrder } from './scale-down.ts';
-import { byCreation, isOccupied, type Slot, slotsOf } from './slots.ts';
+import { byCreation, isOccupied, type Slot } from '../../../model/slots/slot.ts';
+import { slotsOf } from './slots.ts';
 import { lowestRemovable } from './identity.ts';
 
 /** Tasks created or removed per service and iteration, so that the leader can serve heartbeats in between. */

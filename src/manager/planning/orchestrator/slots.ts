@@ -6,11 +6,14 @@ import { awaitsNode, isActive, isUp, mayHaveStarted } from '../../../model/task-
 import type { StateView } from '../../state/view.ts';
 import { isLost } from './node-fit.ts';
 
-export { byCreation, isOccupied, type Slot, slotKey } from '../../../model/slots/slot.ts';
-
 /** Whether the task is up, is meant to stay, and its node is not lost. */
 export function isAvailable(view: StateView, task: Task): boolean {
   return isActive(task) && isUp(task) && !isLost(view.get('node', task.nodeId));
+}
+
+/** Whether the task is available, or only waits and may serve again. An update keeps it as long as it can. */
+export function mayServe(view: StateView, task: Task): boolean {
+  return isAvailable(view, task) || awaitsNode(task);
 }
 
 /** Whether the task is the first of its slot under ordered identity, and has not been released to start. */

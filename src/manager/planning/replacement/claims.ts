@@ -15,7 +15,7 @@ import { nameDependency } from '../../../model/volumes/mounts.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { enforcesFence, fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
-import { slotKey } from '../orchestrator/slots.ts';
+import { slotKey } from '../../../model/slots/slot.ts';
 import type { Action } from '../../state/actions.ts';
 import { claimIndex, type ClaimIndex, claimKeys, mayBeExclusive } from '../../state/claim-index.ts';
 import { newMemo } from '../../state/memo.ts';

@@ -10,7 +10,8 @@ import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { needsRunning, providerNames } from '../../../model/placement/sharing.ts';
 import { isDesired, isHeldBack, isLive, keepsRunning } from '../../../model/task-state.ts';
-import { byCreation, isOccupied, slotsOf } from '../orchestrator/slots.ts';
+import { byCreation, isOccupied } from '../../../model/slots/slot.ts';
+import { slotsOf } from '../orchestrator/slots.ts';
 import { groupSpec, type SharerIndex, sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 

@@ -8,10 +8,10 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
-import { awaitsNode, foundNoNode, isActive, isDesired } from '../../../model/task-state.ts';
+import { foundNoNode, isActive, isDesired } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { StateView } from '../../state/view.ts';
-import { awaitsTurn, isAvailable, mayBeRunning, slotsOf } from '../orchestrator/slots.ts';
+import { awaitsTurn, mayBeRunning, mayServe, slotsOf } from '../orchestrator/slots.ts';
 
 /** Whether a rollout is in progress, or may be about to begin. A rollback holds nothing. */
 function isRolling(service: Service): boolean {
@@ -39,11 +39,7 @@ function isProven({ updateStatus }: Service, { status, meta, origin }: Task): bo
 
 /** Whether an old task stays until the new one beside it could start: it is ready, or may be again. */
 export function isWorthKeeping(view: StateView, service: Service, old: Task): boolean {
-  return (
-    isAvailable(view, old) ||
-    awaitsNode(old) ||
-    (isRolling(service) && isActive(old) && isProven(service, old))
-  );
+  return mayServe(view, old) || (isRolling(service) && isActive(old) && isProven(service, old));
 }
 
 /** Returns whether a task keeps its settings for now, because a later one is not ready. */

@@ -12,7 +12,7 @@ import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isFailedOneShot } from '../../../model/workload/one-shot.ts';
 import { startsFirst } from '../../../model/workload/update-policy.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { byCreation, slotKey } from '../orchestrator/slots.ts';
+import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import { passesOnAnonymous } from '../../state/anonymous-volumes.ts';
 import type { TaskPatch } from '../../state/actions.ts';
 import { runsOnce } from '../../state/dependency-index.ts';

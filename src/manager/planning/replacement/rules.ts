@@ -63,15 +63,18 @@ export const rules = {
 
 export type StopCause = keyof typeof rules;
 
-/** How a handover ends (orchestrator/advance-handover.ts). */
-export interface HandoverRule {
-  /** When the next task takes over. */
-  readonly takesOver: 'once-up' | 'once-prepared-elsewhere' | 'by-update-order';
-  /** The outcome if the next task fails, finds no node or is not up by the start deadline. */
-  readonly ifStuck: 'completed' | 'withdrawn' | 'waiting';
+/** How a handover ends (orchestrator/handover.ts). */
+export type HandoverRule = {
   /** Why the old task stops. Null if the planner stops it, with the other tasks of its node. */
   readonly stopCause: StopCause | null;
-}
+} & (
+  | {
+      readonly takesOver: 'once-up';
+      /** The outcome if the next task fails, finds no node or is not up by the start deadline. */
+      readonly ifStuck: 'completed' | 'withdrawn';
+    }
+  | { readonly takesOver: 'once-prepared-elsewhere' | 'by-update-order' }
+);
 
 export const handoverRules: Readonly<Record<HandoverCause, HandoverRule>> = {
   /** The node has to become empty, with or without a successor. */
@@ -79,7 +82,7 @@ export const handoverRules: Readonly<Record<HandoverCause, HandoverRule>> = {
   /** A better spread is never worth a task that serves. */
   rebalance: { takesOver: 'once-up', ifStuck: 'withdrawn', stopCause: 'rebalance' },
   /** The old task may serve for as long as no other could. */
-  'engine-lost': { takesOver: 'once-prepared-elsewhere', ifStuck: 'waiting', stopCause: null },
+  'engine-lost': { takesOver: 'once-prepared-elsewhere', stopCause: null },
   /** The update's failure action deals with a task that is stuck. */
-  update: { takesOver: 'by-update-order', ifStuck: 'waiting', stopCause: 'update' },
+  update: { takesOver: 'by-update-order', stopCause: 'update' },
 };

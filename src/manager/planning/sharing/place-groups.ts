@@ -33,7 +33,7 @@ import { waitCondition } from '../replacement/wait-texts.ts';
 import { isPulled } from '../../state/prepulls.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isGang } from '../../../model/workload/jobs.ts';
-import { awaitedPuller, requestPrepull } from '../orchestrator/handover.ts';
+import { awaitedPuller, requestPrepull } from '../orchestrator/stop-first.ts';
 
 interface Run {
   readonly view: StateView;

@@ -10,11 +10,14 @@
  *    it holds the update instead.
  */
 import type { Task } from '../../../model/objects.ts';
+import { handover } from '../../../model/slots/slot-state.ts';
 import { foundNoNode, hasEnded, isReleased } from '../../../model/task-state.ts';
 import { isZero } from '../../../model/workload/rollout-limits.ts';
 import { type UpdateLimits, updateLimits, updatePolicy } from '../../../model/workload/update-policy.ts';
-import { isPrepared, reasonToKeep } from '../orchestrator/handover.ts';
-import { awaitsTurn, isAvailable, type Slot } from '../orchestrator/slots.ts';
+import { handoverOutcome } from '../orchestrator/handover.ts';
+import { isPrepared, reasonToKeep } from '../orchestrator/stop-first.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
+import { awaitsTurn, isAvailable } from '../orchestrator/slots.ts';
 import { holdCheck } from '../replacement/held-rollouts.ts';
 import { mayOverlap } from '../replacement/replace.ts';
 import { hasSettled } from '../replacement/settling.ts';
@@ -28,7 +31,7 @@ import {
   outdatedSlots,
 } from './census.ts';
 import type { UpdateProgress } from './progress.ts';
-import { awaitedTask, blockingTask } from './slot-step.ts';
+import { awaitedTask } from './slot-step.ts';
 import type { Choice, UpdateStep } from './steps.ts';
 
 /** The facts that stay the same while the steps of one plan are chosen. */
@@ -82,7 +85,7 @@ export function chooseByAvailability(
     isUnplaced: false,
     isQueued: false,
   };
-  for (const one of remaining) if (one.stage === 'changing') advance(situation, tally, one.slot, one.next);
+  for (const one of remaining) if (one.stage === 'changing') advance(situation, tally, one);
   if (!updatePolicy(census.service).awaitsUnreachable)
     for (const { stage, slot } of due) if (stage === 'unreachable') begin(situation, tally, slot);
   beginServing(situation, tally, remaining);
@@ -131,7 +134,8 @@ function hasPlace({ surge, unavailable, resting }: Situation, tally: Tally, prom
  * Advances a slot that has its new task. A new task that runs beside the old task needs nothing here: its
  * handover ends by itself. The others wait for the old task to stop, or for its place on the node.
  */
-function advance(situation: Situation, tally: Tally, slot: Slot, next: Task): void {
+function advance(situation: Situation, tally: Tally, changing: OutdatedSlot & { stage: 'changing' }): void {
+  const { slot, next } = changing;
   const { builder, view, service, surge, ready } = situation;
   const awaited = awaitedTask(view, service, slot, next);
   if (awaited === undefined && !foundNoNode(next)) {
@@ -146,15 +150,19 @@ function advance(situation: Situation, tally: Tally, slot: Slot, next: Task): vo
     tally.steps.push({ kind: 'cancel-new', task: next });
     return;
   }
-  const kept = awaited === undefined ? null : reasonToKeep(builder, view, service, awaited, next);
-  const old = mayStop && kept === null ? (awaited ?? blockingTask(builder, view, slot, next)) : undefined;
-  if (old !== undefined) {
+  const old = awaited ?? changing.old;
+  // An old task that the new task waits for is examined in any case, to report a new task that is blocked.
+  const outcome =
+    mayStop || awaited !== undefined
+      ? handoverOutcome(builder, view, service, handover('update', old, next), { order: 'start-first' })
+      : 'waiting';
+  if (mayStop && outcome === 'completed') {
     tally.steps.push({ kind: 'stop-old', task: old });
     tally.cleared.add(slot);
     tally.missing += Number(ready.has(slot));
     return;
   }
-  tally.isUnplaced ||= kept === 'blocked' || foundNoNode(next);
+  tally.isUnplaced ||= outcome === 'blocked' || foundNoNode(next);
   tally.isQueued ||= !mayStop;
   tally.promised += Number(awaited !== undefined);
 }

@@ -30,7 +30,8 @@ import {
   wakeBy,
 } from '../orchestrator/plan-builder.ts';
 import { restartCause, superviseSlot } from '../orchestrator/restart.ts';
-import { canarySlotsOf, isOccupied, type Slot, slotsOf } from '../orchestrator/slots.ts';
+import { isOccupied, type Slot } from '../../../model/slots/slot.ts';
+import { canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask } from '../replacement/task-factory.ts';
 import type { StateView } from '../../state/view.ts';

@@ -1,12 +1,13 @@
 /** Counts for an update: how far each outdated slot has come, and how many tasks are missing or extra. */
 import type { Service, Task } from '../../../model/objects.ts';
-import { bestOf, classifySlot, type SlotFacts } from '../../../model/slots/slot-state.ts';
+import { classifySlot, classifyVersions, type SlotFacts } from '../../../model/slots/slot-state.ts';
 import { taskPhase } from '../../../model/slots/task-phase.ts';
 import { foundNoNode, isActive } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { slotFacts } from '../orchestrator/slot-facts.ts';
-import { isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
+import { type Slot, slotKey } from '../../../model/slots/slot.ts';
+import { isAvailable, mayBeRunning } from '../orchestrator/slots.ts';
 import { hasSettled } from '../replacement/settling.ts';
 
 /** What an old task still does for its slot, and so what replacing it would cost. */
@@ -17,7 +18,7 @@ export type OutdatedSlot =
   /** It has no up-to-date task yet. */
   | { readonly stage: OldTaskUse; readonly slot: Slot }
   /** `next` may be from this update, from a restart, or from before a reverted update. */
-  | { readonly stage: 'changing'; readonly slot: Slot; readonly next: Task };
+  | { readonly stage: 'changing'; readonly slot: Slot; readonly old: Task; readonly next: Task };
 
 /** One service, as one plan of its update sees it. */
 export interface Census {
@@ -72,14 +73,10 @@ function stageOf(view: StateView, facts: SlotFacts, slot: Slot): OutdatedSlot | 
     case 'ended':
       return facts.isOutdated(state.task) ? untouched(view, slot) : undefined;
     case 'handover': {
-      if (state.cause === 'update') return { stage: 'changing', slot, next: state.next };
       // A drain or a move may have given the slot a successor of either version.
-      const { current = [], outdated } = Object.groupBy(slot.active, (task) =>
-        facts.isOutdated(task) ? 'outdated' : 'current',
-      );
-      if (outdated === undefined) return undefined;
-      const next = bestOf(current);
-      return next === undefined ? untouched(view, slot) : { stage: 'changing', slot, next };
+      const update = state.cause === 'update' ? state : classifyVersions(slot.active, facts);
+      if (update.kind === 'handover') return { stage: 'changing', slot, old: update.old, next: update.next };
+      return facts.isOutdated(update.task) ? untouched(view, slot) : undefined;
     }
   }
 }

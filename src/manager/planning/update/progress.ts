@@ -14,7 +14,8 @@ import { hasEnded, hasFailed, isActive, isUp, taskStateRank } from '../../../mod
 import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { byCreation, isCreatedByUpdate, slotKey } from '../orchestrator/slots.ts';
+import { byCreation, slotKey } from '../../../model/slots/slot.ts';
+import { isCreatedByUpdate } from '../orchestrator/slots.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { waitIn } from '../../../model/status/texts.ts';

@@ -8,12 +8,13 @@
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
 import { classifySlot, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
-import { awaitsNode, holdsPlace, isHeldBack, isReleased } from '../../../model/task-state.ts';
+import { holdsPlace, isHeldBack, isReleased } from '../../../model/task-state.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { advanceHandover } from '../orchestrator/advance-handover.ts';
+import { advanceHandover, type HandoverOrder } from '../orchestrator/handover.ts';
 import { slotFacts } from '../orchestrator/slot-facts.ts';
-import { awaitsTurn, isAvailable, type Slot } from '../orchestrator/slots.ts';
-import { mayDisplace, needsPlace, requestPrepull } from '../orchestrator/handover.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
+import { awaitsTurn, mayServe } from '../orchestrator/slots.ts';
+import { needsPlace, requestPrepull } from '../orchestrator/stop-first.ts';
 import { isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { mayOverlap, replaceTasks, startsAfter, stopTask } from '../replacement/replace.ts';
 import type { StateView } from '../../state/view.ts';
@@ -29,7 +30,7 @@ export function replaceSlot(
 ): void {
   const old = slot.finished === null ? slot.active : [slot.finished];
   const isBeside = order === 'start-first' && old.every((task) => mayOverlap(view, service, task, 'update'));
-  const isKept = !isBeside && old.some((task) => isAvailable(view, task) || awaitsNode(task));
+  const isKept = !isBeside && old.some((task) => mayServe(view, task));
   // The slot may have a successor already, for a move from a lost engine. Two would wait for each other.
   if (old.some((task) => servesWithoutRuntime(view.get('node', task.nodeId), task)))
     for (const task of old.filter(isHeldBack)) stopTask(builder, view, task, 'surplus');
@@ -61,19 +62,8 @@ export function prepullSlot(
     if (!isDirty(task) && needsPlace(builder, view, task)) requestPrepull(builder, view, old, task);
 }
 
-/** The slot's other task whose place `task` needs, once it may take it. */
-export function blockingTask(
-  builder: PlanBuilder,
-  view: StateView,
-  slot: Slot,
-  task: Task,
-): Task | undefined {
-  return slot.active.find((old) => old !== task && mayDisplace(builder, view, old, task));
-}
-
 /**
- * Reduces a slot with several active tasks towards one.
- * @param order `limits` if the update's limits decide, and null if no update is in progress.
+ * Reduces a slot with several active tasks towards one, unless its handover is another planner's.
  */
 export function clearSlot(
   builder: PlanBuilder,
@@ -81,7 +71,7 @@ export function clearSlot(
   service: Service,
   slot: Slot,
   isDirty: (task: Task) => boolean,
-  order: UpdateConfig['order'] | 'limits' | null,
+  order: HandoverOrder,
 ): void {
   const state = classifySlot(slot, slotFacts(view, service, isDirty));
   if (state.kind === 'empty' || state.kind === 'finished') return;

@@ -1,7 +1,7 @@
 /** The steps that a pacing strategy can choose, and how each becomes actions. */
 import type { Task, UpdateStatus } from '../../../model/objects.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
-import type { Slot } from '../orchestrator/slots.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
 import { stopTask } from '../replacement/replace.ts';
 import type { Census } from './census.ts';
 import { replaceSlot } from './slot-step.ts';

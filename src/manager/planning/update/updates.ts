@@ -28,7 +28,7 @@ import {
   wakeBy,
   type PlanBuilder,
 } from '../orchestrator/plan-builder.ts';
-import type { Slot } from '../orchestrator/slots.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
 import { chooseByAvailability } from './by-availability.ts';
 import { chooseByParallelism } from './by-parallelism.ts';
 import { type Census, countUpdated, desiredSlots, type OutdatedSlot, outdatedSlots } from './census.ts';

@@ -5,9 +5,11 @@
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
 import { foundNoNode, holdsPlace } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
-import { reasonToKeep } from '../orchestrator/handover.ts';
+import type { HandoverOrder } from '../orchestrator/handover.ts';
+import { reasonToKeep } from '../orchestrator/stop-first.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { isAvailable, isCreatedByUpdate, type Slot } from '../orchestrator/slots.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
+import { isAvailable, isCreatedByUpdate } from '../orchestrator/slots.ts';
 import type { StateView } from '../../state/view.ts';
 import { interruptedSlots } from './dirty.ts';
 import { clearClosedSlot, clearSlot } from './slot-step.ts';
@@ -56,7 +58,7 @@ export function clearSlots(
   service: Service,
   slots: readonly Slot[],
   isDirty: DirtyCheck,
-  order: Parameters<typeof clearSlot>[5],
+  order: HandoverOrder,
 ): void {
   for (const slot of interruptedSlots(view, service)) clearClosedSlot(builder, view, service, slot, isDirty);
   const policy = updatePolicy(service);
