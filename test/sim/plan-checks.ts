@@ -27,7 +27,7 @@ import {
   tasksOf,
   withTasks,
 } from './model/state.ts';
-import { drainBlocker, graceCuts, graceEnd, isOnDrainedNode } from './model/stops.ts';
+import { awaitsRemoval, drainBlocker, graceCuts, graceEnd, isOnDrainedNode } from './model/stops.ts';
 import { together, wrapPlanners } from './patches.ts';
 
 export class PlanChecks {
@@ -134,6 +134,7 @@ export class PlanChecks {
         ? {
             clockWasSet: before.nowMs < (context.steadySinceMs ?? -Infinity) + graceMs,
             planInTurns: isDeferred,
+            removalOrder: awaitsRemoval(after, task),
           }
         : graceCuts(before, after, task);
       const named = Object.entries(excuses).map(([name, holds]) => [`grace.${name}`, holds] as const);

@@ -1,20 +1,18 @@
 /** Judges an assignment, and searches all nodes for a place for a pending task, its sharing group or its gang. */
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
-import { type Home, homesOf, mountsOf } from './homes.ts';
+import { hasVolume, type Home, homesOf, mountsOf } from './homes.ts';
 import { brokenRules, isOpen, leavingTasks } from './rules.ts';
 import {
   type Healed,
   isGang,
   isGlobal,
   isJob,
-  isLost,
   isPlaced,
   isWanted,
   nodeOf,
   placedOn,
   serviceNamed,
   serviceOf,
-  slotMates,
   type State,
   tasksOf,
   without,
@@ -209,7 +207,26 @@ export function hasPlace(healed: Healed, task: Task): boolean {
   return fitsAll(state, [task]) && fitsAll(without(state, leavingTasks(state, task)), [task]);
 }
 
-/** Whether the task that this one replaces is all that takes its place. */
-export function needsPlaceOf(state: Healed, task: Task): Task[] {
-  return slotMates(state, task).filter((old) => isPlaced(old) && !isLost(nodeOf(state, old)));
+/** Whether a drain could take the task and its volumes to another node. */
+export function mayMoveWithData(state: State, task: Task): boolean {
+  const names = mountsOf(task).map(({ name }) => name);
+  const mounts = (one: Task): boolean => mountsOf(one).some(({ name }) => names.includes(name));
+  const users = state.tasks.filter((one) => one.nodeId === task.nodeId && isWanted(one) && mounts(one));
+  const group = [...new Set([task, ...users].flatMap((one) => groupOf(state, one)))];
+  if (group.some((one) => isGlobal(serviceOf(state, one)) || isJob(serviceOf(state, one)))) return false;
+  const all = group.flatMap(mountsOf).map(({ name }) => name);
+  // A destination must have no volume of the same name.
+  const isTaken = (node: ClusterNode): boolean =>
+    all.some(
+      (name) =>
+        hasVolume(node, name) || state.records.some((one) => one.name === name && one.nodeId === node.id),
+    );
+  return state.nodes.some((node) => {
+    let next = without(state, group);
+    for (const member of group) {
+      if (obstacles(next, member, node, true).some((rule) => rule !== 'spreadLimit')) return false;
+      next = withTasks(next, [placedOn(member, node)]);
+    }
+    return isOpen(node) && !isTaken(node);
+  });
 }

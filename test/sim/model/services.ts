@@ -1,6 +1,7 @@
 /** Compares a service of the healed cluster with its spec, and finds a blocker for each difference. */
 import type { Service, Task } from '../../../src/model/objects.ts';
 import { dependencyBlocker } from './dependencies.ts';
+import { groupOf, mayMoveWithData } from './placement.ts';
 import { eligibleNodes, hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   hasEnded,
@@ -13,7 +14,7 @@ import {
   isWanted,
   nameOf,
   nodeOf,
-  serviceNamed,
+  slotMates,
   tasksOf,
 } from './state.ts';
 import { drainBlocker, isOnDrainedNode } from './stops.ts';
@@ -93,7 +94,7 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
     };
   if (!isWanted(task)) return null;
   if (isOnDrainedNode(state, task))
-    return { what: `${what} on a drained node`, blocker: drainBlocker(state, task) };
+    return { what: `${what} on a drained node`, blocker: lastingDrainBlocker(state, task) };
   const node = nodeOf(state, task);
   if (node !== undefined && isPlaced(task) && !isJob(service)) {
     // Only a taint moves a task from a paused node.
@@ -104,6 +105,23 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
       return { what: `${what} on a node that does not suit it`, blocker: null };
   }
   return state.serves(task) ? null : { what, blocker: blockerOf(state, task) };
+}
+
+/** In the healed cluster, the move or the replacement that a drain waits for needs a blocker of its own. */
+function lastingDrainBlocker(state: Healed, task: Task): Blocker {
+  const blocker = drainBlocker(state, task);
+  if (blocker === 'StartFirst')
+    return groupOf(state, task)
+      .flatMap((one) => slotMates(state, one))
+      .some((next) => blockerOf(state, next))
+      ? blocker
+      : null;
+  if (blocker !== 'VolumeMove') return blocker;
+  // A move that has failed is not repeated.
+  if (state.volumes.some((one) => one.nodeId === task.nodeId && one.failures.move)) return 'MoveFailed';
+  // The drain moves one group at a time. The check of operations sees to it that they end.
+  if (state.operations.some(({ phase }) => phase === 'holding')) return 'MoveHeld';
+  return mayMoveWithData(state, task) ? null : 'NoDestination';
 }
 
 /** Why a task that has ended has no successor. */
@@ -121,12 +139,22 @@ function restartBlocker(state: Healed, service: Service, task: Task): Blocker {
   if (condition === 'none' || (maxAttempts > 0 && attempts > maxAttempts)) return 'RestartPolicy';
   if (labels['swarmd.default-restart'] === 'true' && task.status.state === 'failed') return 'OneShot';
   if (task.activeSince !== undefined && task.eviction !== undefined) return 'Deadline';
-  return job !== undefined || isGang(service) ? 'JobFailed' : null;
+  // A gang, or a job with limits, fails as a whole.
+  return (job !== undefined || isGang(service)) && mayHaveFailed(state, service) ? 'JobFailed' : null;
+}
+
+/** Whether a task of the job has failed, or the job has a deadline that it may have missed. */
+function mayHaveFailed({ history }: Healed, { id, spec }: Service): boolean {
+  const hasFailed = ({ serviceId, status }: Task): boolean =>
+    serviceId === id &&
+    (['failed', 'rejected'].includes(status.state) ||
+      status.members?.some(({ restarts }) => restarts) === true);
+  return spec.job?.deadlineMs !== undefined || history.some(hasFailed);
 }
 
 /** What holds an update, apart from the service's tasks that do not run. */
 function updateBlocker(state: Healed, service: Service): Blocker {
-  const { spec, updateStatus, canaryStatus } = service;
+  const { spec, canaryStatus } = service;
   if (isPaused(service)) {
     const hasFailed = (task: Task): boolean =>
       task.serviceId === service.id &&
@@ -155,15 +183,12 @@ function jobShortfalls(state: Healed, service: Service, inherited: Blocker): Sho
       ? active.length >= Math.min(mode.totalCompletions, completed + mode.maxConcurrent)
       : eligibleNodes(state, spec).every(({ id }) => active.some(({ nodeId }) => nodeId === id));
   if (isFilled) return [];
-  const past = state.history.filter(({ serviceId }) => serviceId === service.id);
-  const hasFailed =
-    job?.deadlineMs !== undefined || past.some(({ status }) => ['failed', 'rejected'].includes(status.state));
   const run = service.jobRuns?.at(-1);
   const blockers = {
     AwaitingSchedule:
       schedule !== undefined && (service.scheduleStatus?.lastRun ?? { endedAt: 0 }).endedAt !== undefined,
     Suspended: job?.suspended === true,
-    JobFailed: run?.outcome === 'failed' && hasFailed,
+    JobFailed: run?.outcome === 'failed' && mayHaveFailed(state, service),
     JobComplete: run?.outcome === 'complete',
   };
   const blocker = Object.entries(blockers).find(([, holds]) => holds)?.[0] ?? inherited;

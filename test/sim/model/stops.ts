@@ -1,7 +1,7 @@
 /** When a task must leave its node, and when it must not (docs/guides/workloads/disruptions.md). */
 import type { Service, Task } from '../../../src/model/objects.ts';
 import { homesOf } from './homes.ts';
-import { groupOf } from './placement.ts';
+import { groupOf, providerNames } from './placement.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   isGlobal,
@@ -81,9 +81,24 @@ export function isOnDrainedNode(state: State, task: Task): boolean {
   return node?.spec.availability === 'drain' && !isLost(node) && isWanted(task) && isPlaced(task);
 }
 
+/** Whether the task is to be removed, but only after a higher slot, or after a service that needs it. */
+export function awaitsRemoval(state: State, task: Task): boolean {
+  const service = serviceOf(state, task);
+  if (service === undefined) return false;
+  const { name, mode, identity } = service.spec;
+  const placed = state.tasks.filter(isPlaced);
+  const needsIt = (other: Task): boolean =>
+    providerNames(other).includes(name) ||
+    serviceOf(state, other)?.spec.dependsOn?.some((one) => one.service === name) === true;
+  if (service.pendingDelete) return placed.some(needsIt);
+  const isSurplus = identity?.start === 'ordered' && mode.kind === 'replicated' && task.slot > mode.replicas;
+  return isSurplus && placed.some(({ serviceId, slot }) => serviceId === service.id && slot > task.slot);
+}
+
 /** What keeps the task on its drained node; null if nothing does. */
 export function drainBlocker(state: State, task: Task): string | null {
   if (isHeldByBudget(state, task)) return 'DisruptionBudget';
+  if (awaitsRemoval(state, task)) return 'RemovalOrder';
   const node = nodeOf(state, task);
   const hasData = (one: Task): boolean => homesOf(state, one).some((home) => home.node === node);
   const group = [...companions(state, task), ...groupOf(state, task)];
@@ -108,6 +123,8 @@ export function graceEnd(state: State, task: Task): number | null {
 /** The causes, other than time, for which a plan may end a task's wait for its node. */
 export function graceCuts(before: State, after: State, task: Task): Record<string, boolean> {
   const service = serviceOf(after, task);
+  if (service === undefined || service.pendingDelete || task.removedAt !== undefined)
+    return { removed: true };
   const node = nodeOf(after, task);
   const slots = new Set(
     tasksOf(before, task.serviceId)
@@ -116,19 +133,23 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
   );
   const isUpdated = (one: Service | undefined): boolean =>
     one?.updateStatus !== undefined && one.updateStatus.completedAt === undefined;
-  const { mode, job, schedule, taskDeadlineMs } = service?.spec ?? {};
+  const { mode, job, taskDeadlineMs } = service.spec;
   return {
-    removed: service?.pendingDelete !== false || task.removedAt !== undefined,
     updated:
       isUpdated(serviceOf(before, task)) || isUpdated(service) || task.jobIteration !== service.jobIteration,
-    scaledDown: mode?.kind === 'replicated' && (slots.size > mode.replicas || task.slot > mode.replicas),
+    scaledDown: mode.kind === 'replicated' && (slots.size > mode.replicas || task.slot > mode.replicas),
     surplus: slotMates(before, task).some(isWanted),
     unsuited:
       node !== undefined &&
       (!meetsConstraints(isGlobal(service) ? service.spec.task : task.spec, node) ||
         !hasPlatform(task.spec, node) ||
         taintEffects(task.spec, node).includes('no-execute')),
-    deadline: (taskDeadlineMs ?? job ?? schedule) !== undefined,
+    taskDeadline: taskDeadlineMs !== undefined,
+    runEnded:
+      job?.suspended === true ||
+      service.jobRuns?.some(
+        (run) => run.iteration === (task.jobIteration ?? 0) && run.outcome === 'failed',
+      ) === true,
     volumeOperation: before.operations.some(({ fromNode }) => fromNode === task.nodeId),
     providerGone:
       task.providers?.some(({ taskId }) => !after.tasks.some((one) => one.id === taskId && isWanted(one))) ===

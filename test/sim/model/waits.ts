@@ -2,14 +2,13 @@
  * Finds what keeps a wanted task from running in the healed cluster. A wait for another task counts only if that one has
  * a blocker too, so two tasks that wait for each other have none.
  */
-import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
-import { hasVolume, mountsOf } from './homes.ts';
-import { groupOf, hasPlace, needsPlaceOf, providerNames, providerOf } from './placement.ts';
+import type { ClusterNode, Task } from '../../../src/model/objects.ts';
+import { mountsOf } from './homes.ts';
+import { groupOf, hasPlace, providerNames, providerOf } from './placement.ts';
 import {
   hasEnded,
   type Healed,
   isGang,
-  isGlobal,
   isJob,
   isLost,
   isPaused,
@@ -96,7 +95,9 @@ function firstBlocker(state: Healed, task: Task): Blocker {
 
 function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | undefined) => boolean): Blocker {
   const service = serviceOf(state, task);
-  if (task.spec.waitsFor !== undefined) return lacksObject(service, task) ? 'AwaitingObject' : null;
+  // A task lacks an object only as long as its service does.
+  if (task.spec.waitsFor !== undefined)
+    return service?.spec.task.waitsFor === undefined ? null : 'AwaitingObject';
   // A group takes only the newest task of a slot.
   const isSuperseded = slotMates(state, task).some(
     (one) => isWanted(one) && one.specVersion > task.specVersion,
@@ -117,20 +118,26 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   if (isGang(service) && task.desiredState === 'ready') return startBlocker(state, task, isStuck);
   if (isVolumeClosed(state, task)) return 'AwaitingVolume';
   // It may wait for the place of the task that it replaces, rather than take a worse one.
-  return needsPlaceOf(state, task).length > 0 ? startBlocker(state, task, isStuck) : null;
+  return slotMates(state, task).some(isPlaced) ? startBlocker(state, task, isStuck) : null;
 }
 
-/** Whether the task lacks an object that its service lacks too, or that no update may give it. */
-function lacksObject(service: Service | undefined, task: Task): boolean {
-  return service?.spec.task.waitsFor !== undefined;
-}
-
-/** Whether a volume of the task is being moved or restored, or nobody knows where its newest data is. */
+/** Whether a recovered cluster cannot get at a volume of the task, or cannot tell where its newest data is. */
 function isVolumeClosed(state: Healed, task: Task): boolean {
   const names = mountsOf(task).map(({ name }) => name);
   return state.volumes
     .filter(({ name }) => names.includes(name))
-    .some((one) => one.awaitsRecovery === true || one.isUnconfirmed === true);
+    .some((one) =>
+      one.awaitsRecovery
+        ? nodeOf(state, one) === undefined
+        : one.isUnconfirmed && absentNodes(state).length > 0,
+    );
+}
+
+/** The nodes that have not come back since a recovery of the cluster. */
+function absentNodes({ cluster, nodes }: State): ClusterNode[] {
+  return nodes.filter(
+    ({ id, status }) => cluster?.recovery?.absent?.includes(id) && status.state !== 'ready',
+  );
 }
 
 function startBlocker(state: Healed, task: Task, isStuck: (other: Task | undefined) => boolean): Blocker {
@@ -161,13 +168,10 @@ export function isClaimed(state: Healed, task: Task): boolean {
         ({ isLocal, isPerSlot }) =>
           !isLocal && (isPerSlot || one.spec.placement.volumeAffinity === 'required'),
       ));
-  const absent = state.cluster?.recovery?.absent ?? [];
-  // After a recovery, a node that has not come back may run an unknown rival, unless it has fenced that.
-  const mayRunRival = ({ id, status, description }: ClusterNode): boolean =>
-    absent.includes(id) &&
-    status.state !== 'ready' &&
+  // A node that has not come back may run an unknown rival, unless it has fenced that.
+  const mayRunRival = ({ description }: ClusterNode): boolean =>
     !(task.spec.whenCutOff === 'stop' && description.fencedRuntimes?.includes(task.spec.runtime));
-  if (needsProof(task) && state.nodes.some(mayRunRival)) return true;
+  if (needsProof(task) && absentNodes(state).some(mayRunRival)) return true;
   return state.tasks.some((other) => {
     if (other === task || !isPlaced(other) || other.desiredState === 'ready') return false;
     const common = written(other).filter(({ name }) => written(task).some((one) => one.name === name));
