@@ -1,5 +1,6 @@
 /** Where the data of a task's local volumes is, and how long the task waits for it (docs/concepts/volumes.md). */
-import type { ClusterNode, Task, VolumeLocation } from '../../../src/model/objects.ts';
+import type { ClusterNode, Service, Task, VolumeLocation } from '../../../src/model/objects.ts';
+import { linkedServices } from './groups.ts';
 import { holds, meetsConstraints } from './rules.ts';
 import {
   isGlobal,
@@ -81,6 +82,21 @@ export function homesOf(state: State, task: Task): Home[] {
   return [...local.flatMap((volume) => namedHomes(state, task, volume)), ...anonymousHomes(state, task)];
 }
 
+/** Whether the node's drain moves data of the task, or of a service that it shares with. Until then, the task runs there. */
+export function awaitsMove(state: State, task: Task, node: ClusterNode): boolean {
+  if (!node.spec.moveVolumes || isGlobal(serviceOf(state, task))) return false;
+  const hasData = ({ id, spec }: Service): boolean =>
+    hasVolume(node, `swarmd-anonymous-${id}`) ||
+    state.records.some(
+      (one) =>
+        one.nodeId === node.id && one.user?.service === spec.name && mayHaveData(state, one, one.name ?? ''),
+    );
+  return (
+    homesOf(state, task).some((home) => home.node === node) ||
+    linkedServices(state, task).some((one) => !isGlobal(one) && hasData(one))
+  );
+}
+
 /** A record of a volume on which nothing has started counts while a task may be starting on it. */
 function mayHaveData(state: State, record: VolumeLocation, name: string): boolean {
   if (record.abandoned || !record.unused) return !record.abandoned;
@@ -116,8 +132,8 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
       task.slot <= 1 || isPerSlot || isJob(service) || !serviceNamed(state, user?.service ?? '');
     const found = home(node, { isOwn, hasData: !unused, isRequired });
     if (isOwn) return found;
-    if (user?.service === task.serviceAnnotations.name) return [];
-    return { ...found, isAwaited: found.isAwaited && mayFollow };
+    const isOfOtherSlot = user?.service === task.serviceAnnotations.name;
+    return { ...found, isAwaited: found.isAwaited && mayFollow && !isOfOtherSlot };
   });
   const unrecorded = state.nodes
     .filter((node) => hasVolume(node, name) && meetsConstraints(task.spec, node))

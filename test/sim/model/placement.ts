@@ -1,6 +1,7 @@
 /** Judges an assignment, and searches all nodes for a place for a pending task, its sharing group or its gang. */
-import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
-import { hasVolume, type Home, homesOf, mountsOf } from './homes.ts';
+import type { ClusterNode, Task } from '../../../src/model/objects.ts';
+import { awaitsMove, hasVolume, type Home, homesOf, mountsOf } from './homes.ts';
+import { groupOf, linkedServices, providerNames, providerOf } from './groups.ts';
 import { brokenRules, isOpen, leavingTasks } from './rules.ts';
 import {
   type Healed,
@@ -21,11 +22,10 @@ import {
 
 /** The rules that the node breaks for the task, less those from which a return to its data is exempt. */
 function obstacles(state: State, task: Task, node: ClusterNode, isHome: boolean): string[] {
-  const { availability, moveVolumes } = node.spec;
-  // A task runs on a closed node until its volumes have left it, and starts there again after an operation on them.
-  const isBack = task.origin?.kind === 'volume' && task.origin.nodeId === node.id && availability === 'pause';
-  const hasData = isHome || groupOf(state, task).length > 1;
-  const mayReturn = node.status.state === 'ready' && (isBack || (moveVolumes === true && hasData));
+  const { origin } = task;
+  // A task that an operation on its volume has stopped starts again on a paused node.
+  const isBack = origin?.kind === 'volume' && origin.nodeId === node.id && node.spec.availability === 'pause';
+  const mayReturn = node.status.state === 'ready' && (isBack || awaitsMove(state, task, node));
   const waived = [...(isHome ? ['spreadLimit', 'overlay'] : []), ...(mayReturn ? ['availability'] : [])];
   return brokenRules(state, task, node).filter((rule) => !waived.includes(rule));
 }
@@ -48,47 +48,6 @@ export function judgeAssignment(state: State, task: Task, node: ClusterNode): st
     state.tasks.some((one) => one.serviceAnnotations.name === name && one.nodeId === node.id);
   if (!providerNames(task).every(hasProvider)) broken.push('sharing');
   return broken;
-}
-
-export function providerNames({ spec }: Pick<Task, 'spec'>): string[] {
-  return spec.shares?.map(({ service }) => service) ?? [];
-}
-
-/** The newest wanted task of each slot of the service, or the one that has completed. By slot. */
-function currentTasks(state: State, service: Service): Task[] {
-  const isDone = ({ status, finished, desiredState }: Task): boolean =>
-    status.state === 'complete' && (finished === true || desiredState === 'complete');
-  const tasks = tasksOf(state, service.id)
-    .filter((task) => task.desiredState !== 'remove' && (isWanted(task) || isDone(task)))
-    .sort((a, b) => Number(isWanted(a)) - Number(isWanted(b)) || a.meta.createdAt - b.meta.createdAt);
-  const newest = new Map(tasks.map((task) => [isGlobal(service) ? task.nodeId : task.slot, task]));
-  return [...newest.values()].sort((a, b) => a.slot - b.slot);
-}
-
-/** The task of the provider that the sharer pairs with: of the same slot, or else in turn. Global ones pair by node. */
-export function providerOf(state: State, sharer: Task, name: string): Task | undefined {
-  const provider = serviceNamed(state, name);
-  if (provider === undefined) return undefined;
-  const tasks = currentTasks(state, provider);
-  if (isGlobal(provider) || isGlobal(serviceOf(state, sharer)))
-    return tasks.find(({ nodeId }) => nodeId === sharer.nodeId);
-  const position = (task: Task): number => task.slot - (isJob(serviceOf(state, task)) ? 0 : 1);
-  return tasks.find((one) => position(one) === position(sharer)) ?? tasks[position(sharer) % tasks.length];
-}
-
-/** The task, and the current tasks of the other slots that sharing connects it to. */
-export function groupOf(state: State, task: Task): Task[] {
-  if (state.tasks.every(({ spec }) => spec.shares === undefined)) return [task];
-  const isSame = (a: Task, b: Task | undefined): boolean => a.serviceId === b?.serviceId && a.slot === b.slot;
-  const uses = (a: Task, b: Task): boolean =>
-    isWanted(a) && providerNames(a).some((name) => isSame(b, providerOf(state, a, name)));
-  const all = state.services.filter((one) => !isGlobal(one)).flatMap((one) => currentTasks(state, one));
-  const group = [task];
-  for (const member of group)
-    for (const other of all)
-      if (!group.some((one) => isSame(one, other)) && (uses(member, other) || uses(other, member)))
-        group.push(other);
-  return group;
 }
 
 /** An affinity to another member holds wherever the group goes. */
@@ -211,7 +170,10 @@ export function hasPlace(healed: Healed, task: Task): boolean {
 export function mayMoveWithData(state: State, task: Task): boolean {
   const names = mountsOf(task).map(({ name }) => name);
   const mounts = (one: Task): boolean => mountsOf(one).some(({ name }) => names.includes(name));
-  const users = state.tasks.filter((one) => one.nodeId === task.nodeId && isWanted(one) && mounts(one));
+  const isLinked = (one: Task): boolean => linkedServices(state, task).some(({ id }) => id === one.serviceId);
+  const users = state.tasks.filter(
+    (one) => one.nodeId === task.nodeId && isWanted(one) && (mounts(one) || isLinked(one)),
+  );
   const group = [...new Set([task, ...users].flatMap((one) => groupOf(state, one)))];
   if (group.some((one) => isGlobal(serviceOf(state, one)) || isJob(serviceOf(state, one)))) return false;
   const all = group.flatMap(mountsOf).map(({ name }) => name);

@@ -1,7 +1,8 @@
 /** Compares a service of the healed cluster with its spec, and finds a blocker for each difference. */
 import type { Service, Task } from '../../../src/model/objects.ts';
 import { dependencyBlocker } from './dependencies.ts';
-import { groupOf, mayMoveWithData } from './placement.ts';
+import { groupOf } from './groups.ts';
+import { mayMoveWithData } from './placement.ts';
 import { eligibleNodes, hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   hasEnded,

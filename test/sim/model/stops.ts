@@ -1,7 +1,7 @@
 /** When a task must leave its node, and when it must not (docs/guides/workloads/disruptions.md). */
 import type { Service, Task } from '../../../src/model/objects.ts';
-import { homesOf } from './homes.ts';
-import { groupOf, providerNames } from './placement.ts';
+import { awaitsMove } from './homes.ts';
+import { groupOf, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   isGlobal,
@@ -100,9 +100,8 @@ export function drainBlocker(state: State, task: Task): string | null {
   if (isHeldByBudget(state, task)) return 'DisruptionBudget';
   if (awaitsRemoval(state, task)) return 'RemovalOrder';
   const node = nodeOf(state, task);
-  const hasData = (one: Task): boolean => homesOf(state, one).some((home) => home.node === node);
+  if (node !== undefined && awaitsMove(state, task, node)) return 'VolumeMove';
   const group = [...companions(state, task), ...groupOf(state, task)];
-  if (node?.spec.moveVolumes && group.some(hasData)) return 'VolumeMove';
   const isStarting = (next: Task): boolean =>
     isWanted(next) && next.nodeId !== task.nodeId && !isReady(state, next);
   return group.some((one) => slotMates(state, one).some(isStarting)) ? 'StartFirst' : null;

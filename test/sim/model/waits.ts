@@ -4,7 +4,8 @@
  */
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { mountsOf } from './homes.ts';
-import { groupOf, hasPlace, providerNames, providerOf } from './placement.ts';
+import { groupOf, providerNames, providerOf } from './groups.ts';
+import { hasPlace } from './placement.ts';
 import {
   hasEnded,
   type Healed,

@@ -24,6 +24,7 @@ const lastingReasons = [
   'DependencyFailing',
   'DependencyFailed',
   'AwaitingProvider',
+  'AwaitingVolume',
   'DisruptionBudget',
   'Claimed',
   'Retrying',

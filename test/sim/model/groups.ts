@@ -1,0 +1,61 @@
+/** Which tasks and services sharing connects (docs/guides/workloads/sharing.md). */
+import type { Service, Task } from '../../../src/model/objects.ts';
+import { isGlobal, isJob, isWanted, serviceNamed, serviceOf, type State, tasksOf } from './state.ts';
+
+export function providerNames({ spec }: Pick<Task, 'spec'>): string[] {
+  return spec.shares?.map(({ service }) => service) ?? [];
+}
+
+/** The newest wanted task of each slot of the service, or the one that has completed. By slot. */
+function currentTasks(state: State, service: Service): Task[] {
+  const isDone = ({ status, finished, desiredState }: Task): boolean =>
+    status.state === 'complete' && (finished === true || desiredState === 'complete');
+  const tasks = tasksOf(state, service.id)
+    .filter((task) => task.desiredState !== 'remove' && (isWanted(task) || isDone(task)))
+    .sort((a, b) => Number(isWanted(a)) - Number(isWanted(b)) || a.meta.createdAt - b.meta.createdAt);
+  const newest = new Map(tasks.map((task) => [isGlobal(service) ? task.nodeId : task.slot, task]));
+  return [...newest.values()].sort((a, b) => a.slot - b.slot);
+}
+
+/** The task of the provider that the sharer pairs with: of the same slot, or else in turn. Global ones pair by node. */
+export function providerOf(state: State, sharer: Task, name: string): Task | undefined {
+  const provider = serviceNamed(state, name);
+  if (provider === undefined) return undefined;
+  const tasks = currentTasks(state, provider);
+  if (isGlobal(provider) || isGlobal(serviceOf(state, sharer)))
+    return tasks.find(({ nodeId }) => nodeId === sharer.nodeId);
+  const position = (task: Task): number => task.slot - (isJob(serviceOf(state, task)) ? 0 : 1);
+  return tasks.find((one) => position(one) === position(sharer)) ?? tasks[position(sharer) % tasks.length];
+}
+
+/** The task, and the current tasks of the other slots that sharing connects it to. */
+export function groupOf(state: State, task: Task): Task[] {
+  if (state.tasks.every(({ spec }) => spec.shares === undefined)) return [task];
+  const isSame = (a: Task, b: Task | undefined): boolean => a.serviceId === b?.serviceId && a.slot === b.slot;
+  const uses = (a: Task, b: Task): boolean =>
+    isWanted(a) && providerNames(a).some((name) => isSame(b, providerOf(state, a, name)));
+  const all = state.services.filter((one) => !isGlobal(one)).flatMap((one) => currentTasks(state, one));
+  const group = [task];
+  for (const member of group)
+    for (const other of all)
+      if (!group.some((one) => isSame(one, other)) && (uses(member, other) || uses(other, member)))
+        group.push(other);
+  return group;
+}
+
+/** The other services that sharing connects the task's service to, whatever their slots. */
+export function linkedServices(state: State, { serviceId }: Task): Service[] {
+  const uses = (a: Service, b: Service): boolean =>
+    [
+      a.spec.task,
+      ...tasksOf(state, a.id)
+        .filter(isWanted)
+        .map(({ spec }) => spec),
+    ].some((spec) => providerNames({ spec }).includes(b.spec.name));
+  const linked = state.services.filter(({ id }) => id === serviceId);
+  for (const one of linked)
+    linked.push(
+      ...state.services.filter((other) => !linked.includes(other) && (uses(one, other) || uses(other, one))),
+    );
+  return linked.slice(1);
+}
