@@ -81,15 +81,21 @@ export function localVolumeSources(spec: TaskSpec): readonly string[] {
   return [...new Set(mounts.filter(isLocalMount).map(({ source = '' }) => source))];
 }
 
+/** Memoized by identity, because tasks are immutable, and one placement asks several times. */
+const expandedVolumes = new WeakMap<Task, readonly LocalVolume[]>();
+
 /** The local volumes of a task, with the ids that they have in a replicated service or job. */
 export function localVolumes(task: Task): readonly LocalVolume[] {
-  const mounts = mountsOf(task.spec);
-  if (!mounts.some(isLocalMount)) return NONE;
+  if (!mountsOf(task.spec).some(isLocalMount)) return NONE;
+  return expandedVolumes.getOrInsertComputed(task, expandLocalVolumes);
+}
+
+function expandLocalVolumes(task: Task): readonly LocalVolume[] {
   const data = taskTemplateData(task, NO_NODE);
   const volumes = new Map<string, LocalVolume>();
   const budget = { left: SETTINGS_BUDGET };
   const seen = new Set<string>();
-  for (const mount of mounts) {
+  for (const mount of mountsOf(task.spec)) {
     const { source = '' } = mount;
     if (seen.has(source) || !isLocalMount(mount)) continue;
     seen.add(source);
