@@ -99,3 +99,37 @@ test('the successor stays in the zone that the drained node leaves short', () =>
   cluster.settle();
   assert.deepEqual(wanted(cluster), ['a1', 'b2']);
 });
+
+/** Two tasks on n1, of which one is moving to n2 and does not come up there. */
+function moving(): FakeCluster {
+  const cluster = new FakeCluster({ nodes: 1 });
+  const rebalance = { maxMoves: 1, margin: 2, cooldownMs: 1_000 };
+  cluster.create({ mode: { kind: 'replicated', replicas: 2 }, update: startFirst, rebalance });
+  cluster.settle();
+  cluster.addNode('n2');
+  cluster.fate = ({ nodeId }) => (nodeId === 'n2' ? 'hang' : 'run');
+  cluster.advance(2_000);
+  assert.deepEqual(wanted(cluster), ['n1', 'n1', 'n2']);
+  return cluster;
+}
+
+test('a move whose target is drained is withdrawn, and creates no further task', () => {
+  const cluster = moving();
+  const before = cluster.tasks().length;
+  cluster.setNode('n2', 'ready', 'drain');
+  cluster.settle();
+  assert.deepEqual(wanted(cluster), ['n1', 'n1']);
+  assert.equal(cluster.tasks().length, before);
+});
+
+test('a move whose source is drained goes on as the drain of its slot', () => {
+  const cluster = moving();
+  const moved = cluster.active().find(({ movedFrom }) => movedFrom !== undefined);
+  cluster.afterApply = () => assert.ok(cluster.up().length >= 2);
+  cluster.setNode('n1', 'ready', 'drain');
+  cluster.settle();
+  cluster.fate = () => 'run';
+  cluster.settle();
+  assert.deepEqual(wanted(cluster), ['n2', 'n2']);
+  assert.ok(cluster.up().some(({ id }) => id === moved?.id));
+});
