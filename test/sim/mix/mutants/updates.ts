@@ -22,14 +22,14 @@ export const updateMutants = {
     defect: 'an update stops all old tasks at once, whatever its unavailability',
     violation: /^rollout: .* slots unavailable/,
     patch: () => updateWith(({ maxUnavailable }) => (maxUnavailable ? { maxUnavailable: '100%' } : {})),
-    stake: calm(['surge', 'rollback']),
+    stake: calm(['surge', 'remove']),
   },
   'ignore-surge': {
     ...ofRollouts,
     defect: 'an update starts all new tasks at once, whatever its surge',
     violation: /^rollout: .* extra tasks/,
     patch: () => updateWith(({ maxSurge }) => (maxSurge ? { maxSurge: '100%' } : {})),
-    stake: calm(['surge', 'rollback']),
+    stake: calm(['surge', 'remove']),
   },
   'update-upwards': {
     ...ofRollouts,
@@ -46,7 +46,7 @@ export const updateMutants = {
       planWithSpecs(['delayed-starts'], (spec) =>
         spec.identity ? { ...spec, identity: { ...spec.identity, start: 'parallel' } } : spec,
       ),
-    stake: calm(['identity', 'bounce']),
+    stake: calm(['identity', 'remove']),
   },
   'ignore-held-rollouts': {
     ...ofRollouts,
@@ -56,7 +56,7 @@ export const updateMutants = {
       planWithSpecs(['updates'], (spec) =>
         spec.rollout ? { ...spec, rollout: { strategy: 'rolling' } } : spec,
       ),
-    stake: calm(['rolloutStrategy', 'recreate']),
+    stake: calm(['rolloutStrategy', 'remove']),
   },
   'recreate-too-early': {
     ...ofRollouts,

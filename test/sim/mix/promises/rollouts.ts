@@ -10,6 +10,7 @@
  * cluster-checks.ts bounds the updates that go by parallelism. A step is judged when the managers decide it,
  * by what they could know.
  */
+import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
 import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
@@ -80,6 +81,15 @@ function forbidsOverlap(ledger: Ledger, service: Service, { id, spec, firstOrdin
     ({ whenCutOff, networks }) => whenCutOff === 'stop' || networks.some(({ ipv4Address }) => ipv4Address),
   );
   return isUnique || firstOrdinal !== undefined || (isOfProject(service.spec) && hasAnonymous === true);
+}
+
+/** Whether the plan behind these changes has seen the service's present spec. */
+function knowsSpec(changes: readonly Change[], { id, specVersion }: Service): boolean {
+  return changes.some(({ table, before, after }) =>
+    table === 'task'
+      ? before === null && after?.serviceId === id && after.specVersion === specVersion
+      : table === 'service' && after?.id === id,
+  );
 }
 
 /** The ids of the tasks that one entry made ready or unready, and of the services that it changed. */
@@ -222,7 +232,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
     committed(store, changes, atMs) {
       const next = nothing();
       for (const { table, id, before, after } of changes) {
-        if (table === 'service' && before?.specVersion !== after?.specVersion) next.services.add(id);
+        if (table === 'service' && before && before.specVersion !== after?.specVersion) next.services.add(id);
         if (table === 'node' && before?.status.state !== after?.status.state) {
           const outage = outages.get(id);
           if (after?.status.state === 'down') outages.set(id, { fromMs: atMs, toMs: atMs });
@@ -232,7 +242,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
         if (!service) continue;
         const exemptions = {
           lostEntries: ledger.hasLostEntries,
-          plannedBeforeChange: recent.services.has(service.id),
+          plannedBeforeChange: recent.services.has(service.id) && !knowsSpec(changes, service),
           canaryAbandoned: isAbandonedCanary(changes, after),
         };
         const step = { store, service, task: after, exemptions };
