@@ -98,7 +98,6 @@ export function awaitsRemoval(state: State, task: Task): boolean {
 /** What keeps the task on its drained node; null if nothing does. */
 export function drainBlocker(state: State, task: Task): string | null {
   if (isHeldByBudget(state, task)) return 'DisruptionBudget';
-  if (awaitsRemoval(state, task)) return 'RemovalOrder';
   const node = nodeOf(state, task);
   if (node !== undefined && awaitsMove(state, task, node)) return 'VolumeMove';
   const group = [...companions(state, task), ...groupOf(state, task)];

@@ -13,6 +13,7 @@ import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
 import { superviseOrDrain } from './drain.ts';
 import { awaitsDependants } from './removal-order.ts';
+import { restartCause } from './restart.ts';
 import { keepOrder } from './scale-down.ts';
 import { byCreation, isOccupied, type Slot } from '../../../model/slots/slot.ts';
 import { slotsOf } from './slots.ts';
@@ -63,8 +64,20 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
   // Remove unused slots, including their history.
   const lowest = lowestRemovable(view, service);
   for (const slot of slots) {
-    if (used.has(slot.number) || slot.number < lowest) continue;
-    for (const task of slot.tasks) stopTask(builder, view, task, 'removal');
+    if (used.has(slot.number)) continue;
+    if (slot.number < lowest) superviseSurplus(builder, view, slot);
+    else for (const task of slot.tasks) stopTask(builder, view, task, 'removal');
+  }
+}
+
+/**
+ * A surplus slot waits for the higher ones to stop, which may take any time. A drain or `task rm` must not wait with
+ * it, so its task stops for the usual causes, but gets no successor.
+ */
+function superviseSurplus(builder: PlanBuilder, view: StateView, { active }: Slot): void {
+  for (const task of active) {
+    const cause = restartCause(view, task);
+    if (cause !== null) stopTask(builder, view, task, cause);
   }
 }
 

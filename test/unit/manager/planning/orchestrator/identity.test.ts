@@ -113,6 +113,26 @@ test('scaling down stops the highest slot first, and scaling up waits for it', (
   assert.equal(ready(cluster).length, 3);
 });
 
+const interruptions: Record<string, (cluster: FakeCluster, task: Task) => void> = {
+  'a drain': (cluster, { nodeId }) => cluster.setNode(nodeId, 'ready', 'drain'),
+  'task rm': (cluster, { id }) =>
+    cluster.apply([{ kind: 'patch-task', id, patch: { removedAt: cluster.nowMs }, expect: null }]),
+};
+for (const [name, interrupt] of Object.entries(interruptions))
+  test(`${name} stops a slot that waits for its turn to be removed, and gives it no successor`, () => {
+    const cluster = members();
+    cluster.settle();
+    cluster.stopsAtOnce = false;
+    cluster.scale(1);
+    cluster.settle();
+    interrupt(cluster, inSlot(cluster, 2));
+    cluster.settle();
+    assert.deepEqual(
+      cluster.active().map(({ slot }) => slot),
+      [1],
+    );
+  });
+
 test('an update goes from the highest slot down, each after the last is ready', () => {
   const cluster = members();
   cluster.settle();
