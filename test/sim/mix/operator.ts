@@ -107,10 +107,14 @@ export class Operator {
       await this.#scale(name, this.#dice.between(1, 3));
     },
     rollback: async (name) => await this.#call('service.rollback', await this.#current(name)),
-    // As when a person deploys the previous file again.
-    revert: async (ref) => {
-      const { meta, spec, previousSpec = spec } = await this.#call('service.inspect', { ref });
-      await this.#call('service.update', { ref, version: meta.version, spec: previousSpec });
+    // A release that is regretted: the operator deploys the previous file again.
+    revert: async (name) => {
+      const previous = this.#recipe(name);
+      await this.#update(name, this.#released(name));
+      await this.#client.sleep(3_000);
+      await this.#call('service.promote', await this.#current(name)).catch(ignoreRefusal);
+      await this.#client.sleep(this.#dice.below(5_000));
+      await this.#update(name, previous);
     },
     promote: async (name) => {
       const ready = SERVICES.find((one) => this.#ledger.store?.byName('service', one)?.canaryStatus);

@@ -1,10 +1,10 @@
 /** Mutants that start, end or expose tasks when they must not. */
 import { NameTable } from '../../../../src/dns/table.ts';
 import { QuotaUsage } from '../../../../src/manager/admission/quotas/usage.ts';
-import { KubernetesKeeper } from '../../../../src/manager/controllers/kubernetes/keeper.ts';
 import { ONE_OFF_LABEL } from '../../../../src/model/stack/one-off.ts';
 import { UNHEALTHY_ERROR } from '../../../../src/model/status/texts.ts';
 import { patch, planWith, planWithSpecs, rewriteActions } from '../../patches.ts';
+import { NAMESPACE } from '../kubernetes-actions.ts';
 import { calm, type Mutant } from './mutant.ts';
 
 export const lifecycleMutants = {
@@ -132,11 +132,18 @@ export const lifecycleMutants = {
       ),
     stake: calm(['shareImage']),
   },
-  'derive-objects-once': {
-    defect: 'a Kubernetes object is not derived again when its service or its surroundings change',
+  'derive-no-service': {
+    defect: 'a Kubernetes workload is stored without its service',
     promise: 'objects',
-    violation: /objects: /,
-    patch: () => patch(KubernetesKeeper.prototype, 'changed', () => () => {}),
+    violation: /objects: .* is missing/,
+    patch: () =>
+      rewriteActions((action) =>
+        action.kind === 'create' &&
+        action.table === 'service' &&
+        action.object.spec.name.startsWith(`${NAMESPACE}_`)
+          ? []
+          : action,
+      ),
     stake: calm([], { hasObjects: true }),
   },
 } satisfies Record<string, Mutant>;

@@ -79,7 +79,7 @@ export const updateMutants = {
     defect: 'disruption budgets are ignored',
     violation: /^budget, /,
     patch: () => planWithSpecs('all', ({ disruptionBudget: _budget, ...spec }) => spec),
-    stake: calm(['budget', 'drain'], { workloadEveryMs: 5_000 }),
+    stake: calm(['budget', 'drain', 'remove'], { workers: 2 }),
   },
   'stop-before-pull': {
     ...ofStops,
@@ -107,6 +107,6 @@ export const updateMutants = {
           ? { ...action, object: { ...action.object, provenVersions: [] } }
           : action,
       ),
-    stake: calm(['canary', 'promote', 'revert'], { workloadEveryMs: 5_000 }),
+    stake: calm(['canary', 'revert', 'remove'], { workloadEveryMs: 5_000 }),
   },
 } satisfies Record<string, Mutant>;
