@@ -93,6 +93,8 @@ export class Ledger {
   store: Store | null = null;
   /** A forced or restored cluster lost entries. Most promises do not cover what the managers never heard of. */
   hasLostEntries = false;
+  /** By node, when the managers last saw it down. */
+  readonly #outages = new Map<string, { readonly fromMs: number; toMs: number }>();
   #index = 0;
   #isRewound = false;
 
@@ -117,6 +119,12 @@ export class Ledger {
   /** Whether the promises on this volume's data have lapsed, because the cluster lost entries. */
   hasLostTrackOf(volume: string): boolean {
     return this.hasLostEntries && !this.knownVolumes.has(volume);
+  }
+
+  /** Whether the task was changed while its node was down. A slow disk may commit that after the node is back. */
+  wasPlannedInOutage({ nodeId, meta }: Task): boolean {
+    const outage = this.#outages.get(nodeId);
+    return outage !== undefined && meta.updatedAt >= outage.fromMs && meta.updatedAt < outage.toMs;
   }
 
   /** The node's machine, which may have rejoined as another. */
@@ -151,11 +159,11 @@ export class Ledger {
     this.store = store;
     if (this.#isRewound && this.hasLostEntries) for (const check of this.checks) check.rewound?.(store);
     this.#isRewound = false;
-    for (const change of changes) this.#record(store, change);
+    for (const change of changes) this.#record(store, change, atMs);
     for (const check of this.checks) check.committed?.(store, changes, atMs);
   }
 
-  #record(store: Store, { table, id, before, after }: Change): void {
+  #record(store: Store, { table, id, before, after }: Change, atMs: number): void {
     if (table === 'task' && after !== null) {
       const known = this.records.get(id);
       if (known !== undefined && after.status.state === 'orphaned') known.isGivenUp = true;
@@ -182,6 +190,9 @@ export class Ledger {
       this.world.note(
         `node ${(after ?? before)?.description.hostname} ${id.slice(0, 5)}: ${after?.status.state ?? 'removed'}`,
       );
+      const outage = this.#outages.get(id);
+      if (after?.status.state === 'down') this.#outages.set(id, { fromMs: atMs, toMs: atMs });
+      else if (outage !== undefined && before?.status.state === 'down') outage.toMs = atMs;
       if (after !== null && after.status.state !== 'down') return;
       for (const record of this.records.values()) {
         if (record.task.nodeId !== id) continue;

@@ -4,6 +4,7 @@ import { volumeIndex } from '../../../../src/manager/state/volume-index.ts';
 import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { localVolumes, volumeName } from '../../../../src/model/placement/local-volumes.ts';
+import type { Task } from '../../../../src/model/objects.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
@@ -25,8 +26,9 @@ interface Written {
 /** The circumstances in which a task got its node. */
 interface Placement {
   readonly index: number;
-  /** The engines of the nodes that its constraints allowed. */
-  readonly allowed: ReadonlySet<string | undefined>;
+  readonly task: Task;
+  /** The engines of the nodes that its constraints excluded. */
+  readonly excluded: ReadonlySet<string | undefined>;
 }
 
 /**
@@ -98,9 +100,9 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   function note(store: Store, { table, id, before, after }: Change): void {
     if (table === 'task' && after?.nodeId && before?.nodeId !== after.nodeId) {
       const nodes = store.all('node').filter((node) => ledger.machineOf(node.id)?.nodeId === node.id);
-      const allowed = nodes.filter((node) => meetsConstraints(node, after));
-      const engines = new Set(allowed.map((node) => ledger.machineOf(node.id)?.engineId));
-      placements.set(id, { index: store.index, allowed: engines });
+      const unsuitable = nodes.filter((node) => !meetsConstraints(node, after));
+      const excluded = new Set(unsuitable.map((node) => ledger.machineOf(node.id)?.engineId));
+      placements.set(id, { index: store.index, task: after, excluded });
     } else if (table === 'volume' && before && (after === null || after.abandoned)) {
       if (ledger.abandoned.has(volumeName(before))) abandonedAt.set(volumeName(before), store.index);
     } else if (table === 'volumeOperation' && after?.isInPlace) {
@@ -113,10 +115,11 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     next: Run,
     isAnonymous: boolean,
   ): Conditions {
-    const { placement } = next.record.task.spec;
-    const isConstrained = placement.constraints.length > 0 || placement.anyOf !== undefined;
-    const isAllowed = placements.get(next.container.taskId)?.allowed.has(last.machine.engineId);
     const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
+    const { serviceId, slot } = next.record.task;
+    const later = [...placements.values()].filter(
+      ({ index, task }) => index >= writtenAt && task.serviceId === serviceId && task.slot === slot,
+    );
     return {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(source) ?? -1) >= writtenAt,
@@ -128,7 +131,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         anonymousBesideAbandoned: namedVolumes(next.container).some((one) =>
           ledger.abandoned.has(one.source),
         ),
-        anonymousOnExcludedNode: isConstrained && isAllowed === false,
+        anonymousOnExcludedNode: later.some(({ excluded }) => excluded.has(last.machine.engineId)),
       }),
     };
   }

@@ -107,13 +107,6 @@ interface Step {
 export function rollouts(ledger: Ledger): PromiseCheck {
   /** The plan may be older than the entry before its own, so what that entry changed is not held against it. */
   let recent = nothing();
-  /** By node, when the managers last saw it down. A slow disk may commit a plan of that time after the node is back. */
-  const outages = new Map<string, { readonly fromMs: number; toMs: number }>();
-
-  function wasPlannedInOutage({ nodeId, meta }: Task): boolean {
-    const outage = outages.get(nodeId);
-    return outage !== undefined && meta.updatedAt >= outage.fromMs && meta.updatedAt < outage.toMs;
-  }
 
   function breach({ service, task, exemptions }: Step, what: string, own: Conditions = {}): void {
     const subject = `${service.spec.name}.${task.slot} (${task.id.slice(0, 5)})`;
@@ -130,7 +123,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
     const stale = {
       plannedBeforeStart: recent.ready.has(task.id),
       plannedBeforeFailure: lost.has(placeOf(task)),
-      plannedInOutage: wasPlannedInOutage(task),
+      plannedInOutage: ledger.wasPlannedInOutage(task),
     };
     if (rollout?.paused || rollout?.strategy === 'on-delete' || task.slot <= (identity?.partition ?? -1))
       return breach(step, 'is stopped, although its update is held', stale);
@@ -229,15 +222,10 @@ export function rollouts(ledger: Ledger): PromiseCheck {
   }
 
   return {
-    committed(store, changes, atMs) {
+    committed(store, changes) {
       const next = nothing();
       for (const { table, id, before, after } of changes) {
         if (table === 'service' && before && before.specVersion !== after?.specVersion) next.services.add(id);
-        if (table === 'node' && before?.status.state !== after?.status.state) {
-          const outage = outages.get(id);
-          if (after?.status.state === 'down') outages.set(id, { fromMs: atMs, toMs: atMs });
-          else if (outage !== undefined && before?.status.state === 'down') outage.toMs = atMs;
-        }
         const service = table === 'task' && after && store.get('service', after.serviceId);
         if (!service) continue;
         const exemptions = {
@@ -250,7 +238,7 @@ export function rollouts(ledger: Ledger): PromiseCheck {
         const isStop = isLost && !isWanted(after) && stopCause(store, after, new Map()) === 'update';
         const isRelease = isReleased(after) && before?.desiredState !== 'running';
         const isOfUpdate = after.update !== undefined && after.specVersion === service.specVersion;
-        if (isLost && (!isStop || wasPlannedInOutage(after))) next.unready.add(id);
+        if (isLost && (!isStop || ledger.wasPlannedInOutage(after))) next.unready.add(id);
         if (isReady(after) && before !== null && !isReady(before)) next.ready.add(id);
         if (goesByAvailability(service)) {
           if (isStop) checkStop(step);

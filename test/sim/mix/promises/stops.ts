@@ -147,7 +147,11 @@ export function stops(ledger: Ledger): PromiseCheck {
         causes.set(task.id, cause);
         const verdict = judge(store, task, cause, serves);
         if (verdict === null) continue;
-        const exemptions = { ...verdict.exemptions, canaryAbandoned: isAbandonedCanary(changes, task) };
+        const exemptions = {
+          ...verdict.exemptions,
+          plannedInOutage: ledger.wasPlannedInOutage(task),
+          canaryAbandoned: isAbandonedCanary(changes, task),
+        };
         verdicts.set(task.id, { ...verdict, exemptions });
       }
       for (const { table, after } of changes) {
