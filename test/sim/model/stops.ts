@@ -81,23 +81,21 @@ export function isOnDrainedNode(state: State, task: Task): boolean {
   return node?.spec.availability === 'drain' && !isLost(node) && isWanted(task) && isPlaced(task);
 }
 
-/** Whether the task is to be removed, but only after a higher slot, or after a service that needs it. */
+/** Whether the task is to be removed, but only after a service that needs it. */
 export function awaitsRemoval(state: State, task: Task): boolean {
   const service = serviceOf(state, task);
-  if (service === undefined) return false;
-  const { name, mode, identity } = service.spec;
-  const placed = state.tasks.filter(isPlaced);
+  if (!service?.pendingDelete) return false;
+  const { name } = service.spec;
   const needsIt = (other: Task): boolean =>
     providerNames(other).includes(name) ||
     serviceOf(state, other)?.spec.dependsOn?.some((one) => one.service === name) === true;
-  if (service.pendingDelete) return placed.some(needsIt);
-  const isSurplus = identity?.start === 'ordered' && mode.kind === 'replicated' && task.slot > mode.replicas;
-  return isSurplus && placed.some(({ serviceId, slot }) => serviceId === service.id && slot > task.slot);
+  return state.tasks.filter(isPlaced).some(needsIt);
 }
 
 /** What keeps the task on its drained node; null if nothing does. */
 export function drainBlocker(state: State, task: Task): string | null {
   if (isHeldByBudget(state, task)) return 'DisruptionBudget';
+  if (awaitsRemoval(state, task)) return 'RemovalOrder';
   const node = nodeOf(state, task);
   if (node !== undefined && awaitsMove(state, task, node)) return 'VolumeMove';
   const group = [...companions(state, task), ...groupOf(state, task)];
