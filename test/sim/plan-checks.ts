@@ -122,7 +122,7 @@ export class PlanChecks {
   #checkGrace(before: State, after: State, context: PlanContext, isDeferred: boolean): void {
     for (const task of before.tasks) {
       const endMs = graceEnd(before, task);
-      if (endMs === null || task.outage === 'given-up') continue;
+      if (endMs === null) continue;
       const isKept = after.tasks.some((one) => one.id === task.id && isWanted(one));
       const isDue = before.nowMs >= endMs;
       if (isKept !== isDue) {

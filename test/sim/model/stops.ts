@@ -146,6 +146,8 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
       service.jobRuns?.some(
         (run) => run.iteration === (task.jobIteration ?? 0) && run.outcome === 'failed',
       ) === true,
+    // The mark is from an earlier entry: `volume abandon` has set it, or a plan that was judged.
+    givenUp: task.outage === 'given-up',
     volumeOperation: before.operations.some(({ fromNode }) => fromNode === task.nodeId),
     providerGone:
       task.providers?.some(({ taskId }) => !after.tasks.some((one) => one.id === taskId && isWanted(one))) ===
