@@ -11,7 +11,7 @@ import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action, Change } from '../../src/manager/state/actions.ts';
 import type { PlanContext } from '../../src/manager/state/planner.ts';
 import type { StateView } from '../../src/manager/state/view.ts';
-import type { Task } from '../../src/model/objects.ts';
+import type { ClusterNode, Task } from '../../src/model/objects.ts';
 import type { Exemptions } from './exemptions.ts';
 import { judgeAssignment } from './model/placement.ts';
 import {
@@ -27,18 +27,27 @@ import {
   tasksOf,
   withTasks,
 } from './model/state.ts';
-import { awaitsRemoval, drainBlocker, graceCuts, graceEnd, isOnDrainedNode } from './model/stops.ts';
+import {
+  awaitsRemoval,
+  drainBlocker,
+  graceCuts,
+  graceEnd,
+  graceLimit,
+  isOnDrainedNode,
+} from './model/stops.ts';
 import { together, wrapPlanners } from './patches.ts';
 
 export class PlanChecks {
   readonly seen = { 'check.assignment': 0, 'check.drainHeld': 0, 'check.graceKept': 0, 'check.graceOver': 0 };
   /** The newest committed state of every task that has existed, by id. */
   readonly history = new Map<string, Task>();
+  /** When the clock of the leader that planned last was set. */
+  steadySinceMs = -Infinity;
   readonly #violation: (what: string) => void;
   readonly #exemptions: Exemptions;
   /** As `TASK NODE`. */
   readonly #judged = new Set<string>();
-  /** The state before the plan in progress, if a node is down in it. */
+  /** The state before the plan in progress, if a node is down or drained in it. */
   #before: State | null = null;
 
   constructor(violation: (what: string) => void, exemptions: Exemptions) {
@@ -52,8 +61,10 @@ export class PlanChecks {
     const isReal = (context: PlanContext): boolean => context.committedIndex !== undefined;
     return together(
       wrapPlanners([planners[0]?.name ?? ''], (plan) => (view, context) => {
-        const hasLoss = [...view.all('node')].some(({ status }) => status.state === 'down');
-        this.#before = isReal(context) && hasLoss ? readState(view, context.nowMs) : null;
+        const isClosed = ({ status, spec }: ClusterNode): boolean =>
+          status.state === 'down' || spec.availability === 'drain';
+        const isAtStake = isReal(context) && [...view.all('node')].some(isClosed);
+        this.#before = isAtStake ? readState(view, context.nowMs) : null;
         return plan(view, context);
       }),
       // The scheduler is the last planner, so its view has the results of all others.
@@ -78,14 +89,15 @@ export class PlanChecks {
   }
 
   #planned(view: StateView, context: PlanContext, actions: readonly Action[]): void {
-    const isDraining = [...view.all('node')].some(({ spec }) => spec.availability === 'drain');
-    if (actions.length === 0 && !isDraining && this.#before === null) return;
+    this.steadySinceMs = context.steadySinceMs ?? -Infinity;
+    if (actions.length === 0 && this.#before === null) return;
     const state = readState(view, context.nowMs);
     // A leader that works in turns gets to the other services in its next plans.
     const isDeferred = (context.scope?.deferred.size ?? 0) > 0;
     this.#checkAssignments(state, actions);
-    if (isDraining) this.#checkDrains(state, isDeferred);
-    if (this.#before !== null) this.#checkGrace(this.#before, state, context, isDeferred);
+    if (this.#before === null) return;
+    this.#checkDrains(this.#before, state, isDeferred);
+    this.#checkGrace(this.#before, state, isDeferred);
   }
 
   #checkAssignments(planned: State, actions: readonly Action[]): void {
@@ -111,15 +123,18 @@ export class PlanChecks {
         this.#violation(`placement: ${nameOf(task)} is assigned without the rest of its gang`);
   }
 
-  #checkDrains(state: State, isDeferred: boolean): void {
-    for (const task of state.tasks.filter((one) => isOnDrainedNode(state, one))) {
-      if (drainBlocker(state, task) !== null) this.seen['check.drainHeld']++;
+  #checkDrains(before: State, after: State, isDeferred: boolean): void {
+    for (const task of after.tasks.filter((one) => isOnDrainedNode(after, one))) {
+      // A later planner of this plan may have ended what held the task when its turn came.
+      const earlier = before.tasks.find(({ id }) => id === task.id);
+      const blocker = drainBlocker(after, task) ?? (earlier && drainBlocker(before, earlier));
+      if (blocker) this.seen['check.drainHeld']++;
       else if (!this.#exemptions.apply({ 'drain.planInTurns': isDeferred }))
         this.#violation(`drain: nothing holds ${nameOf(task)} on its drained node`);
     }
   }
 
-  #checkGrace(before: State, after: State, context: PlanContext, isDeferred: boolean): void {
+  #checkGrace(before: State, after: State, isDeferred: boolean): void {
     for (const task of before.tasks) {
       const endMs = graceEnd(before, task);
       if (endMs === null) continue;
@@ -129,10 +144,9 @@ export class PlanChecks {
         this.seen[isKept ? 'check.graceKept' : 'check.graceOver']++;
         continue;
       }
-      const graceMs = serviceOf(before, task)?.spec.unreachableGraceMs ?? 0;
       const excuses = isKept
         ? {
-            clockWasSet: before.nowMs < (context.steadySinceMs ?? -Infinity) + graceMs,
+            clockWasSet: before.nowMs < graceLimit({ ...before, steadySinceMs: this.steadySinceMs }, task),
             planInTurns: isDeferred,
             removalOrder: awaitsRemoval(after, task),
           }

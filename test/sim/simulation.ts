@@ -359,7 +359,8 @@ class Simulation {
       const leader = this.machines.leader();
       if (problems.length === 0 && leader?.state)
         problems = this.#releases?.problems(leader.state.store, leader.clock?.nowMs() ?? 0) ?? [];
-      if (problems.length === 0 && this.#mix !== null) problems = this.#mix.problems();
+      if (problems.length === 0 && this.#mix !== null)
+        problems = this.#mix.problems(this.planChecks.steadySinceMs);
       if (this.#frameworks !== null && leader?.state)
         problems = [...problems, ...this.#frameworks.problems(!isFull(leader.state.store))];
       index = leader?.state?.store.index ?? index;

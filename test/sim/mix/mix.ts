@@ -105,7 +105,7 @@ export class Mix {
   }
 
   /** What the healed cluster has neither reached nor explained yet. */
-  problems(): string[] {
+  problems(steadySinceMs: number): string[] {
     const machines = this.#machines();
     const { state, clock } = machines.leader() ?? {};
     if (!state || !clock) return ['nobody leads'];
@@ -121,7 +121,7 @@ export class Mix {
       ...stalePins(this.ledger, state.store, machines.workers),
       ...staleRecords(this.ledger, state.store, machines.workers),
       ...missingCopies(this.ledger, state.store, machines.workers),
-      ...unsettled(this.ledger, state.store, clock.nowMs()),
+      ...unsettled(this.ledger, state.store, clock.nowMs(), steadySinceMs),
     ];
     return problems.length > 0 ? problems : nameProblems(this.ledger, state.store, machines.workers);
   }

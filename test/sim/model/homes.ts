@@ -106,6 +106,11 @@ function mayHaveData(state: State, record: VolumeLocation, name: string): boolea
   return user === undefined || user.status.state === 'orphaned' || state.tasks.some(uses);
 }
 
+/** Whether the task still waits for a node whose data it only prefers. */
+function isEarly({ nowMs, steadySinceMs = -Infinity }: State, { meta }: Task): boolean {
+  return nowMs - Math.max(meta.createdAt, steadySinceMs) < PREFERRED_WAIT_MS;
+}
+
 function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Home[] {
   const service = serviceOf(state, task);
   const affinity = service?.spec.task.placement.volumeAffinity;
@@ -113,8 +118,8 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
     node: ClusterNode | undefined,
     facts: Pick<Home, 'isOwn' | 'hasData' | 'isRequired'>,
   ): Home => {
-    const isEarly = state.nowMs - task.meta.createdAt < PREFERRED_WAIT_MS;
-    const isAwaited = facts.isRequired || (node !== undefined && (isEarly || node.spec.moveVolumes === true));
+    const isAwaited =
+      facts.isRequired || (node !== undefined && (isEarly(state, task) || node.spec.moveVolumes === true));
     return { volume: name, node, isAwaited, ...facts };
   };
   const records = state.records.filter((one) => one.name === name && mayHaveData(state, one, name));
@@ -156,7 +161,7 @@ function anonymousHomes(state: State, task: Task): Home[] {
   if (task.serviceAnnotations.labels['swarmd.project'] !== 'true') return [];
   const volume = `swarmd-anonymous-${task.serviceId}-${task.slot}`;
   const isRequired = serviceOf(state, task)?.spec.task.placement.volumeAffinity !== 'preferred';
-  const isAwaited = isRequired || state.nowMs - task.meta.createdAt < PREFERRED_WAIT_MS;
+  const isAwaited = isRequired || isEarly(state, task);
   // A node reports a volume only some time after its container has created it.
   const mayHaveCreated = (old: Task): boolean =>
     old.status.container?.hasLastingVolumes === true ||

@@ -2,7 +2,7 @@
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { awaitsMove, hasVolume, type Home, homesOf, mountsOf } from './homes.ts';
 import { groupOf, linkedServices, providerNames, providerOf } from './groups.ts';
-import { brokenRules, isOpen, leavingTasks } from './rules.ts';
+import { brokenRules, isOpen, leavingTasks, selects } from './rules.ts';
 import {
   type Healed,
   isGang,
@@ -54,8 +54,7 @@ export function judgeAssignment(state: State, task: Task, node: ClusterNode): st
 function withoutInnerAffinities(task: Task, group: readonly Task[]): Task {
   const others = group.filter(({ serviceId }) => serviceId !== task.serviceId);
   const affinities = (task.spec.placement.affinities ?? []).filter(
-    ({ kind, service }) =>
-      kind !== 'affinity' || !others.some((one) => one.serviceAnnotations.name === service),
+    (term) => term.kind !== 'affinity' || !others.some((one) => selects(term, one.serviceAnnotations)),
   );
   return { ...task, spec: { ...task.spec, placement: { ...task.spec.placement, affinities } } };
 }

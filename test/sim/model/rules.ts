@@ -168,7 +168,7 @@ function keepsSpread(state: State, task: Task, node: ClusterNode): boolean {
   });
 }
 
-function selects({ service, label = '' }: AffinityTerm, { name, labels }: Annotations): boolean {
+export function selects({ service, label = '' }: AffinityTerm, { name, labels }: Annotations): boolean {
   const [key = '', value] = label.split('=');
   return service === undefined ? key in labels && (value ?? labels[key]) === labels[key] : service === name;
 }

@@ -9,6 +9,8 @@ import type { TableName, Tables, VolumeLocation } from '../../../src/model/objec
 export interface State {
   /** By the leader's clock. */
   readonly nowMs: number;
+  /** When that clock was last set. A wait that must not end early begins again then. */
+  readonly steadySinceMs?: number;
   readonly cluster: Cluster | undefined;
   readonly nodes: readonly ClusterNode[];
   readonly services: readonly Service[];

@@ -116,6 +116,12 @@ export function graceEnd(state: State, task: Task): number | null {
   return (node.status.since ?? node.meta.updatedAt) + graceMs;
 }
 
+/** Like {@link graceEnd}, but counted from when the leader's clock was set, if that is later. */
+export function graceLimit(state: State, task: Task): number {
+  const graceMs = serviceOf(state, task)?.spec.unreachableGraceMs ?? 0;
+  return Math.max(graceEnd(state, task) ?? -Infinity, (state.steadySinceMs ?? -Infinity) + graceMs);
+}
+
 /** The causes, other than time, for which a plan may end a task's wait for its node. */
 export function graceCuts(before: State, after: State, task: Task): Record<string, boolean> {
   const service = serviceOf(after, task);

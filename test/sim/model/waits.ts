@@ -22,7 +22,7 @@ import {
   type State,
   tasksOf,
 } from './state.ts';
-import { graceEnd } from './stops.ts';
+import { graceEnd, graceLimit } from './stops.ts';
 import { dependencyBlocker } from './dependencies.ts';
 
 /** The name of a blocker; null if the model finds none. */
@@ -37,7 +37,7 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
   if (!isWanted(task)) return null;
   if (task.status.state === 'new') return firstBlocker(state, task);
   if (task.status.state === 'pending') return placementBlocker(state, task, isStuck);
-  if (state.nowMs < (graceEnd(state, task) ?? -Infinity)) return 'NodeDown';
+  if (graceEnd(state, task) !== null && state.nowMs < graceLimit(state, task)) return 'NodeDown';
   const node = nodeOf(state, task);
   if (node !== undefined && mountsOf(task).some(({ name }) => state.wasDeleted(node, name)))
     return 'VolumeDeleted';

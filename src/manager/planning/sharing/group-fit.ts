@@ -15,6 +15,7 @@ import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { filterPhrases, unschedulableText } from '../../../model/status/texts.ts';
 import { awaitsNode, holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isNodeGone } from '../replacement/successor.ts';
+import { selects } from '../scheduler/affinity.ts';
 import { nodesText } from '../scheduler/filters.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
@@ -130,9 +131,11 @@ export function withoutInnerAffinities(task: Task, members: readonly Pick<Member
   const { placement } = task.spec;
   if (placement.affinities === undefined) return task;
   const affinities = placement.affinities.filter(
-    ({ kind, service: name }) =>
-      kind !== 'affinity' ||
-      !members.some(({ service }) => service.spec.name === name && service.id !== task.serviceId),
+    (term) =>
+      term.kind !== 'affinity' ||
+      !members.some(
+        ({ service: { id, spec } }) => id !== task.serviceId && selects(term, spec.name, spec.labels),
+      ),
   );
   return { ...task, spec: { ...task.spec, placement: { ...placement, affinities } } };
 }

@@ -93,10 +93,11 @@ function admitsBlocker(health: HealthCondition | undefined, wanted: readonly Tas
   );
 }
 
-export function unsettled(ledger: Ledger, store: Store, nowMs: number): string[] {
+export function unsettled(ledger: Ledger, store: Store, nowMs: number, steadySinceMs: number): string[] {
   const serving = new Set(readyRuns(ledger, store).map(({ container }) => container.taskId));
   const state: Healed = {
     ...readState(store, nowMs),
+    steadySinceMs,
     serves: ({ id }) => serving.has(id),
     wasDeleted: (node, volume) => wasDeleted(ledger, node, volume),
     history: Array.from(ledger.records.values(), ({ task }) => task),

@@ -207,6 +207,16 @@ test('a group leaves a preferred volume after the wait, although the member alon
   assert.equal(cluster.wait(VOLUME_WAIT_MS).nodes('store', 'app'), 'b b');
 });
 
+for (const target of [{ service: 'store' }, { label: 'tier=back' }])
+  test(`a sharer's affinity to its provider's ${Object.keys(target).join()} holds before either runs`, () => {
+    const affinities = [{ kind: 'affinity', ...target, required: true }] as const;
+    const cluster = new Cluster().deploy({
+      store: { spec: { labels: { tier: 'back' } } },
+      app: { shares: [volumes('store')], task: { placement: { affinities } } },
+    });
+    assert.equal(cluster.nodes('store', 'app'), 'a a');
+  });
+
 test('a paused update leaves no outdated refusal on a task whose slot has a newer one', () => {
   const spec = { update: { ...makeService('x').spec.update, order: 'start-first' } } as const;
   const app = { shares: [volumes('store')], spec };
