@@ -9,6 +9,7 @@ import {
 } from '../../model/volumes/objects.ts';
 import { nameInSlot } from '../../model/volumes/policy-rules.ts';
 import type { VolumePolicy } from '../../model/volumes/policy.ts';
+import { newMemo } from './memo.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
@@ -52,10 +53,25 @@ export const volumesByKey = lookup('managedVolume', ({ name }) => {
   return anonymous === null ? [name] : [name, anonymous.prefix, anonymousPattern(anonymous.serviceId)];
 });
 
+/** Every task of a service asks, and a name may have a managed volume on every node. */
+const liveByKey = newMemo<readonly ManagedVolume[]>();
+const liveByNode = newMemo<ReadonlyMap<string, readonly ManagedVolume[]>>();
+
 /** Those of them that have data or are getting it back. */
-export function liveVolumes(view: StateView, key: string): ManagedVolume[] {
-  return volumesByKey(view, key).filter(
-    ({ id, removed }) => removed !== true || openOperationOf(view, id)?.kind === 'restore',
+export function liveVolumes(view: StateView, key: string): readonly ManagedVolume[] {
+  if (view.count('managedVolume') === 0) return [];
+  return liveByKey(view, key, () =>
+    volumesByKey(view, key).filter(
+      ({ id, removed }) => removed !== true || openOperationOf(view, id)?.kind === 'restore',
+    ),
+  );
+}
+
+/** Those of the {@link liveVolumes} that the node owns. */
+export function liveVolumesOn(view: StateView, key: string, nodeId: string): readonly ManagedVolume[] {
+  if (view.count('managedVolume') === 0) return [];
+  return (
+    liveByNode(view, key, () => Map.groupBy(liveVolumes(view, key), (one) => one.nodeId)).get(nodeId) ?? []
   );
 }
 

@@ -21,7 +21,7 @@ import { holdsTasks, type ManagedVolume, type OperationKind } from '../../model/
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { anonymousHolders } from './anonymous-volumes.ts';
-import { liveVolumes, openOperationOf } from './managed-volumes.ts';
+import { liveVolumes, liveVolumesOn, openOperationOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { type Doubt, doubtOf } from './volume-doubts.ts';
 import { isRejoined, volumeIndex } from './volume-index.ts';
@@ -147,7 +147,7 @@ function dataOnOwnNode(view: StateView, task: Task, { id, name }: LocalVolume, n
   const isLocal = node !== undefined && node.description.volumes?.other.includes(name) !== true;
   const unrecorded: RecordedPlace = isLocal ? { kind: 'at', node } : NOWHERE;
   const recorded = record === undefined ? unrecorded : locate(view, task, record, nowMs);
-  const own = liveVolumes(view, name).filter(({ nodeId }) => nodeId === task.nodeId);
+  const own = liveVolumesOn(view, name, task.nodeId);
   const isRequired = record !== undefined && isRequiredData(record);
   return { kind: 'named', name, place: withHold(view, recorded, own), isRequired, ...(record && { record }) };
 }
@@ -162,9 +162,10 @@ function namedData(view: StateView, task: Task, volume: LocalVolume, nowMs: numb
   const all = liveVolumes(view, name);
   // Further replicas that share a name are expected to get their own copies.
   const mayAdopt = task.slot <= 1 || volume.isPerSlot;
-  const managed = all.filter((one) =>
-    last === undefined ? mayAdopt && mayRunOn(view, task, one) : one.nodeId === last.nodeId,
-  );
+  const managed =
+    last === undefined
+      ? all.filter((one) => mayAdopt && mayRunOn(view, task, one))
+      : liveVolumesOn(view, name, last.nodeId);
   const isAbandoned = last?.abandoned === true;
   if (records.length > 0)
     return records.map((record) => {

@@ -21,7 +21,7 @@ import { type BackupPolicy, type CopiesPolicy, protectsData } from '../../model/
 import {
   backupsOf,
   lastGoodBackup,
-  liveVolumes,
+  liveVolumesOn,
   managedVolume,
   managedVolumesNamed,
   policyOf,
@@ -30,7 +30,6 @@ import { dataOf, type TaskData } from './task-data.ts';
 import type { StateView } from './view.ts';
 import { volumeIndex } from './volume-index.ts';
 import { doubtOf, doubtText } from './volume-doubts.ts';
-import { managedFor } from './volume-holds.ts';
 
 /** A backup or copy may be late by one period, within these limits. */
 const GRACE_MS_MIN = 60_000;
@@ -57,7 +56,7 @@ export function targetConditions(target: BackupTarget, nowMs: number): VolumeCon
 /** Those of the volumes that the service's tasks mount or wait for. */
 export function serviceVolumeConditions(view: StateView, service: Service, nowMs: number): VolumeCondition[] {
   if (view.count('managedVolume') === 0) return [];
-  const tasks = [...view.tasksOfService(service.id)].filter((task) => managedFor(view, task).length > 0);
+  const tasks = [...view.tasksOfService(service.id)];
   const records = view.derived(volumeIndex).ofService.get(service.spec.name);
   const volumes = new Set([
     ...tasks.flatMap((task) => dataOf(view, task)).flatMap((data) => managedBehind(view, data)),
@@ -66,16 +65,14 @@ export function serviceVolumeConditions(view: StateView, service: Service, nowMs
   return [...volumes].flatMap((volume) => volumeConditions(view, volume, nowMs));
 }
 
-function managedBehind(view: StateView, { name, place, record }: TaskData): ManagedVolume[] {
-  const on = (nodeId: string | undefined): ManagedVolume[] =>
-    liveVolumes(view, name).filter((volume) => volume.nodeId === nodeId);
+function managedBehind(view: StateView, { name, place, record }: TaskData): readonly ManagedVolume[] {
   switch (place.kind) {
     case 'none':
       return [];
     case 'at':
-      return on(record?.nodeId ?? place.node.id);
+      return liveVolumesOn(view, name, record?.nodeId ?? place.node.id);
     case 'lost':
-      return on(record?.nodeId);
+      return liveVolumesOn(view, name, record?.nodeId ?? '');
     case 'moving':
     case 'unconfirmed':
       return [place.volume];
