@@ -8,7 +8,7 @@ import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { classifySlot, type SlotState } from '../../../model/slots/slot-state.ts';
 import { countsAsRunning } from '../../../model/slots/task-phase.ts';
-import { isActive, isUp } from '../../../model/task-state.ts';
+import { isActive, isUnreachable, isUp } from '../../../model/task-state.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { slotFacts } from './slot-facts.ts';
@@ -40,7 +40,8 @@ function representativeOf(state: SlotState): Task | undefined {
     case 'ended':
       return state.task;
     case 'handover':
-      return countsAsRunning(state.old) ? state.old : state.next;
+      if (countsAsRunning(state.old)) return state.old;
+      return isUnreachable(state.next) ? undefined : state.next;
   }
 }
 

@@ -130,6 +130,22 @@ for (const spec of [{}, { rollout: { strategy: 'rolling' } }] as const)
       }
   });
 
+test('scaling down takes a slot first whose old and new task both wait', () => {
+  const cluster = currentCluster(4);
+  const update = { ...defaultUpdateConfig, order: 'start-first' } as const;
+  cluster.create({ unreachableGraceMs: 5 * MINUTE, mode: replicated(2), update });
+  cluster.advance(MINUTE);
+  cluster.fate = ({ specVersion }) => (specVersion > 1 ? 'unhealthy' : 'run');
+  cluster.updateImage('v2');
+  cluster.settle();
+  const pair = cluster.active().filter(({ slot }) => slot === 1);
+  assert.equal(pair.length, 2);
+  for (const { nodeId } of pair) setStatus(cluster, nodeId, { state: 'down' });
+  cluster.scale(1);
+  cluster.settle();
+  assert.deepEqual([...new Set(cluster.active().map(({ slot }) => slot))], [2]);
+});
+
 for (const [fate, update] of [
   ['rejected', {}],
   ['unhealthy', { maxSurge: 1, maxUnavailable: 0 }],
