@@ -77,7 +77,7 @@ export function withGroupFit<T>(
     }
     let untilMs: number | null = null;
     const candidates = members.map((member): Candidate => {
-      const home = homeOf(view, member);
+      const home = currentNodeOf(view, member);
       const task = withoutInnerAffinities(nextTask(member, waiting), members);
       const isPinned = home !== undefined && isLive(member.current as Task) && localVolumes(task).length > 0;
       const binding = isPinned ? pinnedTo(home, task) : volumeBinding(view, task, time, isWaitOnly);
@@ -99,7 +99,7 @@ function pinnedTo(home: NodeInfo, task: Task): VolumeBinding {
   return { names, holders: [home], nodes: new Set([home]), untilMs: null };
 }
 
-function homeOf(view: StateView, { current }: Member): NodeInfo | undefined {
+function currentNodeOf(view: StateView, { current }: Member): NodeInfo | undefined {
   const info = view.derived(clusterUsage).get(current?.nodeId ?? '');
   return current === undefined || (isNodeGone(view, current) && !awaitsNode(current)) ? undefined : info;
 }

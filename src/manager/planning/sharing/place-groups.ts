@@ -149,22 +149,31 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
 }
 
 /**
- * The group's node, or why it has none. A member is drawn to its data even when it no longer waits for that, as long as
- * it fits there by itself. If the rest of the group does not, the second search leaves such data behind.
+ * The group's node, or why it has none.
+ *
+ * A member stays bound to preferred data for as long as it fits on that node by itself, even if the rest of
+ * the group does not. So once no member waits any more, a second search lifts those bindings. It still tries
+ * the nodes with data first. If a database has its data on one node and its sharer on another, the group goes
+ * to the database's node, and only the sharer starts on an empty volume.
  */
 function findHome(
   run: Run,
   members: readonly Member[],
-): Pick<GroupFit, 'candidates'> & { home: NodeInfo | string } {
+): Pick<GroupFit, 'candidates' | 'untilMs'> & { home: NodeInfo | string } {
   const waiting = members.find(isPending)?.current as Task;
-  const choose = (fit: GroupFit): ReturnType<typeof findHome> => {
-    run.placer.wakeBy(fit.untilMs);
-    return { candidates: fit.candidates, home: chooseNode(run, fit) };
-  };
-  const first = withGroupFit(run, members, waiting, choose);
-  if (typeof first.home !== 'string' || first.candidates.every(({ binding }) => binding === null))
-    return first;
-  const second = withGroupFit(run, members, waiting, choose, true);
+  const search = (holders: readonly NodeInfo[]): ReturnType<typeof findHome> =>
+    withGroupFit(
+      run,
+      members,
+      waiting,
+      (fit) => ({ ...fit, home: chooseNode(run, fit, holders) }),
+      holders.length > 0,
+    );
+  const first = search([]);
+  run.placer.wakeBy(first.untilMs);
+  const holders = first.candidates.flatMap(({ binding }) => [...(binding?.nodes ?? [])]);
+  if (typeof first.home !== 'string' || first.untilMs !== null || holders.length === 0) return first;
+  const second = search(holders);
   return typeof second.home === 'string' ? first : second;
 }
 
@@ -188,8 +197,8 @@ function isPending({ current }: Member): boolean {
   return current?.status.state === 'pending' && current.spec.waitsFor === undefined;
 }
 
-/** The group's node, or why it has none. */
-function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
+/** A node that has some of the group, or else one of `preferred`, or else the best node; or why there is none. */
+function chooseNode(run: Run, fit: GroupFit, preferred: readonly NodeInfo[]): NodeInfo | string {
   const usage = run.view.derived(clusterUsage);
   const accepts = (info: NodeInfo): boolean => fit.obstacleOn(info) === null;
   const byHome = Map.groupBy(fit.candidates, ({ home }) => home);
@@ -200,7 +209,8 @@ function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
     fit.candidates.some(({ member }) => isPending(member) && !isJob(member.service.spec));
   const mustStay = homes.length > 0 && !mayMove;
   if (mustStay && homes.length > 1) return explainFit(fit, []);
-  const chosen = homes.find(accepts) ?? (mustStay ? undefined : run.ranking.best(fit));
+  const chosen =
+    homes.find(accepts) ?? (mustStay ? undefined : (preferred.find(accepts) ?? run.ranking.best(fit)));
   if (!chosen) return explainFit(fit, mustStay ? homes : usage.nodes);
   // Members that rule each other out would be moved again and again.
   const moves = homes.some((home) => home !== chosen);

@@ -217,6 +217,18 @@ for (const target of [{ service: 'store' }, { label: 'tier=back' }])
     assert.equal(cluster.nodes('store', 'app'), 'a a');
   });
 
+test('a group whose data is on two nodes waits, and then goes to the data of its provider', () => {
+  const withVolume = (source: string) => ({
+    task: { container: { mounts: [{ type: 'volume', source, target: '/d', readOnly: false }] } },
+  });
+  const [store, app] = [withVolume('rows'), withVolume('uploads')];
+  const cluster = new Cluster([8, 8, 8]).deploy({ store: { ...store, on: 'c' }, app: { ...app, on: 'b' } });
+  cluster.deploy({ store: { ...store, replicas: 0 }, app: { ...app, replicas: 0 } });
+  cluster.deploy({ store, app: { ...app, shares: [volumes('store')] } });
+  assert.equal(cluster.wait(VOLUME_WAIT_MS / 2).nodes('store', 'app'), '- -');
+  assert.equal(cluster.wait(VOLUME_WAIT_MS).nodes('store', 'app'), 'c c');
+});
+
 test('a paused update leaves no outdated refusal on a task whose slot has a newer one', () => {
   const spec = { update: { ...makeService('x').spec.update, order: 'start-first' } } as const;
   const app = { shares: [volumes('store')], spec };
