@@ -12,7 +12,7 @@ import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { Task } from '../../model/objects.ts';
 import { waitingFor } from '../../model/status/conditions.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
-import { TASK_DEADLINE_ERROR } from '../../model/status/texts.ts';
+import { exceededDeadline, TASK_DEADLINE_ERROR } from '../../model/status/texts.ts';
 import { foundNoNode, hasEnded, hasFailed } from '../../model/task-state.ts';
 import { isLost } from '../../manager/planning/orchestrator/node-fit.ts';
 import type { StateView } from '../../manager/state/view.ts';
@@ -161,7 +161,7 @@ function qosClass(spec: unknown): string {
 /** Why the managers have ended a pod. */
 function interruption({ task, node, state }: Pod): { reason: string; message: string } | undefined {
   const { eviction } = task;
-  if (eviction === TASK_DEADLINE_ERROR) return { reason: 'DeadlineExceeded', message: eviction };
+  if (exceededDeadline(task)) return { reason: 'DeadlineExceeded', message: TASK_DEADLINE_ERROR };
   if (state === 'failed' && task.outage === 'given-up')
     return { reason: 'NodeLost', message: 'it was given up while its node was down' };
   if (state !== 'failed' || hasFailed(task)) return undefined;

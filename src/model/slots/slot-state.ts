@@ -1,11 +1,12 @@
 /**
  * Classifies a slot. The state is derived from the slot's tasks on each use, and never stored.
- * Invariant: a slot with several active tasks has at most one handover, and so one planner that advances it.
+ * A slot has at most one handover, which the planner of its cause advances. The exception is a task that has
+ * lost its engine: the enforcer also lets it go for a task that another planner created.
  *
  * @see docs/internals/design/slots-and-updates.md
  */
 import type { ClusterNode, Task } from '../objects.ts';
-import { compareTaskStates, foundNoNode, hasEnded, isHeldBack, isUp } from '../task-state.ts';
+import { foundNoNode, hasEnded, isUp } from '../task-state.ts';
 import type { Slot } from './slot.ts';
 import { type TaskPhase, taskPhase } from './task-phase.ts';
 
@@ -41,12 +42,8 @@ export type HandoverCause = 'drain' | 'rebalance' | 'engine-lost' | 'update';
 export type HandoverPhase =
   /** No node takes it, or it gets no address. */
   | 'unplaced'
-  /** It is being scheduled, or its node pulls its images. */
-  | 'preparing'
-  /** It could start, and is held back. */
-  | 'prepared'
-  /** It was told to start, and is not up. */
-  | 'proving'
+  /** It is being scheduled, prepared or started. */
+  | 'under-way'
   | 'up'
   | 'failed';
 
@@ -82,12 +79,10 @@ export function handover(cause: HandoverCause, old: Task, next: Task, surplus = 
 export function handoverPhase(next: Task): HandoverPhase {
   switch (taskPhase(next)) {
     case 'starting':
-      if (foundNoNode(next) || (next.nodeId === '' && next.status.error !== '')) return 'unplaced';
-      if (compareTaskStates(next.status.state, 'ready') < 0) return 'preparing';
-      return isHeldBack(next) ? 'prepared' : 'proving';
+      return foundNoNode(next) || (next.nodeId === '' && next.status.error !== '') ? 'unplaced' : 'under-way';
     case 'unready':
     case 'unreachable':
-      return 'proving';
+      return 'under-way';
     case 'serving':
       return 'up';
     case 'lost':

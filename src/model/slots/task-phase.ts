@@ -1,6 +1,9 @@
 /**
  * Classifies one task for its slot. Planners, counts, conditions and views switch on the result, so the
  * compiler lists the places that a new phase affects.
+ *
+ * The phase follows from the task's record alone. A task on a node that is down keeps its last phase, unless
+ * it waits for that node, until the planners replace it.
  */
 import type { Task } from '../objects.ts';
 import { awaitsRestart } from '../status/restarts.ts';

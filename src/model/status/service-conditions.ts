@@ -1,4 +1,5 @@
 /** Computes the conditions of a service from its tasks and the nodes. */
+import { assertNever } from '../../base/assert.ts';
 import type { AutoscaleView, ServiceView } from '../api.ts';
 import { isAsleep } from '../autoscale.ts';
 import {
@@ -196,6 +197,8 @@ function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent
     case 'serving':
     case 'unready':
       break;
+    default:
+      assertNever(phase);
   }
   if (foundNoNode(task)) evidence.unschedulable.push(task);
   const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;

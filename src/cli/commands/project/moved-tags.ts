@@ -1,4 +1,5 @@
 /** Keeps a project on its images when their tags move. Under Compose only a pull upgrades `postgres:latest`. */
+import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { withoutDigest } from '../../../model/image-reference.ts';
 import { clusterDigest } from '../../../model/images/reference.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../../model/objects.ts';
@@ -89,9 +90,11 @@ function announce(cli: CliEnv, moved: readonly Earlier[], keeps: boolean): void 
 /** The volumes in which a container may find data. */
 function volumesOf({ mounts, secrets }: ContainerSpec): string[] {
   const sent = secrets.map(bundleOf);
-  return mounts.flatMap(({ type, source = '', readOnly }) =>
-    type !== 'volume' || source === '' || (readOnly && sent.includes(source)) ? [] : source,
-  );
+  return mounts.flatMap((mount) => {
+    const { kind, isWritten } = classifyMount(mount);
+    const { source = '' } = mount;
+    return kind === 'named' && (isWritten || !sent.includes(source)) ? source : [];
+  });
 }
 
 /** Whether a mount's source may stand for `name`. Placeholders match anything. */

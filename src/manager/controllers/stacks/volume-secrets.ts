@@ -94,20 +94,20 @@ function dataFinder(view: StateView): (spec: ServiceSpec) => string[] {
 }
 
 /** The volumes that have data, and the storage that no record describes. */
-function storageWithData(spec: ServiceSpec, dataOf: (spec: ServiceSpec) => string[]): string[] {
+function storageWithData(spec: ServiceSpec, findData: (spec: ServiceSpec) => string[]): string[] {
   const local = writtenSources(spec.task).flatMap(({ name, isLocal }) => (isLocal ? name : []));
-  return [...dataOf(spec), ...storageOf(spec).difference(new Set(local))];
+  return [...findData(spec), ...storageOf(spec).difference(new Set(local))];
 }
 
 /** The stack's running holders, and then the last one that its history has of each other volume that is left. */
 export function holdersOf(view: StateView, stack: string): Holder[] {
   const holders = runningHolders(view, objectsOf(view, stack).services);
   const taken = new Set(holders.flatMap(({ spec }) => [...storageOf(spec)]));
-  const dataOf = dataFinder(view);
+  const findData = dataFinder(view);
   for (const revision of revisionsOf(view, stack).reverse()) {
     const { services, secrets } = definitionOf(view, revision);
     const left = services.filter(
-      (spec) => isStateful(spec) && storageWithData(spec, dataOf).some((name) => !taken.has(name)),
+      (spec) => isStateful(spec) && storageWithData(spec, findData).some((name) => !taken.has(name)),
     );
     for (const spec of left) {
       const find = ({ name }: { name: string }): SecretSpec | undefined =>
@@ -140,7 +140,7 @@ export function secretWarnings(
   const find = ({ id }: { id: string }): SecretSpec | undefined =>
     added.find((one) => one.id === id)?.spec ?? view.get('secret', id)?.spec;
   const holders = lazy(() => holdersOf(view, stack));
-  const dataOf = dataFinder(view);
+  const findData = dataFinder(view);
   const own = services.flatMap(({ spec }) => {
     if (!isStateful(spec)) return [];
     const { secrets } = holderOf(spec, false, find);
@@ -148,7 +148,7 @@ export function secretWarnings(
     const running = runningHolders(view, [view.byName('service', spec.name) ?? []].flat());
     const earlier = predecessorOf(spec, running) ?? predecessorOf(spec, holders());
     if (earlier === undefined) {
-      const [volumes, names] = [dataOf(spec), ownNames(stack, secrets)];
+      const [volumes, names] = [findData(spec), ownNames(stack, secrets)];
       if (volumes.length === 0 || names === '') return [];
       return `${spec.name} gets the data that is left in ${shown(volumes)}, and the former values of ${names} are not known. If a chart has drawn a password anew, the data still has the old one: give that to the chart and deploy with --change-secret, or delete the data (swarmd volume rm)`;
     }
@@ -173,9 +173,9 @@ function ownNames(stack: string, secrets: Holder['secrets']): string {
 
 /** What the removal of the stack takes from the data that it leaves. */
 export function lostSecretNotes(view: StateView, stack: string): string[] {
-  const dataOf = dataFinder(view);
+  const findData = dataFinder(view);
   const own = holdersOf(view, stack).flatMap(({ spec, secrets }) => {
-    const [storage, names] = [storageWithData(spec, dataOf), ownNames(stack, secrets)];
+    const [storage, names] = [storageWithData(spec, findData), ownNames(stack, secrets)];
     if (storage.length === 0 || names === '') return [];
     return `the data of ${spec.name} stays in ${shown(storage)}, but its secrets go: ${names}. To use it again, deploy the same values; a chart may draw new passwords unless it is given the old ones`;
   });

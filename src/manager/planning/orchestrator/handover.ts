@@ -129,9 +129,7 @@ function isUnderWay(view: StateView, task: Task): boolean {
     case 'unplaced':
     case 'failed':
       return false;
-    case 'preparing':
-    case 'prepared':
-    case 'proving':
+    case 'under-way':
     case 'up':
       // A delayed start means that the task replaces a successor that has failed already.
       return !(isHeldBack(task) && task.delayedStart !== undefined) && restartCause(view, task) === null;

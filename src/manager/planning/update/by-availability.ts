@@ -49,7 +49,7 @@ interface Situation extends Census, UpdateLimits {
 }
 
 /** The steps that have been chosen so far, and how much of the limits is used with them. */
-interface Tally {
+interface StepTally {
   readonly steps: UpdateStep[];
   /** Slots without a ready task. */
   missing: number;
@@ -76,7 +76,7 @@ export function chooseByAvailability(
   const due = remaining.filter(({ slot }) => !isSpared(situation, slot));
   const down = due.filter(({ stage }) => stage === 'down');
   const filled = slots.filter((slot) => ready.has(slot) || slot.finished?.status.state === 'complete');
-  const tally: Tally = {
+  const tally: StepTally = {
     steps: down.map(({ slot }) => ({ kind: 'begin', slot, order: 'stop-first' })),
     missing: desiredSlots(census) - filled.length,
     extra: countExtra(census, new Set(down.flatMap(({ slot }) => slot.active.map(({ id }) => id)))),
@@ -126,7 +126,7 @@ function isSpared({ ready, isDirty, isHeld }: Situation, slot: Slot): boolean {
 }
 
 /** Whether the two limits together leave room for one more slot, besides `promised` others. */
-function hasPlace({ surge, unavailable, resting }: Situation, tally: Tally, promised: number): boolean {
+function hasPlace({ surge, unavailable, resting }: Situation, tally: StepTally, promised: number): boolean {
   return Math.max(0, unavailable - tally.missing - promised) + Math.max(0, surge - tally.extra) > resting;
 }
 
@@ -134,7 +134,11 @@ function hasPlace({ surge, unavailable, resting }: Situation, tally: Tally, prom
  * Advances a slot that has its new task. A new task that runs beside the old task needs nothing here: its
  * handover ends by itself. The others wait for the old task to stop, or for its place on the node.
  */
-function advance(situation: Situation, tally: Tally, changing: OutdatedSlot & { stage: 'changing' }): void {
+function advance(
+  situation: Situation,
+  tally: StepTally,
+  changing: OutdatedSlot & { stage: 'changing' },
+): void {
   const { slot, next } = changing;
   const { builder, view, service, surge, ready } = situation;
   const awaited = awaitedTask(view, service, slot, next);
@@ -174,7 +178,7 @@ function advance(situation: Situation, tally: Tally, changing: OutdatedSlot & { 
  * replicas with 25% for both limits, which gives a surge of 1 and no unavailable task. If the nodes are full,
  * the extra task never finds a place, so one old task stops for it. A plain 0 never allows that.
  */
-function mayStopOld(situation: Situation, tally: Tally, slot: Slot, isAwaited: boolean): boolean {
+function mayStopOld(situation: Situation, tally: StepTally, slot: Slot, isAwaited: boolean): boolean {
   const { ready, unavailable, mayRoundUp } = situation;
   const { missing } = tally;
   if (!ready.has(slot)) return !isSpared(situation, slot) || isAwaited || missing <= unavailable;
@@ -202,7 +206,7 @@ function needsSurge(situation: Situation, slot: Slot, next: Task): boolean {
 }
 
 /** Begins the slot start-first while the surge lasts, and otherwise stop-first. */
-function begin({ builder, view, service, surge }: Situation, tally: Tally, slot: Slot): void {
+function begin({ builder, view, service, surge }: Situation, tally: StepTally, slot: Slot): void {
   if (tally.extra < surge) {
     tally.steps.push({ kind: 'begin', slot, order: 'start-first' });
     tally.extra++;
@@ -214,7 +218,7 @@ function begin({ builder, view, service, surge }: Situation, tally: Tally, slot:
 }
 
 /** Begins the slots whose old task serves, in the policy's order, as far as the limits allow. */
-function beginServing(situation: Situation, tally: Tally, remaining: readonly OutdatedSlot[]): void {
+function beginServing(situation: Situation, tally: StepTally, remaining: readonly OutdatedSlot[]): void {
   const { service, surge, ending } = situation;
   // A slot whose new task has just been cancelled may begin again in this plan.
   const cancelled = new Set(tally.steps.flatMap((step) => (step.kind === 'cancel-new' ? step.task : [])));
@@ -253,7 +257,7 @@ function countStranded(situation: Situation, remaining: readonly OutdatedSlot[])
 }
 
 /** Why the update cannot go on for now; null if it only waits for new tasks to start beside old tasks. */
-function waitText(situation: Situation, tally: Tally, isLate: boolean): string | null {
+function waitText(situation: Situation, tally: StepTally, isLate: boolean): string | null {
   const { unavailable } = situation;
   const { missing, isUnplaced, isQueued } = tally;
   const counts = `${missing} of ${desiredSlots(situation)} tasks not ready, ${unavailable} allowed`;

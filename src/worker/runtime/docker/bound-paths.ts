@@ -4,6 +4,7 @@ import { mkdir, opendir, readdir, readlink, stat, symlink } from 'node:fs/promis
 import { join } from 'node:path';
 import { systemErrorCode } from '../../../base/errors.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 
 const PREFIX = 'path:';
@@ -14,8 +15,10 @@ const directoryOf = (dataDir: string, stack: string): string => join(dataDir, 'b
 export async function recordBoundPaths(dataDir: string, { serviceAnnotations, spec }: Task): Promise<void> {
   if (!traitsOf(serviceAnnotations).recordsHostPaths) return;
   const directory = directoryOf(dataDir, serviceAnnotations.labels[STACK_LABEL] ?? '');
-  for (const { type, source = '', readOnly } of spec.container.mounts) {
-    if (type !== 'bind' || readOnly) continue;
+  for (const mount of spec.container.mounts) {
+    const { kind, isWritten } = classifyMount(mount);
+    if (kind !== 'bind' || !isWritten) continue;
+    const { source = '' } = mount;
     await mkdir(directory, { recursive: true, mode: 0o700 })
       .then(() => symlink(PREFIX + source, join(directory, hash('sha256', source))))
       // Usually it exists. A full disk must not keep the task from starting either.
