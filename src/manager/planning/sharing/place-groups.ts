@@ -8,6 +8,7 @@
  */
 import type { Task } from '../../../model/objects.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import {
@@ -136,6 +137,8 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
       reason: { kind: 'group' },
     });
     if (typeof next === 'string' || isPulled(run.view, next)) continue;
+    // Only the member's own update pulls its new images, and an update on deletion never does.
+    if (updatePolicy(service).updatesOnDelete) continue;
     if (replaced.some((old) => awaitedPuller(builder, run.view, old, next, home.node.id))) unpulled = member;
   }
   if (builder.actions.length > 0 && deferForImages(run, members.filter(isPending), home)) return null;

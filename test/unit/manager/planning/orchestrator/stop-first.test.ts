@@ -435,6 +435,22 @@ it('a group does not move a ready member to an image that no node has pulled', (
   );
 });
 
+it('a group moves a member that is updated on deletion, although no node has pulled its new image', () => {
+  const cluster = currentCluster();
+  const shares = [{ kind: 'network', service: 'svc' }] as const;
+  cluster.create({ mode: replicated(1), rollout: { strategy: 'on-delete' } });
+  cluster.create({ name: 'web', mode: replicated(1), task: makeTaskSpec({ shares }) }, 'web');
+  cluster.settle();
+  cluster.updateImage('new');
+  const task = makeTaskSpec({ shares, placement: { constraints: ['node.id==n2'] } });
+  cluster.update((spec) => ({ ...spec, task }), 'web');
+  cluster.advance(90_000);
+  assert.deepEqual(
+    [...cluster.up(), ...cluster.up('web')].map(({ nodeId }) => nodeId),
+    ['n2', 'n2'],
+  );
+});
+
 /** A global service whose update has created its first task, on n1. */
 function globalUpdate(settings: Partial<ServiceSpec>): FakeCluster {
   const cluster = currentCluster();
