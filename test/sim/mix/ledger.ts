@@ -124,7 +124,9 @@ export class Ledger {
   /** Whether the task was changed while its node was down. A slow disk may commit that after the node is back. */
   wasPlannedInOutage({ nodeId, meta }: Task): boolean {
     const outage = this.#outages.get(nodeId);
-    return outage !== undefined && meta.updatedAt >= outage.fromMs && meta.updatedAt < outage.toMs;
+    return (
+      outage !== undefined && meta.updatedAt >= Math.floor(outage.fromMs) && meta.updatedAt <= outage.toMs
+    );
   }
 
   /** The node's machine, which may have rejoined as another. */

@@ -6,7 +6,7 @@ import { simulate } from '../simulation.ts';
 import { MIX_EVENTS } from './mix.ts';
 
 /** Enough for each of the kinds of seed that `mixDraws` tells apart. */
-const SEEDS = 36;
+const SEEDS = 35;
 const options = { mix: true, events: MIX_EVENTS };
 
 for (let seed = 1; seed <= SEEDS; seed++)

@@ -4,7 +4,6 @@ import { QuotaUsage } from '../../../../src/manager/admission/quotas/usage.ts';
 import { ONE_OFF_LABEL } from '../../../../src/model/stack/one-off.ts';
 import { UNHEALTHY_ERROR } from '../../../../src/model/status/texts.ts';
 import { patch, planWith, planWithSpecs, rewriteActions } from '../../patches.ts';
-import { NAMESPACE } from '../kubernetes-actions.ts';
 import { calm, type Mutant } from './mutant.ts';
 
 export const lifecycleMutants = {
@@ -32,7 +31,7 @@ export const lifecycleMutants = {
         ...spec,
         labels,
       })),
-    stake: calm(['oneOff']),
+    stake: calm(['oneOff'], { workers: 1 }),
   },
   'refill-done-slots': {
     defect: 'a slot that is done counts as empty',
@@ -117,7 +116,7 @@ export const lifecycleMutants = {
           );
         };
       }),
-    stake: calm(['network']),
+    stake: calm(['network'], { workers: 1 }),
   },
   'name-shared-images': {
     defect: 'a shared image takes a name, as a pushed one does',
@@ -132,18 +131,14 @@ export const lifecycleMutants = {
       ),
     stake: calm(['shareImage']),
   },
-  'derive-no-service': {
-    defect: 'a Kubernetes workload is stored without its service',
+  'forget-objects': {
+    defect: 'a Kubernetes workload gets its service, but is not stored',
     promise: 'objects',
-    violation: /objects: .* is missing/,
+    violation: /objects: .* has no object/,
     patch: () =>
       rewriteActions((action) =>
-        action.kind === 'create' &&
-        action.table === 'service' &&
-        action.object.spec.name.startsWith(`${NAMESPACE}_`)
-          ? []
-          : action,
+        action.kind === 'create' && action.table === 'kubernetesObject' ? [] : action,
       ),
-    stake: calm([], { hasObjects: true }),
+    stake: calm([], { hasObjects: true, workers: 1, workloadEveryMs: 15_000 }),
   },
 } satisfies Record<string, Mutant>;

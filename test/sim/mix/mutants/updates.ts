@@ -96,17 +96,21 @@ export const updateMutants = {
       }),
     stake: calm([]),
   },
-  'forget-proven-versions': {
-    defect: 'a service forgets which versions have passed their trial',
+  'try-rollbacks': {
+    defect: 'a rollback begins a trial with canaries',
     promise: 'no-trial',
     violation: /^no trial: /,
     skipsHealing: true,
     patch: () =>
-      rewriteActions((action) =>
-        action.kind === 'update' && action.table === 'service' && action.object.provenVersions
-          ? { ...action, object: { ...action.object, provenVersions: [] } }
-          : action,
-      ),
-    stake: calm(['canary', 'revert', 'remove'], { workloadEveryMs: 5_000 }),
+      rewriteActions((action) => {
+        if (action.kind !== 'update' || action.table !== 'service') return action;
+        const { spec, updateStatus, previousSpecVersion: stableVersion = 1 } = action.object;
+        if (spec.canary === undefined || updateStatus?.state !== 'rollback_started') return action;
+        return {
+          ...action,
+          object: { ...action.object, canaryStatus: { state: 'starting', stableVersion } },
+        };
+      }),
+    stake: calm(['canary', 'rollback'], { workers: 2 }),
   },
 } satisfies Record<string, Mutant>;

@@ -83,6 +83,19 @@ function forbidsOverlap(ledger: Ledger, service: Service, { id, spec, firstOrdin
   return isUnique || firstOrdinal !== undefined || (isOfProject(service.spec) && hasAnonymous === true);
 }
 
+/** Whether a task that shares with this one's service, or that it shares with, is looking for a node. */
+function movesWithGroup(store: Store, task: Task): boolean {
+  const uses = (a: Task, b: Task): boolean =>
+    a.spec.shares?.some(({ service }) => service === b.serviceAnnotations.name) === true;
+  const tasks = store.all('task').filter(isWanted);
+  const linked = new Set([task]);
+  for (const one of linked)
+    for (const other of tasks) if (uses(one, other) || uses(other, one)) linked.add(other);
+  return [...linked].some(
+    (one) => one.serviceId !== task.serviceId && ['pending', 'assigned'].includes(one.status.state),
+  );
+}
+
 /** Whether the plan behind these changes has seen the service's present spec. */
 function knowsSpec(changes: readonly Change[], { id, specVersion }: Service): boolean {
   return changes.some(({ table, before, after }) =>
@@ -126,7 +139,10 @@ export function rollouts(ledger: Ledger): PromiseCheck {
       plannedInOutage: ledger.wasPlannedInOutage(task),
     };
     if (rollout?.paused || rollout?.strategy === 'on-delete' || task.slot <= (identity?.partition ?? -1))
-      return breach(step, 'is stopped, although its update is held', stale);
+      return breach(step, 'is stopped, although its update is held', {
+        ...stale,
+        groupMoves: movesWithGroup(store, task),
+      });
     if (rollout?.strategy === 'recreate') return;
     ledger.count(rollout ? 'check.rollout.unavailable' : 'check.limits.unavailable');
     for (const one of tasks) if (one.finished && one.status.state === 'complete') places.add(placeOf(one));
