@@ -111,6 +111,6 @@ export const updateMutants = {
           object: { ...action.object, canaryStatus: { state: 'starting', stableVersion } },
         };
       }),
-    stake: calm(['canary', 'rollback'], { workers: 2 }),
+    stake: calm(['canary', 'rollback'], { workers: 1, workloadEveryMs: 4_000 }),
   },
 } satisfies Record<string, Mutant>;

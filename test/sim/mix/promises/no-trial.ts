@@ -18,7 +18,7 @@ export function noTrial(ledger: Ledger): PromiseCheck {
       ({ record: { task } }) => task.serviceId === id && isDeepStrictEqual(task.spec, spec.task),
     );
     return (
-      (updateStatus?.state ?? 'completed') === 'completed' &&
+      (updateStatus?.state ?? 'completed').endsWith('completed') &&
       spec.mode.kind === 'replicated' &&
       ready.length >= Math.max(1, spec.mode.replicas)
     );

@@ -88,7 +88,7 @@ function movesWithGroup(store: Store, task: Task): boolean {
   const uses = (a: Task, b: Task): boolean =>
     a.spec.shares?.some(({ service }) => service === b.serviceAnnotations.name) === true;
   const tasks = store.all('task').filter(isWanted);
-  const linked = new Set([task]);
+  const linked = new Set([task, ...tasks.filter(({ serviceId }) => serviceId === task.serviceId)]);
   for (const one of linked)
     for (const other of tasks) if (uses(one, other) || uses(other, one)) linked.add(other);
   return [...linked].some(
