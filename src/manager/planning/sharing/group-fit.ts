@@ -81,7 +81,8 @@ export function withGroupFit<T>(
       const task = withoutInnerAffinities(nextTask(member, waiting), members);
       const isPinned = home !== undefined && isLive(member.current as Task) && localVolumes(task).length > 0;
       const binding = isPinned ? pinnedTo(home, task) : volumeBinding(view, task, time, isWaitOnly);
-      untilMs = earlier(untilMs, (binding?.untilMs ?? 0) > time.nowMs ? (binding?.untilMs ?? null) : null);
+      const endMs = binding?.neverWaits ? 0 : (binding?.untilMs ?? 0);
+      if (endMs > time.nowMs) untilMs = earlier(untilMs, endMs);
       return {
         member,
         task,

@@ -147,7 +147,9 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
     return `${memberName(unpulled)} has to move too, and no node has prepared its update`;
   // The replacements are placed with the rest in the next iteration.
   if (builder.actions.length > 0) placer.add(builder.actions);
-  else for (const { member, task } of pending) assignTo(run, member.current as Task, task, home);
+  else
+    for (const { member, task, binding } of pending)
+      assignTo(run, member.current as Task, task, home, binding?.nodes);
   return null;
 }
 
@@ -220,8 +222,18 @@ function chooseNode(run: Run, fit: GroupFit, preferred: readonly NodeInfo[]): No
   return (moves ? innerConflict(run.view, fit, chosen) : null) ?? chosen;
 }
 
-/** Assigns `task` if its providers are on the node and it has room now. `checked` is the task as the filters see it. */
-function assignTo(run: Run, task: Task, checked: Task, info: NodeInfo): void {
+/**
+ * Assigns `task` if its providers are on the node and it has room now.
+ * @param checked the task as the filters see it.
+ * @param holders the nodes that its volumes bind it to.
+ */
+function assignTo(
+  run: Run,
+  task: Task,
+  checked: Task,
+  info: NodeInfo,
+  holders?: ReadonlySet<NodeInfo>,
+): void {
   const { view, groups, placer, assigned } = run;
   const providers: NonNullable<Task['providers']>[number][] = [];
   for (const service of providerNames(task.spec)) {
@@ -237,7 +249,7 @@ function assignTo(run: Run, task: Task, checked: Task, info: NodeInfo): void {
     }
     providers.push({ service, taskId: provider.id });
   }
-  const pipeline = preparePipeline(checked, view.derived(clusterUsage));
+  const pipeline = preparePipeline(checked, view.derived(clusterUsage), undefined, holders);
   if (pipeline.accepts(info)) {
     if (!placer.assign(task, info, pipeline, providers.length === 0 ? {} : { providers })) return;
     assigned.set(task, info);

@@ -51,6 +51,8 @@ export interface VolumeBinding {
   readonly nodes: ReadonlySet<NodeInfo>;
   /** When the task stops waiting; null: never. */
   readonly untilMs: number | null;
+  /** The task only prefers these nodes, so its sharing group does not wait for them either. */
+  readonly neverWaits?: true;
   /** For required data: what the task waits for, and how to go on. */
   readonly reason?: string;
 }
@@ -407,7 +409,8 @@ function bindToCopies(
   const isAway = holders.every(({ takesTasks }) => !takesTasks);
   const waits = mayWait && (untilMs === null || (isAway && time.nowMs < untilMs));
   if (!waits && !canTake(search, holders)) return null;
-  return { names: [...new Set(copies.map(({ name }) => name))], holders, nodes, untilMs };
+  const names = [...new Set(copies.map(({ name }) => name))];
+  return { names, holders, nodes, untilMs, ...(!mayWait && { neverWaits: true }) };
 }
 
 function canTake({ view, task, isWaitOnly }: Search, nodes: readonly NodeInfo[]): boolean {

@@ -15,6 +15,7 @@ import { UPDATE_START_DEADLINE_MS } from '../../../../../src/model/defaults.ts';
 import { VOLUME_WAIT_MS } from '../../../../../src/model/placement/local-volumes.ts';
 import type { Share } from '../../../../../src/model/placement/sharing.ts';
 import type { ServiceSpec, TaskSpec } from '../../../../../src/model/spec.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { findCondition } from '../../../../../src/model/status/conditions.ts';
 import {
   isLive,
@@ -157,7 +158,8 @@ class Cluster {
     if (this.store.get('node', task.nodeId)?.status.state !== 'ready') return [];
     const goal = task.desiredState === 'remove' ? 'shutdown' : task.desiredState;
     const next = goal === 'running' ? (this.stopsAt.get(task.spec.container.image) ?? goal) : goal;
-    return next === state ? [] : [this.#report(task, next)];
+    const more = state === 'running' ? { container: { containerId: task.id, pid: 0 } } : {};
+    return next === state ? [] : [this.#report(task, next, more)];
   }
 
   #report({ id, nodeId }: Task, state: TaskState, more = {}): Action {
@@ -227,6 +229,29 @@ test('a group whose data is on two nodes waits, and then goes to the data of its
   cluster.deploy({ store, app: { ...app, shares: [volumes('store')] } });
   assert.equal(cluster.wait(VOLUME_WAIT_MS / 2).nodes('store', 'app'), '- -');
   assert.equal(cluster.wait(VOLUME_WAIT_MS).nodes('store', 'app'), 'c c');
+});
+
+test('a member returns to its volume whatever its spread limit says', () => {
+  const mounts = [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/d', readOnly: false }] as const;
+  const placement = { spreadLimits: [{ key: 'node.id', maxSkew: 1 }] };
+  const cluster = new Cluster([8, 8, 8]).setNode('b', 'drain').setNode('c', 'drain');
+  cluster.deploy({
+    store: { replicas: 2, task: { container: { mounts }, placement } },
+    app: { replicas: 2, shares: [volumes('store')] },
+  });
+  cluster.setNode('b', 'active').fail(cluster.live('store')[1] as Task);
+  assert.equal(cluster.nodes('store', 'app'), 'aa aa');
+});
+
+test('a group does not wait for the last node of a project task that has no volume', () => {
+  const spec = { labels: { [PROJECT_LABEL]: 'true' } };
+  const cluster = new Cluster([8, 8, 8]).deploy({ gate: { spec }, app: { shares: [network('gate')] } });
+  assert.equal(cluster.nodes('gate', 'app'), 'a a');
+  cluster.deploy({
+    gate: { spec, task: { container: { image: 'v2' } } },
+    app: { shares: [network('gate')], on: 'b' },
+  });
+  assert.equal(cluster.nodes('gate', 'app'), 'b b');
 });
 
 test('a paused update leaves no outdated refusal on a task whose slot has a newer one', () => {
