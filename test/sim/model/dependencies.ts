@@ -33,6 +33,7 @@ function meets(state: Healed, service: Service, { condition }: ServiceDependency
   if (selector !== undefined) {
     if (selector.labels === undefined) return true;
     const isSelected = (task: Task): boolean =>
+      task.spec.networks.some(({ target }) => spec.task.networks.some((one) => one.target === target)) &&
       Object.entries(selector.labels ?? {}).every(
         ([key, value]) => task.spec.container.labels[key] === value,
       );

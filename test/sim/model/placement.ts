@@ -70,7 +70,8 @@ function isKeptAway(state: Healed, task: Task, node: ClusterNode, homes: readonl
   const hasChoice = (home: Home): boolean =>
     !home.isOwn &&
     !home.volume.startsWith('swarmd-anonymous-') &&
-    awaited.some((one) => one.volume === home.volume && one.node === node && !one.isOwn);
+    awaited.every(({ volume }) => volume === home.volume) &&
+    awaited.some((one) => one.node === node && !one.isOwn);
   return awaited.some((home) => isOutOfReach(home) || (home.node !== node && !hasChoice(home)));
 }
 
@@ -79,7 +80,8 @@ function takes(state: Healed, task: Task, node: ClusterNode): boolean {
   const homes = homesOf(state, task);
   const isHome = homes.some((home) => home.node === node && home.isOwn);
   const lacksProvider = (name: string): boolean =>
-    isGlobal(serviceNamed(state, name)) && providerOf(state, placedOn(task, node), name) === undefined;
+    isGlobal(serviceNamed(state, name)) &&
+    providerOf(state, placedOn(task, node), name)?.spec.runtime !== 'docker';
   return (
     obstacles(state, task, node, isHome).length === 0 &&
     !isKeptAway(state, task, node, homes) &&
