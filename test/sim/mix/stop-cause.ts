@@ -5,6 +5,8 @@ import { isCanary } from '../../../src/model/canary/status.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import { TASK_DEADLINE_ERROR } from '../../../src/model/status/texts.ts';
+import { groupOf } from '../model/groups.ts';
+import { readState, slotMates } from '../model/state.ts';
 import { isWanted } from './ledger.ts';
 import { mountKey, mountKeys } from '../../../src/manager/state/volume-holds.ts';
 
@@ -24,6 +26,7 @@ export type StopCause =
   | 'forcedDrain'
   | 'providerReplaced'
   | 'pairedAnew'
+  | 'groupMoved'
   | 'updateOrDrain'
   | 'noSuccessor'
   | 'surplus';
@@ -67,6 +70,14 @@ function isPairedAnew(store: Store, sharer: Service, task: Task, provider: Task)
   const same = position + firstSlot(mode.kind);
   const inTurn = [...slots].sort((a, b) => a - b)[position % slots.size];
   return provider.slot !== (slots.has(same) ? same : inTurn);
+}
+
+/** Whether the task is replaced to make way for a member of its sharing group that has no node. */
+function followsGroup(store: Store, task: Task): boolean {
+  const state = readState(store, 0);
+  const next = slotMates(state, task).find((one) => isWanted(one) && one.origin?.kind === 'group');
+  if (next?.meta.version !== task.meta.version) return false;
+  return groupOf(state, next).some((member) => member !== next && member.nodeId === '');
 }
 
 /** Whether these changes end the task's trial. That stops the canaries, whatever the state of the old tasks. */
@@ -115,6 +126,7 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
     const cause = known.get(taskId) ?? (provider && stopCause(store, provider, known));
     return cause === undefined || cause === 'update' ? 'providerReplaced' : cause;
   }
+  if (!isDrained && followsGroup(store, task)) return 'groupMoved';
   const hasEngine = node.description.runtimes.includes(task.spec.runtime);
   if (!hasEngine && task.eviction !== undefined && isUpdated(service, task)) return 'engine';
   if (isUpdated(service, task) && !isDrained) return 'update';
