@@ -4,8 +4,8 @@
  * - A task stays on a drained node only while something holds it there.
  * - A task waits for its lost node as long as its grace lasts, and no longer.
  *
- * A plan is committed some entries after the state that it was made for, when a node may have been drained meanwhile.
- * So it is judged by that state, and each committed assignment must be one that was judged.
+ * A plan is committed some entries after the state that it was made for, when a node may have been drained
+ * meanwhile. So it is judged by that state, and each committed assignment must be one that was judged.
  */
 import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action, Change } from '../../src/manager/state/actions.ts';

@@ -17,7 +17,10 @@ function currentTasks(state: State, service: Service): Task[] {
   return [...newest.values()].sort((a, b) => a.slot - b.slot);
 }
 
-/** The task of the provider that the sharer pairs with: of the same slot, or else in turn. Global ones pair by node. */
+/**
+ * The task of the provider that the sharer pairs with: of the same slot, or else in turn. Global ones pair by
+ * node.
+ */
 export function providerOf(state: State, sharer: Task, name: string): Task | undefined {
   const provider = serviceNamed(state, name);
   if (provider === undefined) return undefined;

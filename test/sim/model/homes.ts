@@ -1,4 +1,6 @@
-/** Where the data of a task's local volumes is, and how long the task waits for it (docs/concepts/volumes.md). */
+/**
+ * Where the data of a task's local volumes is, and how long the task waits for it (docs/concepts/volumes.md).
+ */
 import type { ClusterNode, Service, Task, VolumeLocation } from '../../../src/model/objects.ts';
 import { linkedServices } from './groups.ts';
 import { holds, meetsConstraints } from './rules.ts';
@@ -82,7 +84,10 @@ export function homesOf(state: State, task: Task): Home[] {
   return [...local.flatMap((volume) => namedHomes(state, task, volume)), ...anonymousHomes(state, task)];
 }
 
-/** Whether the node's drain moves data of the task, or of a service that it shares with. Until then, the task runs there. */
+/**
+ * Whether the node's drain moves data of the task, or of a service that it shares with. Until then, the task
+ * runs there.
+ */
 export function awaitsMove(state: State, task: Task, node: ClusterNode): boolean {
   if (!node.spec.moveVolumes || isGlobal(serviceOf(state, task))) return false;
   const hasData = ({ id, spec }: Service): boolean =>
@@ -156,7 +161,9 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
   return [...own, ...others.map((one) => (isBound ? { ...one, isAwaited: false } : one))];
 }
 
-/** The anonymous volumes of a Compose project's slot are required, unless a constraint excludes their node. */
+/**
+ * The anonymous volumes of a Compose project's slot are required, unless a constraint excludes their node.
+ */
 function anonymousHomes(state: State, task: Task): Home[] {
   if (task.serviceAnnotations.labels['swarmd.project'] !== 'true') return [];
   const volume = `swarmd-anonymous-${task.serviceId}-${task.slot}`;

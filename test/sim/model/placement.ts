@@ -1,4 +1,6 @@
-/** Judges an assignment, and searches all nodes for a place for a pending task, its sharing group or its gang. */
+/**
+ * Judges an assignment, and searches all nodes for a place for a pending task, its sharing group or its gang.
+ */
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { awaitsMove, hasVolume, type Home, homesOf, mountsOf } from './homes.ts';
 import { groupOf, linkedServices, providerNames, providerOf } from './groups.ts';
@@ -66,7 +68,8 @@ function isKeptAway(state: Healed, task: Task, node: ClusterNode, homes: readonl
     home === undefined ||
     (isRequired && state.wasDeleted(home, volume)) ||
     obstacles(state, task, home, true).length > 0;
-  // Of several copies that are not its own, the task may have chosen any. Those of anonymous volumes are in doubt.
+  // Of several copies that are not its own, the task may have chosen any. Those of anonymous volumes are in
+  // doubt.
   const hasChoice = (home: Home): boolean =>
     !home.isOwn &&
     !home.volume.startsWith('swarmd-anonymous-') &&
@@ -120,7 +123,10 @@ function priorityOf(state: State, task: Task): number {
   return Math.max(...groupOf(state, task).map((one) => serviceOf(state, one)?.spec.priority ?? 0));
 }
 
-/** The state in which the room is taken that is kept for a preemptor, or for the next attempt of a higher priority. */
+/**
+ * The state in which the room is taken that is kept for a preemptor, or for the next attempt of a higher
+ * priority.
+ */
 function withKeptRoom(state: Healed, task: Task): Healed {
   const kept = state.tasks.flatMap((other) => {
     const awaitsRetry = other.desiredState === 'ready' && ['failed', 'rejected'].includes(other.status.state);

@@ -1,4 +1,6 @@
-/** The rules by which one node may take one task (docs/concepts/placement.md), apart from its volumes' homes. */
+/**
+ * The rules by which one node may take one task (docs/concepts/placement.md), apart from its volumes' homes.
+ */
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import type { AffinityTerm, Annotations, TaskSpec } from '../../../src/model/spec.ts';
 import type { Taint, Toleration } from '../../../src/model/placement/taints.ts';
@@ -143,7 +145,9 @@ function countIn(tasks: readonly Task[], state: State, key: string, node: Cluste
   }).length;
 }
 
-/** The tasks of the service that an update or a drain is about to replace. A spread limit may leave them out. */
+/**
+ * The tasks of the service that an update or a drain is about to replace. A spread limit may leave them out.
+ */
 export function leavingTasks(state: State, task: Task): Task[] {
   return siblings(state, task).filter(
     (old) =>

@@ -87,7 +87,8 @@ function keepsSlot(task: Task): boolean {
 
 function taskShortfall(state: Healed, service: Service, task: Task): Shortfall | null {
   const { state: observed, error, message } = task.status;
-  const what = `has ${nameOf(task)}, which is ${observed} and wanted ${task.desiredState} (${error || message})`;
+  const states = `${observed} and wanted ${task.desiredState}`;
+  const what = `has ${nameOf(task)}, which is ${states} (${error || message})`;
   if (keepsSlot(task))
     return {
       what,

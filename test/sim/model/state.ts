@@ -1,6 +1,7 @@
 /**
- * What the naive model knows: plain lists of the stored objects. The model states the manual's promises a second time,
- * by brute force. It imports only types from `src/`, so that it cannot share a mistake with the planners.
+ * What the naive model knows: plain lists of the stored objects. The model states the manual's promises a
+ * second time, by brute force. It imports only types from `src/`, so that it cannot share a mistake with the
+ * planners.
  */
 import type { Cluster, ClusterNode, Network, Service, Task } from '../../../src/model/objects.ts';
 import type { ManagedVolume, VolumeOperation } from '../../../src/model/volumes/objects.ts';

@@ -104,7 +104,9 @@ export function drainBlocker(state: State, task: Task): string | null {
   return group.some((one) => slotMates(state, one).some(isStarting)) ? 'StartFirst' : null;
 }
 
-/** When the task's wait for its lost node ends, counted from when that went down; null if it does not wait. */
+/**
+ * When the task's wait for its lost node ends, counted from when that went down; null if it does not wait.
+ */
 export function graceEnd(state: State, task: Task): number | null {
   const node = nodeOf(state, task);
   const graceMs = serviceOf(state, task)?.spec.unreachableGraceMs;

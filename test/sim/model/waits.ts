@@ -1,6 +1,6 @@
 /**
- * Finds what keeps a wanted task from running in the healed cluster. A wait for another task counts only if that one has
- * a blocker too, so two tasks that wait for each other have none.
+ * Finds what keeps a wanted task from running in the healed cluster. A wait for another task counts only if
+ * that one has a blocker too, so two tasks that wait for each other have none.
  */
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { mountsOf } from './homes.ts';
@@ -122,7 +122,9 @@ function placementBlocker(state: Healed, task: Task, isStuck: (other: Task | und
   return slotMates(state, task).some(isPlaced) ? startBlocker(state, task, isStuck) : null;
 }
 
-/** Whether a recovered cluster cannot get at a volume of the task, or cannot tell where its newest data is. */
+/**
+ * Whether a recovered cluster cannot get at a volume of the task, or cannot tell where its newest data is.
+ */
 function isVolumeClosed(state: Healed, task: Task): boolean {
   const names = mountsOf(task).map(({ name }) => name);
   return state.volumes

@@ -1,6 +1,6 @@
 /**
- * In the healed cluster, the engines run what each service asks for. For every difference, the naive model must find a
- * blocker by itself, and the service's conditions must admit that something is in the way.
+ * In the healed cluster, the engines run what each service asks for. For every difference, the naive model
+ * must find a blocker by itself, and the service's conditions must admit that something is in the way.
  */
 import { listTasks } from '../../../../src/manager/api/services.ts';
 import type { ReadContext } from '../../../../src/manager/calls/context.ts';
@@ -51,7 +51,10 @@ function mayRun({ identity, task: latest }: ServiceSpec, { slot, spec }: Task): 
   return slot <= (identity?.partition ?? -1) || spec.container.env[0] === latest.container.env[0];
 }
 
-/** Under `on-delete` a task stays as it was created: with the version of that time, unless it restarted an older one. */
+/**
+ * Under `on-delete` a task stays as it was created: with the version of that time, unless it restarted an
+ * older one.
+ */
 function isHeld({ rollout }: ServiceSpec, { task, specs: [then] }: TaskRecord): boolean {
   if (rollout?.strategy !== 'on-delete') return rollout?.paused === true;
   const wasHeld = then.rollout?.paused === true || then.dependsOn !== undefined || then.canary !== undefined;
@@ -127,10 +130,13 @@ export function unsettled(ledger: Ledger, store: Store, nowMs: number, steadySin
     outcomes.push(...(blockers.size === 0 ? ['converged'] : blockers));
   }
   if (problems.length > 0) return problems;
-  // The sharer of a task that keeps ending is always `Starting`: each of its tasks is replaced before it counts as slow.
+  // The sharer of a task that keeps ending is always `Starting`: each of its tasks is replaced before it
+  // counts as slow.
   for (const [problem, blockers] of silent)
     if (!ledger.exempt({ 'unstated.providerRestarts': blockers.has('ProviderRestarts') }))
       problems.push(problem);
-  if (problems.length === 0) for (const outcome of outcomes) ledger.count(`end.${outcome}`);
+  // Another check may keep the run going, so only the last outcomes count.
+  for (const name of Object.keys(ledger.seen)) if (name.startsWith('end.')) delete ledger.seen[name];
+  for (const outcome of outcomes) ledger.count(`end.${outcome}`);
   return problems;
 }
