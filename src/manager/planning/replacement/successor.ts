@@ -37,7 +37,7 @@ export function inheritance(
     nodeId: isGlobal(service) ? task.nodeId : '',
     ...(restarts && { restarts }),
     ...(isAwaited && rules[cause].keepsUpdate && { update }),
-    ...(awaitsTurn(task) && { awaitsTurn: true }),
+    ...(passesOnTurn(task) && { awaitsTurn: true }),
     ...(reason && originOf(builder, view, service, task, reason)),
   };
 }
@@ -73,4 +73,10 @@ export function isNodeGone(view: StateView, task: Task): boolean {
   const { nodeId } = task;
   const node = view.get('node', nodeId);
   return nodeId !== '' && (isLost(node) || (isDrained(node) && !awaitsMove(view, task, node)));
+}
+
+/** Whether the slot's first start is still to come. That is also so if its first task was rejected for good. */
+function passesOnTurn(task: Task): boolean {
+  const neverStarted = task.finished === true && task.status.state === 'rejected';
+  return awaitsTurn(task) || (task.awaitsTurn === true && neverStarted);
 }

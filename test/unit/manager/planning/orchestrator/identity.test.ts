@@ -133,6 +133,24 @@ for (const [name, interrupt] of Object.entries(interruptions))
     );
   });
 
+test('slots that were rejected for good before their turn start in order after an update', () => {
+  const cluster = members({ task: makeTaskSpec({ restart: { condition: 'none' } }) });
+  cluster.fate = () => 'rejected';
+  cluster.advance(MINUTE);
+  assert.deepEqual(cluster.active(), []);
+  cluster.fate = () => 'unhealthy';
+  cluster.updateImage('v2');
+  cluster.advance(MINUTE);
+  assert.deepEqual(
+    cluster.active().flatMap(({ slot, desiredState }) => (desiredState === 'running' ? slot : [])),
+    [1],
+  );
+  cluster.fate = () => 'run';
+  cluster.report(inSlot(cluster, 1), 'running', true);
+  cluster.advance(MINUTE);
+  assert.equal(ready(cluster).length, 3);
+});
+
 test('an update goes from the highest slot down, each after the last is ready', () => {
   const cluster = members();
   cluster.settle();
