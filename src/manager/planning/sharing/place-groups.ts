@@ -75,7 +75,8 @@ export function placeGroups(
     if (preset !== undefined) assignTo(run, task, task, preset);
     const member = groups.memberOf(task);
     if (member === undefined) continue;
-    // Only a slot's newest task is placed. A paused update keeps the older one, whose refusal would get outdated.
+    // Only a slot's newest task is placed. A paused update keeps the older one, whose refusal would get
+    // outdated.
     if (member.current !== task && isPaused(member.service.updateStatus) && foundNoNode(task))
       placer.wait(task, SUPERSEDED_MESSAGE);
     if (member.current !== task || done.has(member)) continue;
