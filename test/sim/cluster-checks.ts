@@ -270,7 +270,9 @@ export class ClusterChecks {
     if (disruptionBudget !== undefined) note(name, 'budget');
   }
 
-  /** A slot has at most one running task, unless a setting has allowed two since the older one was created. */
+  /**
+   * A slot has at most one running task, unless a setting has allowed two since the older one was created.
+   */
   #slots(store: Store, id: string): void {
     const service = store.get('service', id);
     if (service?.spec.mode.kind !== 'replicated') return;
@@ -370,7 +372,10 @@ function isStarting(task: Task): boolean {
   );
 }
 
-/** An unhealthy slow starter, or a task past its deadline, is a failure that the update may tolerate, and yet stays. */
+/**
+ * An unhealthy slow starter, or a task past its deadline, is a failure that the update may tolerate, and yet
+ * stays.
+ */
 function isToleratedFailure(task: Task): boolean {
   const failedAt = task.update?.failedAt;
   if (failedAt === undefined) return false;

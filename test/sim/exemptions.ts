@@ -1,4 +1,6 @@
-/** The cases in which a check accepts what would otherwise be a violation. The summary counts each by name. */
+/**
+ * The cases in which a check accepts what would otherwise be a violation. The summary counts each by name.
+ */
 
 /** By the name of an exemption, whether it applies. */
 export type Conditions = Readonly<Record<string, boolean>>;
@@ -8,8 +10,8 @@ export class Exemptions {
   readonly seen: Record<string, number> = {};
 
   /**
-   * Returns whether one of the named conditions holds, and counts the first that does. Ask only after finding a
-   * breach, so that the count says how often the exemption was needed.
+   * Returns whether one of the named conditions holds, and counts the first that does. Ask only after finding
+   * a breach, so that the count says how often the exemption was needed.
    *
    * Compute each condition from the simulated world or from stored facts. A reason that swarmd states is what
    * the check has to verify, so it proves nothing.

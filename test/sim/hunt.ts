@@ -4,8 +4,8 @@ import { type MutantName, mutants } from './mix/mutants/all.ts';
 import { simulate } from './simulation.ts';
 
 /**
- * A mutant's stake should let at least every fourth seed catch it. It then escapes this many seeds once in 100,000
- * hunts, so a change of the draws needs no new choice of seeds.
+ * A mutant's stake should let at least every fourth seed catch it. It then escapes this many seeds once in
+ * 100,000 hunts, so a change of the draws needs no new choice of seeds.
  */
 export const HUNT_SEEDS_MAX = 40;
 

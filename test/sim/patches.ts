@@ -1,6 +1,6 @@
 /**
- * The means to patch a defect into the code under test. Each returns the function that undoes it. None depends on
- * the text of the source, so a mutant outlasts a restructuring.
+ * The means to patch a defect into the code under test. Each returns the function that undoes it. None
+ * depends on the text of the source, so a mutant outlasts a restructuring.
  */
 import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
@@ -71,7 +71,9 @@ export function planWithSpecs(
   });
 }
 
-/** Changes or drops the actions of every entry, alike on all replicas. It reaches the API and the controllers. */
+/**
+ * Changes or drops the actions of every entry, alike on all replicas. It reaches the API and the controllers.
+ */
 export function rewriteActions(change: (action: Action) => Action | readonly Action[]): Undo {
   return patch(Store.prototype, 'apply', (apply) => {
     return function (this: Store, index, batch) {

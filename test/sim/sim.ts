@@ -6,8 +6,8 @@
  * the run with status 1 (with `--keep-going`, after all seeds). The summary gives the clean seeds, the speed and the
  * faults.
  *
- * `npm run sim -- --hunt [--from N] [--seeds K] [--broken MUTANT]` hunts the mutants of the mix instead, and prints the
- * seeds that each needed. It ends with status 1 if one escapes K seeds.
+ * `npm run sim -- --hunt [--from N] [--seeds K] [--broken MUTANT]` hunts the mutants of the mix instead, and
+ * prints the seeds that each needed. It ends with status 1 if one escapes K seeds.
  */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';

@@ -121,7 +121,9 @@ export class Ledger {
     return this.hasLostEntries && !this.knownVolumes.has(volume);
   }
 
-  /** Whether the task was changed while its node was down. A slow disk may commit that after the node is back. */
+  /**
+   * Whether the task was changed while its node was down. A slow disk may commit that after the node is back.
+   */
   wasPlannedInOutage({ nodeId, meta }: Task): boolean {
     const outage = this.#outages.get(nodeId);
     return (

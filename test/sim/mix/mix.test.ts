@@ -1,4 +1,6 @@
-/** A range of seeds keeps every promise of the mix. mutants/mutants.test.ts shows that the checks can object. */
+/**
+ * A range of seeds keeps every promise of the mix. mutants/mutants.test.ts shows that the checks can object.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeFailure } from '../report.ts';

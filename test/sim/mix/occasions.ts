@@ -1,4 +1,7 @@
-/** The counters `check.NAME` that a long run of the mix must reach. `npm run sim -- --coverage` fails otherwise. */
+/**
+ * The counters `check.NAME` that a long run of the mix must reach. `npm run sim -- --coverage` fails
+ * otherwise.
+ */
 export const OCCASIONS = [
   'fencedSlot',
   'fencedSlotAfterLoss',

@@ -1,4 +1,7 @@
-/** Infers why the managers gave a task up from its circumstances, since the cause that they state is under test. */
+/**
+ * Infers why the managers gave a task up from its circumstances, since the cause that they state is under
+ * test.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { Change } from '../../../src/manager/state/actions.ts';
 import { isCanary } from '../../../src/model/canary/status.ts';
@@ -53,8 +56,9 @@ function suits(node: ClusterNode, task: Task): boolean {
 }
 
 /**
- * Whether the sharer now pairs with another slot of the provider's service. Sharers without a slot of their own
- * number take the provider's slots in turn. So `web.3` joins `vpn.1` of two, and must leave it once there is a `vpn.3`.
+ * Whether the sharer now pairs with another slot of the provider's service. Sharers without a slot of their
+ * own number take the provider's slots in turn. So `web.3` joins `vpn.1` of two, and must leave it once there
+ * is a `vpn.3`.
  */
 function isPairedAnew(store: Store, sharer: Service, task: Task, provider: Task): boolean {
   const mode = store.get('service', provider.serviceId)?.spec.mode;
@@ -80,7 +84,9 @@ function followsGroup(store: Store, task: Task): boolean {
   return groupOf(state, next).some((member) => member !== next && member.nodeId === '');
 }
 
-/** Whether these changes end the task's trial. That stops the canaries, whatever the state of the old tasks. */
+/**
+ * Whether these changes end the task's trial. That stops the canaries, whatever the state of the old tasks.
+ */
 export function isAbandonedCanary(changes: readonly Change[], task: Task): boolean {
   return changes.some(
     ({ table, before }) =>

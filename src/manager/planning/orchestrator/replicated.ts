@@ -71,8 +71,8 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
 }
 
 /**
- * A surplus slot waits for the higher ones to stop, which may take any time. A drain or `task rm` must not wait with
- * it, so its task stops for the usual causes, but gets no successor.
+ * A surplus slot waits for the higher ones to stop, which may take any time. A drain or `task rm` must not
+ * wait with it, so its task stops for the usual causes, but gets no successor.
  */
 function superviseSurplus(builder: PlanBuilder, view: StateView, { active }: Slot): void {
   for (const task of active) {

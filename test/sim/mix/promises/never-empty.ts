@@ -32,8 +32,8 @@ interface Placement {
 }
 
 /**
- * In slot 0 (a global task, a job's first) the template is the node's id, which gives no affinity. A change of the
- * affinity applies to existing tasks too.
+ * In slot 0 (a global task, a job's first) the template is the node's id, which gives no affinity. A change
+ * of the affinity applies to existing tasks too.
  */
 function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
   if (isPerSlot && task.slot === 0) return false;
@@ -43,8 +43,8 @@ function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
 }
 
 /**
- * Whether a person's restore or failover warned that it leaves this anonymous volume behind. The warning is what is
- * promised. An unreported volume has only its service's name.
+ * Whether a person's restore or failover warned that it leaves this anonymous volume behind. The warning is
+ * what is promised. An unreported volume has only its service's name.
  */
 function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record, machine }: Run): boolean {
   const unreported = `the anonymous volumes of ${record.task.serviceAnnotations.name} on node ${machine.name} `;
@@ -124,7 +124,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(source) ?? -1) >= writtenAt,
       volumeForgotten: ledger.hasLostTrackOf(source),
-      // Only its node's reports tell of an anonymous volume, and a constraint or an abandoned volume overrides it.
+      // Only its node's reports tell of an anonymous volume, and a constraint or an abandoned volume
+      // overrides it.
       ...(isAnonymous && {
         anonymousOnLostNode: last.record.isGivenUp === true,
         anonymousPruned: last.machine.engine.pruned.has(source),
@@ -137,7 +138,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   }
 
   return {
-    // Replicas may have volumes of one name. The recovered state may manage that name, and yet be older than a slot.
+    // Replicas may have volumes of one name. The recovered state may manage that name, and yet be older than
+    // a slot.
     rewound(store) {
       for (const one of written.values()) {
         const own = localVolumes(one.run.record.task).find(({ name }) => name === one.source);
@@ -171,6 +173,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         if (!readOnly) written.set(key, { source, run });
         if (last === undefined) continue;
         const { machine, container } = last.run;
+        const writer = describeRun(last.run);
         const isAnonymous = target === ANONYMOUS_PATH;
         if (machine !== run.machine && machine.engineId === run.machine.engineId)
           ledger.count('check.rejoinedVolume');
@@ -178,7 +181,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           ledger.count(isAnonymous ? 'check.anonymousKept' : 'check.volumeKept');
         else
           ledger.breach(
-            `never empty: ${describeRun(run)} starts on ${source} without what ${describeRun(last.run)} wrote`,
+            `never empty: ${describeRun(run)} starts on ${source} without what ${writer} wrote`,
             exemptionsOf(last, run, isAnonymous),
           );
       }

@@ -8,7 +8,10 @@ import { unrouted } from '../reach-actions.ts';
 // An import takes real time, which a run must not wait for.
 const { prepareObjects } = await loadDerivation();
 
-/** Every stored workload has its service, no service lacks its object, and deriving again would change nothing. */
+/**
+ * Every stored workload has its service, no service lacks its object, and deriving again would change
+ * nothing.
+ */
 export function underived(ledger: Ledger, store: Store, nowMs: number): string[] {
   const owned = new Set(store.all('kubernetesObject').map(({ service }) => service));
   const strays = store

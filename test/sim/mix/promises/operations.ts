@@ -55,8 +55,9 @@ function runsAnywhere({ spec: { mode, task, endpoint, networkPolicy } }: Service
 }
 
 /**
- * The volumes that a drain has left although another node could take them. It names only the cases that need no
- * scheduler to tell: all services run anywhere, and an open node has no volume of the same name as the drained one.
+ * The volumes that a drain has left although another node could take them. It names only the cases that need
+ * no scheduler to tell: all services run anywhere, and an open node has no volume of the same name as the
+ * drained one.
  */
 function unmoved(ledger: Ledger, store: Store, node: ClusterNode): string[] {
   const namesOn = ({ id }: ClusterNode): Set<string> =>

@@ -1,11 +1,13 @@
 /**
- * The bounds of an update that goes by availability: one with a surge, an unavailability, identity or `x-rollout`.
+ * The bounds of an update that goes by availability: one with a surge, an unavailability, identity or
+ * `x-rollout`.
  * - It stops a ready task only if at most `maxUnavailable` slots then lack one. A share rounds down, for nodes up.
  * - It starts a task beside an old one only within `maxSurge`, which rounds up. With identity it never does.
  * - Under `recreate`, no new task is released while an old one runs.
  * - Without a surge, no task is released beside another version in its slot, whichever of them was lost meanwhile.
  * - While it is paused, under `on-delete` and below the partition, it takes no slot's ready task.
- * - With identity, it begins with the highest slot. If the start is ordered, a new slot waits for the lower ones.
+ * - With identity, it begins with the highest slot. If the start is ordered, a new slot waits for the lower
+ *   ones.
  *
  * cluster-checks.ts bounds the updates that go by parallelism. A step is judged when the managers decide it,
  * by what they could know.

@@ -31,7 +31,9 @@ function budgetMembers(store: Store, service: Service): Service[] {
   return [...store.all('service')].filter((one) => groupOf(one) === groupOf(service));
 }
 
-/** How the service's budget is exceeded if only the tasks that `serves` accepts are left; null if it is kept. */
+/**
+ * How the service's budget is exceeded if only the tasks that `serves` accepts are left; null if it is kept.
+ */
 export function budgetBreach(store: Store, service: Service, serves: (task: Task) => boolean): string | null {
   if (service.spec.disruptionBudget === undefined) return null;
   const members = budgetMembers(store, service);
