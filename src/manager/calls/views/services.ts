@@ -2,9 +2,10 @@
 import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { countsAsRunning } from '../../../model/slots/task-phase.ts';
+import { providerNames } from '../../../model/placement/sharing.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { isHeldBack, isUnreachable, taskStateRank } from '../../../model/task-state.ts';
-import type { ServiceConditions } from '../../../model/status/conditions.ts';
+import type { HealthCondition, ServiceConditions } from '../../../model/status/conditions.ts';
 import { serviceConditions } from '../../../model/status/service-conditions.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
 import { runningState } from '../../planning/replacement/task-factory.ts';
@@ -32,18 +33,10 @@ export function viewOf(
     : nodesWithWarnings(context.view),
   serving: Pick<Serving, 'conditionsOf'> = new Serving(context),
 ): ServiceView {
-  const tasks = [...context.view.tasksOfService(service.id)];
-  const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);
-  const taskCounts = taskCountsOf(context.view, service, tasks);
-  const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
-  const waits = new WaitReader(context.view, { nowMs: context.nowMs() });
-  const conditions = serviceConditions(
-    counted,
-    tasks.map((task) => (isHeldBack(task) ? waits.withWait(task) : task)),
-    nodes,
-    context.nowMs(),
-  );
+  const counted = withOwnConditions(context, service, nodes);
+  const [own, ...conditions] = counted.conditions;
   const all: ServiceConditions = [
+    own.reason === 'Starting' ? (failingProviderHealth(context, service) ?? own) : own,
     ...conditions,
     ...serving.conditionsOf(service),
     ...serviceVolumeConditions(context.view, service, context.nowMs()),
@@ -54,6 +47,42 @@ export function viewOf(
   const [, ...others] = all;
   const health = selectorHealth(context.view, service.spec, selector, selection);
   return { ...counted, selection, conditions: [health, ...others] };
+}
+
+/** The service with its counts, and the conditions that follow from its own tasks. */
+function withOwnConditions(
+  context: ReadContext,
+  service: Service,
+  nodes: readonly ClusterNode[],
+): ServiceView & { readonly conditions: ServiceConditions } {
+  const { view } = context;
+  const nowMs = context.nowMs();
+  const tasks = [...view.tasksOfService(service.id)];
+  const isOnce = runningState(service) === 'running' && runsOnce(view, service);
+  const taskCounts = taskCountsOf(view, service, tasks);
+  const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
+  const waits = new WaitReader(view, { nowMs });
+  const shown = tasks.map((task) => (isHeldBack(task) ? waits.withWait(task) : task));
+  return { ...counted, conditions: serviceConditions(counted, shown, nodes, nowMs) };
+}
+
+/**
+ * A sharer gets a new task with each task of its provider. While the provider is in a crash loop, none of
+ * them lasts long enough to count as slow, so the sharer would seem to be starting forever.
+ */
+function failingProviderHealth(context: ReadContext, { spec }: Service): HealthCondition | undefined {
+  const names = new Set(providerNames(spec.task));
+  for (const name of names) {
+    const provider = context.view.byName('service', name);
+    if (provider === undefined) continue;
+    if (withOwnConditions(context, provider, []).conditions[0].reason === 'CrashLoop') {
+      const message = `starts again with ${name}, which keeps failing`;
+      return { type: 'Progressing', reason: 'DependencyFailing', message };
+    }
+    // The loop visits these too.
+    for (const next of providerNames(provider.spec.task)) names.add(next);
+  }
+  return undefined;
 }
 
 export function nodesWithWarnings(view: StateView): ClusterNode[] {
