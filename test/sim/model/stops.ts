@@ -138,6 +138,8 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
   const isUpdated = (one: Service | undefined): boolean =>
     one?.updateStatus !== undefined && one.updateStatus.completedAt === undefined;
   const { mode, job, taskDeadlineMs } = service.spec;
+  // The same plan may have moved its pin to the new node of a machine that has rejoined.
+  const { spec } = after.tasks.find(({ id }) => id === task.id) ?? task;
   return {
     updated:
       isUpdated(serviceOf(before, task)) || isUpdated(service) || task.jobIteration !== service.jobIteration,
@@ -145,7 +147,7 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
     surplus: slotMates(before, task).some(isWanted),
     unsuited:
       node !== undefined &&
-      (!meetsConstraints(isGlobal(service) ? service.spec.task : task.spec, node) ||
+      (!meetsConstraints(isGlobal(service) ? service.spec.task : spec, node) ||
         !hasPlatform(task.spec, node) ||
         taintEffects(task.spec, node).includes('no-execute')),
     taskDeadline: taskDeadlineMs !== undefined,
