@@ -65,7 +65,16 @@ export function convergenceProblems(
     if (store.get('service', id) === undefined) problems.push(`acknowledged service ${id} is lost`);
   const nowMs = leader.clock?.nowMs() ?? 0;
   // The engines are compared with the store below, so the services are judged by the store.
-  const state: Healed = { ...readState(store, nowMs), serves: isUp, wasDeleted: () => false, history };
+  const state: Healed = {
+    ...readState(store, nowMs),
+    serves: isUp,
+    history,
+    // Only the mix has operations on volumes, and deadlines.
+    wasDeleted: () => false,
+    couldNotMove: () => false,
+    missedDeadline: () => false,
+    specsOf: () => [],
+  };
   for (const service of skipsServices ? [] : state.services)
     problems.push(...serviceProblems(state, service));
   for (const worker of workers) problems.push(...workerProblems(store, worker, nowMs));

@@ -1,6 +1,7 @@
 /** Hunts a mutant of the mix: tries seeds in turn, until one catches it. */
 import { MIX_EVENTS } from './mix/mix.ts';
 import { type MutantName, mutants } from './mix/mutants/all.ts';
+import { describeFailure } from './report.ts';
 import { simulate } from './simulation.ts';
 
 /**
@@ -12,6 +13,8 @@ export const HUNT_SEEDS_MAX = 40;
 export interface Catch {
   readonly seed: number;
   readonly violation: string;
+  /** How the same seed fails without the defect, which voids the catch; null if it is clean. */
+  readonly controlFailure: string | null;
 }
 
 /** Returns null if none of the seeds catches it. */
@@ -21,9 +24,17 @@ export async function hunt(
   seedsMax = HUNT_SEEDS_MAX,
 ): Promise<Catch | null> {
   for (let seed = first; seed < first + seedsMax; seed++) {
-    const { problems } = await simulate({ seed, broken: name, mix: true, events: MIX_EVENTS });
+    const { problems, failedAt } = await simulate({ seed, broken: name, mix: true, events: MIX_EVENTS });
     const [violation] = problems.flatMap((one) => mutants[name].violation.exec(one)?.[0] ?? []);
-    if (violation !== undefined) return { seed, violation };
+    if (violation !== undefined)
+      return { seed, violation, controlFailure: await control(name, seed, failedAt ?? MIX_EVENTS) };
   }
   return null;
+}
+
+/** Runs the seed without the defect. If the catch came before the healing, it stops at the same event. */
+async function control(stake: MutantName, seed: number, caughtAt: number): Promise<string | null> {
+  const options = { stake, mix: true, events: Math.min(caughtAt, MIX_EVENTS) };
+  const result = await simulate({ seed, ...options, skipsHealing: caughtAt < MIX_EVENTS });
+  return result.problems.length === 0 ? null : describeFailure(result, options);
 }

@@ -29,6 +29,7 @@ import {
 } from './model/state.ts';
 import {
   awaitsRemoval,
+  decidingServices,
   drainBlocker,
   graceCuts,
   graceEnd,
@@ -93,7 +94,8 @@ export class PlanChecks {
     if (actions.length === 0 && this.#before === null) return;
     const state = readState(view, context.nowMs);
     // A leader that works in turns gets to the other services in its next plans.
-    const isDeferred = (context.scope?.deferred.size ?? 0) > 0;
+    const isDeferred = (task: Task): boolean =>
+      decidingServices(state, task).some((id) => context.scope?.deferred.has(id));
     this.#checkAssignments(state, actions);
     if (this.#before === null) return;
     this.#checkDrains(this.#before, state, isDeferred);
@@ -123,18 +125,18 @@ export class PlanChecks {
         this.#violation(`placement: ${nameOf(task)} is assigned without the rest of its gang`);
   }
 
-  #checkDrains(before: State, after: State, isDeferred: boolean): void {
+  #checkDrains(before: State, after: State, isDeferred: (task: Task) => boolean): void {
     for (const task of after.tasks.filter((one) => isOnDrainedNode(after, one))) {
       // A later planner of this plan may have ended what held the task when its turn came.
       const earlier = before.tasks.find(({ id }) => id === task.id);
       const blocker = drainBlocker(after, task) ?? (earlier && drainBlocker(before, earlier));
       if (blocker) this.seen['check.drainHeld']++;
-      else if (!this.#exemptions.apply({ 'drain.planInTurns': isDeferred }))
+      else if (!this.#exemptions.apply({ 'drain.planInTurns': isDeferred(task) }))
         this.#violation(`drain: nothing holds ${nameOf(task)} on its drained node`);
     }
   }
 
-  #checkGrace(before: State, after: State, isDeferred: boolean): void {
+  #checkGrace(before: State, after: State, isDeferred: (task: Task) => boolean): void {
     for (const task of before.tasks) {
       const endMs = graceEnd(before, task);
       if (endMs === null) continue;
@@ -147,7 +149,7 @@ export class PlanChecks {
       const excuses = isKept
         ? {
             clockWasSet: before.nowMs < graceLimit({ ...before, steadySinceMs: this.steadySinceMs }, task),
-            planInTurns: isDeferred,
+            planInTurns: isDeferred(task),
             removalOrder: awaitsRemoval(after, task),
           }
         : graceCuts(before, after, task);

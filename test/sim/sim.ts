@@ -123,11 +123,8 @@ async function huntMutants(names: readonly MutantName[]): Promise<boolean> {
       ? `${String(found.seed - first + 1).padStart(2)} seeds, caught by ${found.seed}: ${found.violation}`
       : `ESCAPED ${seeds} seeds from ${first}`;
     process.stdout.write(`${name.padEnd(28)} ${outcome}\n`);
-    // The defect is the cause only if the same seed is clean without it.
-    const control = { ...job, events: MIX_EVENTS, mix: true, broken: null, stake: name };
-    const result = found && (await simulate(optionsOf(found.seed, control)));
-    if (result?.problems.length === 0) caught += 1;
-    else if (result) process.stdout.write(`${describeFailure(result, control)}\n`);
+    if (found?.controlFailure === null) caught += 1;
+    else if (found) process.stdout.write(`${found.controlFailure}\n`);
   }
   process.stdout.write(`${caught} of ${names.length} mutants caught\n`);
   return caught === names.length;

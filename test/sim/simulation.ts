@@ -39,6 +39,8 @@ export interface SimulationOptions {
   readonly broken?: BrokenVariant | null;
   /** Uses the stake of this mutant, without its defect. */
   readonly stake?: MutantName | null;
+  /** Ends the run after its events, as a mutant's `skipsHealing` does. */
+  readonly skipsHealing?: boolean;
   /** Overrides of the seed's parameters, to narrow a search. */
   readonly draws?: Partial<Pick<Draws, 'managers' | 'workers' | 'faults'>>;
   /** Users release one application with dependencies, instead of changing services at random. */
@@ -207,7 +209,7 @@ class Simulation {
     if (this.#frameworks !== null) this.#every(1_000, 'frameworks', () => this.#frameworks?.act());
     this.#every(draws.faultEveryMs, 'fault', () => this.#faults.strike());
     while (time.events < this.#options.events && this.failedAt === null) await this.#step();
-    if (mutantNamed(this.#options.broken)?.skipsHealing) return;
+    if (this.#options.skipsHealing ?? mutantNamed(this.#options.broken)?.skipsHealing) return;
     if (this.failedAt === null) await this.#heal();
     if (this.failedAt === null) this.#unjudged = this.#workload.checkHistories();
     if (time.leaks.length > 0) this.#fail(`not repeatable: ${time.leaks.join('; ')}`);

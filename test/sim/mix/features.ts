@@ -7,10 +7,11 @@ import {
   serviceSettings,
   controllerSettings,
   dataSettings,
+  themeSettings,
 } from './service-settings.ts';
 import { dataActionNames } from './data-actions.ts';
 
-export const actionNames = [
+const actionNames = [
   'update',
   'reconfigure',
   'scale',
@@ -130,6 +131,7 @@ export function drawFeatures(dice: Dice, draws: Draws): Features {
   const isOffered = (feature: Feature): boolean =>
     (movesData || !dataFeatures.includes(feature)) &&
     !controllerFeatures.includes(feature) &&
+    !(feature in themeSettings) &&
     feature !== 'pressure';
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
     all.filter(

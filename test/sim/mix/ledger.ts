@@ -28,6 +28,8 @@ export interface TaskRecord {
   isGivenUp?: true;
   /** Its node was lost, and a person had its volume go on elsewhere. */
   isVouchedFor?: true;
+  /** It was stopped as late, and its deadline had expired. */
+  missedDeadline?: true;
   /** Its main container, once that has started. */
   main?: Container;
 }
@@ -79,6 +81,8 @@ export class Ledger {
   readonly abandoned = new Set<string>();
   /** The volumes for which the operator has called `volume accept`. */
   readonly accepted = new Set<string>();
+  /** The volumes of which a move has failed, or was refused while their data was in doubt. */
+  readonly failedMoves = new Set<string>();
   /** Whether the operator has called `volume cancel`. */
   hasCancelled = false;
   /** The permitted calls of `volume rm`, as `data|copies|backups NAME NODE`. */
@@ -183,10 +187,15 @@ export class Ledger {
       );
     } else if (table === 'volumeOperation' && after !== null) {
       const { kind, cause, volumes, fromNode, toNode, phase, error } = after;
+      if (kind === 'move' && phase === 'failed') for (const { name } of volumes) this.failedMoves.add(name);
       const way = [fromNode, toNode].map((one) => this.machineOf(one)?.name).join(' to ');
       this.world.note(
         `operation ${kind} (${cause}) of ${volumes.map(({ name }) => name).join()}, ${way}: ${phase} ${error || after.notes.join('; ')}`,
       );
+    } else if (table === 'managedVolume' && after?.failures.move !== undefined) {
+      // A move that is refused leaves no operation.
+      const doubt = after.content?.loss ?? after.isUnconfirmed ?? after.awaitsRecovery ?? after.removingSince;
+      if (doubt !== undefined || this.hasLostEntries) this.failedMoves.add(after.name);
     } else if (table === 'service' && after !== null && after.specVersion !== before?.specVersion) {
       for (const { specs } of this.records.values())
         if (specs[0].name === after.spec.name) specs.push(after.spec);

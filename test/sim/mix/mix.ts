@@ -14,7 +14,7 @@ import { oneWriter } from './promises/one-writer.ts';
 import { quotas } from './promises/quotas.ts';
 import { stalePins, staleRecords } from './promises/rejoined.ts';
 import { rollouts } from './promises/rollouts.ts';
-import { unsettled } from './promises/settled.ts';
+import { healedState, unsettled } from './promises/settled.ts';
 import { stops } from './promises/stops.ts';
 import { keptRemovals, withheld } from './promises/withheld.ts';
 import { VolumeSteps } from '../world/volume-steps.ts';
@@ -113,15 +113,16 @@ export class Mix {
       this.operator.chooseOwner();
       return ['data: "volume accept --node" does not end the doubt about an owner'];
     }
+    const healed = healedState(this.ledger, state.store, clock.nowMs(), steadySinceMs);
     const problems = [
       ...leftOneOffs(state.store),
       ...keptRemovals(state.store),
       ...underived(this.ledger, state.store, clock.nowMs()),
-      ...unfinishedOperations(this.ledger, state.store, clock.nowMs()),
+      ...unfinishedOperations(this.ledger, state.store, healed),
       ...stalePins(this.ledger, state.store, machines.workers),
       ...staleRecords(this.ledger, state.store, machines.workers),
       ...missingCopies(this.ledger, state.store, machines.workers),
-      ...unsettled(this.ledger, state.store, clock.nowMs(), steadySinceMs),
+      ...unsettled(this.ledger, state.store, healed),
     ];
     return problems.length > 0 ? problems : nameProblems(this.ledger, state.store, machines.workers);
   }

@@ -192,7 +192,14 @@ export const controllerSettings = {
   taskDeadline: (dice) => ({ taskDeadlineMs: dice.chance(200) ? dice.oneOf(3_000, 40_000) : undefined }),
 } satisfies Record<string, Setting>;
 
+/** Only a theme draws these, because they would stall most seeds. */
+export const themeSettings = {
+  commonVolume: () =>
+    volume({ source: 'common-plugin-{{.Task.Slot}}', target: SLOT_PATH, volume: { driver: 'san' } }),
+} satisfies Record<string, Setting>;
+
 export const serviceSettings = {
+  ...themeSettings,
   ...controllerSettings,
   ...dataSettings,
   process: () => task({ runtime: 'process', container: { image: '' } }),

@@ -47,7 +47,7 @@ export function groupOf(state: State, task: Task): Task[] {
 }
 
 /** The other services that sharing connects the task's service to, whatever their slots. */
-export function linkedServices(state: State, { serviceId }: Task): Service[] {
+export function linkedServices(state: State, { serviceId }: Pick<Task, 'serviceId'>): Service[] {
   const uses = (a: Service, b: Service): boolean =>
     [
       a.spec.task,

@@ -83,7 +83,7 @@ export function taintEffects({ placement: { tolerations = [] } }: TaskSpec, node
     .map(({ effect }) => effect);
 }
 
-export function passesTaints({ nodes }: State, spec: TaskSpec, node: ClusterNode): boolean {
+function passesTaints({ nodes }: State, spec: TaskSpec, node: ClusterNode): boolean {
   const exclusive = spec.placement.tolerations?.filter((one) => one.exclusive) ?? [];
   const isReserved = ({ spec: { taints = [] } }: ClusterNode): boolean =>
     taints.some((taint) => exclusive.some((one) => matches(one, taint)));

@@ -1,5 +1,6 @@
 /** Compares a service of the healed cluster with its spec, and finds a blocker for each difference. */
 import type { Service, Task } from '../../../src/model/objects.ts';
+import type { VolumeOperation } from '../../../src/model/volumes/objects.ts';
 import { dependencyBlocker } from './dependencies.ts';
 import { groupOf } from './groups.ts';
 import { mayMoveWithData } from './placement.ts';
@@ -19,7 +20,11 @@ import {
   tasksOf,
 } from './state.ts';
 import { drainBlocker, isOnDrainedNode } from './stops.ts';
+import { failedMoves, movesWith } from './volume-users.ts';
 import { type Blocker, blockerOf, programBlocker } from './waits.ts';
+
+/** How long a drain waits for a successor to come up. */
+const HANDOVER_MS = 10 * 60_000;
 
 /** One way in which a service differs from its spec. */
 export interface Shortfall {
@@ -112,18 +117,34 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
 /** In the healed cluster, the move or the replacement that a drain waits for needs a blocker of its own. */
 function lastingDrainBlocker(state: Healed, task: Task): Blocker {
   const blocker = drainBlocker(state, task);
-  if (blocker === 'StartFirst')
-    return groupOf(state, task)
-      .flatMap((one) => slotMates(state, one))
-      .some((next) => blockerOf(state, next))
-      ? blocker
-      : null;
+  if (blocker === 'StartFirst' || blocker === 'SharerHandover') {
+    // The drain gives up on a successor that finds no node, or takes too long.
+    const isAwaited = (next: Task): boolean =>
+      isWanted(next) &&
+      (next.nodeId !== '' || next.status.error === '') &&
+      state.nowMs - next.meta.createdAt < HANDOVER_MS;
+    const successors = groupOf(state, task).flatMap((one) => slotMates(state, one));
+    return successors.some((next) => isAwaited(next) && blockerOf(state, next)) ? blocker : null;
+  }
   if (blocker !== 'VolumeMove') return blocker;
-  // A move that has failed is not repeated.
-  if (state.volumes.some((one) => one.nodeId === task.nodeId && one.failures.move)) return 'MoveFailed';
-  // The drain moves one group at a time. The check of operations sees to it that they end.
-  if (state.operations.some(({ phase }) => phase === 'holding')) return 'MoveHeld';
+  if (failedMoves(state, task.nodeId).some((one) => movesWith(state, task.serviceId, one)))
+    return 'MoveFailed';
+  if (isMoveHeld(state, task)) return 'MoveHeld';
   return mayMoveWithData(state, task) ? null : 'NoDestination';
+}
+
+/** Whether the task's move waits for an operation that holds tasks. The check of operations judges that one. */
+function isMoveHeld(state: Healed, task: Task): boolean {
+  const holding = state.operations.filter(({ phase }) => phase === 'holding');
+  // All drains of the cluster together move one group at a time.
+  const goesFirst = ({ cause, fromNode, volumes }: VolumeOperation): boolean =>
+    cause === 'drain' ||
+    (fromNode === task.nodeId && volumes.some((one) => movesWith(state, task.serviceId, one)));
+  // A node works on only a few operations at once.
+  const isQueuedBehindHold = ({ phase, fromNode, toNode }: VolumeOperation): boolean =>
+    phase === 'queued' &&
+    holding.some((one) => [one.fromNode, one.toNode].some((id) => id === fromNode || id === toNode));
+  return state.operations.filter(goesFirst).some((one) => holding.includes(one) || isQueuedBehindHold(one));
 }
 
 /** Why a task that has ended has no successor. */
@@ -140,23 +161,37 @@ function restartBlocker(state: Healed, service: Service, task: Task): Blocker {
   ).length;
   if (condition === 'none' || (maxAttempts > 0 && attempts > maxAttempts)) return 'RestartPolicy';
   if (labels['swarmd.default-restart'] === 'true' && task.status.state === 'failed') return 'OneShot';
-  if (task.activeSince !== undefined && task.eviction !== undefined) return 'Deadline';
+  if (state.missedDeadline(task)) return 'Deadline';
   // A gang, or a job with limits, fails as a whole.
   return (job !== undefined || isGang(service)) && mayHaveFailed(state, service) ? 'JobFailed' : null;
 }
 
-/** Whether a task of the job has failed, or the job has a deadline that it may have missed. */
-function mayHaveFailed({ history }: Healed, { id, spec }: Service): boolean {
-  const hasFailed = ({ serviceId, status }: Task): boolean =>
-    serviceId === id &&
-    (['failed', 'rejected'].includes(status.state) ||
-      status.members?.some(({ restarts }) => restarts) === true);
-  return spec.job?.deadlineMs !== undefined || history.some(hasFailed);
+/** Whether a task of the job has failed, or a run has lasted until a deadline that the job had. */
+function mayHaveFailed(state: Healed, { id, spec, jobRuns = [] }: Service): boolean {
+  const tasks = state.history.filter(({ serviceId }) => serviceId === id);
+  const hasFailed = ({ status }: Task): boolean =>
+    ['failed', 'rejected'].includes(status.state) ||
+    status.members?.some(({ restarts }) => restarts) === true;
+  const specs = [spec, ...tasks.flatMap((task) => state.specsOf(task))];
+  const deadlineMs = specs.reduce((least, { job }) => Math.min(least, job?.deadlineMs ?? Infinity), Infinity);
+  return (
+    tasks.some((task) => hasFailed(task) || state.missedDeadline(task)) ||
+    jobRuns.some(({ startedAt = Infinity, endedAt = -Infinity }) => endedAt - startedAt >= deadlineMs)
+  );
+}
+
+/** Whether the trial has all its canaries in service, and can be promoted. */
+function awaitsPromotion(state: Healed, { id, spec: { canary, mode }, canaryStatus }: Service): boolean {
+  if (canary === undefined || canaryStatus?.state !== 'ready' || mode.kind !== 'replicated') return false;
+  const serving = tasksOf(state, id).filter(
+    (task) => task.specVersion > canaryStatus.stableVersion && isWanted(task) && state.serves(task),
+  );
+  const expected = canary.replicas === 'all' ? mode.replicas : Math.min(canary.replicas, mode.replicas);
+  return new Set(serving.map(({ slot }) => slot)).size === expected;
 }
 
 /** What holds an update, apart from the service's tasks that do not run. */
 function updateBlocker(state: Healed, service: Service): Blocker {
-  const { spec, canaryStatus } = service;
   if (isPaused(service)) {
     const hasFailed = (task: Task): boolean =>
       task.serviceId === service.id &&
@@ -164,13 +199,9 @@ function updateBlocker(state: Healed, service: Service): Blocker {
       (hasEnded(task) || task.update.runningAt === undefined);
     return state.history.some(hasFailed) ? 'UpdatePaused' : null;
   }
-  const canaries = tasksOf(state, service.id).filter(
-    (task) => task.specVersion === service.specVersion && isWanted(task),
-  );
   // The mix has no traffic, so an analysis never has enough requests.
-  if (spec.canary !== undefined && canaryStatus !== undefined && canaries.every(state.serves))
-    return 'AwaitingPromotion';
-  return spec.rollout?.paused ? 'RolloutPaused' : null;
+  if (awaitsPromotion(state, service)) return 'AwaitingPromotion';
+  return service.spec.rollout?.paused ? 'RolloutPaused' : null;
 }
 
 function jobShortfalls(state: Healed, service: Service, inherited: Blocker): Shortfall[] {
@@ -186,12 +217,18 @@ function jobShortfalls(state: Healed, service: Service, inherited: Blocker): Sho
       : eligibleNodes(state, spec).every(({ id }) => active.some(({ nodeId }) => nodeId === id));
   if (isFilled) return [];
   const run = service.jobRuns?.at(-1);
+  // The completed tasks may be gone from the store.
+  const done = state.history.filter(
+    ({ serviceId, jobIteration, status }) =>
+      serviceId === service.id && jobIteration === service.jobIteration && status.state === 'complete',
+  );
   const blockers = {
     AwaitingSchedule:
       schedule !== undefined && (service.scheduleStatus?.lastRun ?? { endedAt: 0 }).endedAt !== undefined,
     Suspended: job?.suspended === true,
     JobFailed: run?.outcome === 'failed' && mayHaveFailed(state, service),
-    JobComplete: run?.outcome === 'complete',
+    JobComplete:
+      mode.kind === 'replicated-job' && new Set(done.map(({ slot }) => slot)).size >= mode.totalCompletions,
   };
   const blocker = Object.entries(blockers).find(([, holds]) => holds)?.[0] ?? inherited;
   return [{ what: `has ${active.length} tasks that run or have completed`, blocker }];

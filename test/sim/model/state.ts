@@ -4,6 +4,7 @@
  * planners.
  */
 import type { Cluster, ClusterNode, Network, Service, Task } from '../../../src/model/objects.ts';
+import type { ServiceSpec } from '../../../src/model/spec.ts';
 import type { ManagedVolume, VolumeOperation } from '../../../src/model/volumes/objects.ts';
 import type { TableName, Tables, VolumeLocation } from '../../../src/model/objects.ts';
 
@@ -28,6 +29,12 @@ export interface Healed extends State {
   serves(task: Task): boolean;
   /** Whether the node's engine lacks the volume because somebody deleted it. */
   wasDeleted(node: ClusterNode, volume: string): boolean;
+  /** Whether a move of the volume was seen to fail, or to be refused while its data was in doubt. */
+  couldNotMove(volume: string): boolean;
+  /** Whether the task was stopped after a deadline that its service had at some time. */
+  missedDeadline(task: Task): boolean;
+  /** The specs that the task's service has had since the task was created. */
+  specsOf(task: Task): readonly ServiceSpec[];
   /** The last state of every task that has existed. */
   readonly history: readonly Task[];
 }

@@ -1,7 +1,7 @@
 /** When a task must leave its node, and when it must not (docs/guides/workloads/disruptions.md). */
 import type { Service, Task } from '../../../src/model/objects.ts';
 import { awaitsMove } from './homes.ts';
-import { groupOf, providerNames } from './groups.ts';
+import { groupOf, linkedServices, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   isGlobal,
@@ -15,15 +15,21 @@ import {
   type State,
   tasksOf,
 } from './state.ts';
+import { movesWith } from './volume-users.ts';
 
-/** How many ready tasks the budgets of the service and of its group can spare; Infinity without a budget. */
-function spareTasks(state: State, service: Service | undefined): number {
-  if (service?.spec.disruptionBudget === undefined) return Infinity;
+/** The services whose tasks count for this one's budget. */
+function budgetMembers(state: State, service: Service): Service[] {
   const groupName = ({ id, spec }: Service): string =>
     spec.disruptionBudget?.group === undefined
       ? id
       : `${spec.labels['com.docker.stack.namespace']} ${spec.disruptionBudget.group}`;
-  const members = state.services.filter((one) => groupName(one) === groupName(service));
+  return state.services.filter((one) => groupName(one) === groupName(service));
+}
+
+/** How many ready tasks the budgets of the service and of its group can spare; Infinity without a budget. */
+function spareTasks(state: State, service: Service | undefined): number {
+  if (service?.spec.disruptionBudget === undefined) return Infinity;
+  const members = budgetMembers(state, service);
   let [total, ready] = [0, 0];
   for (const { id, spec } of members) {
     const replicas = spec.mode.kind === 'replicated' ? spec.mode.replicas : 0;
@@ -84,12 +90,41 @@ export function isOnDrainedNode(state: State, task: Task): boolean {
 /** Whether the task is to be removed, but only after a service that needs it. */
 export function awaitsRemoval(state: State, task: Task): boolean {
   const service = serviceOf(state, task);
-  if (!service?.pendingDelete) return false;
-  const { name } = service.spec;
-  const needsIt = (other: Task): boolean =>
-    providerNames(other).includes(name) ||
-    serviceOf(state, other)?.spec.dependsOn?.some((one) => one.service === name) === true;
-  return state.tasks.filter(isPlaced).some(needsIt);
+  return service?.pendingDelete === true && dependantTasks(state, service).some(isPlaced);
+}
+
+function dependantTasks(state: State, { spec: { name } }: Service): Task[] {
+  return state.tasks.filter(
+    (task) =>
+      providerNames(task).includes(name) ||
+      serviceOf(state, task)?.spec.dependsOn?.some((one) => one.service === name) === true,
+  );
+}
+
+/** The ids of the services whose plans decide when the task stops: its own, and those that it waits for. */
+export function decidingServices(state: State, task: Task): Task['serviceId'][] {
+  const service = serviceOf(state, task);
+  if (service === undefined) return [task.serviceId];
+  const dependants = service.pendingDelete ? dependantTasks(state, service) : [];
+  return [
+    ...[...budgetMembers(state, service), ...linkedServices(state, task)].map(({ id }) => id),
+    ...dependants.map(({ serviceId }) => serviceId),
+  ];
+}
+
+/** Whether the task's slot may have a second running task. */
+function mayOverlap(state: State, task: Task): boolean {
+  const spec = serviceOf(state, task)?.spec;
+  if (spec?.mode.kind !== 'replicated' || (spec.identity ?? task.firstOrdinal) !== undefined) return false;
+  const hasAddress = spec.task.networks.some((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined);
+  return !hasAddress && spec.task.whenCutOff !== 'stop' && task.spec.whenCutOff !== 'stop';
+}
+
+/** Whether the service's updates start the new task first. Its drains then do so too. */
+function startsFirst({ spec: { update, rollout } }: Service): boolean {
+  if (rollout?.strategy === 'recreate') return false;
+  const hasLimits = (rollout ?? update.maxSurge ?? update.maxUnavailable) !== undefined;
+  return hasLimits ? Number.parseFloat(String(update.maxSurge ?? 0)) > 0 : update.order === 'start-first';
 }
 
 /** What keeps the task on its drained node; null if nothing does. */
@@ -98,10 +133,16 @@ export function drainBlocker(state: State, task: Task): string | null {
   if (awaitsRemoval(state, task)) return 'RemovalOrder';
   const node = nodeOf(state, task);
   if (node !== undefined && awaitsMove(state, task, node)) return 'VolumeMove';
-  const group = [...companions(state, task), ...groupOf(state, task)];
   const isStarting = (next: Task): boolean =>
     isWanted(next) && next.nodeId !== task.nodeId && !isReady(state, next);
-  return group.some((one) => slotMates(state, one).some(isStarting)) ? 'StartFirst' : null;
+  if (!mayOverlap(state, task) || !slotMates(state, task).some(isStarting)) return null;
+  const service = serviceOf(state, task) as Service;
+  const group = [...companions(state, task), ...groupOf(state, task)];
+  const hasBudget = group.some((one) => serviceOf(state, one)?.spec.disruptionBudget !== undefined);
+  if (startsFirst(service) || hasBudget) return 'StartFirst';
+  // A budget in its group may have begun the handover, so one that is under way goes on without a budget.
+  const shares = [task, ...slotMates(state, task)].some((one) => providerNames(one).length > 0);
+  return shares || linkedServices(state, task).length > 0 ? 'SharerHandover' : null;
 }
 
 /**
@@ -137,7 +178,7 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
   );
   const isUpdated = (one: Service | undefined): boolean =>
     one?.updateStatus !== undefined && one.updateStatus.completedAt === undefined;
-  const { mode, job, taskDeadlineMs } = service.spec;
+  const { mode, job, taskDeadlineMs = Infinity } = service.spec;
   // The same plan may have moved its pin to the new node of a machine that has rejoined.
   const { spec } = after.tasks.find(({ id }) => id === task.id) ?? task;
   return {
@@ -150,7 +191,7 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
       (!meetsConstraints(isGlobal(service) ? service.spec.task : spec, node) ||
         !hasPlatform(task.spec, node) ||
         taintEffects(task.spec, node).includes('no-execute')),
-    taskDeadline: taskDeadlineMs !== undefined,
+    taskDeadline: before.nowMs >= (task.activeSince ?? Infinity) + taskDeadlineMs,
     runEnded:
       job?.suspended === true ||
       service.jobRuns?.some(
@@ -158,7 +199,12 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
       ) === true,
     // The mark is from an earlier entry: `volume abandon` has set it, or a plan that was judged.
     givenUp: task.outage === 'given-up',
-    volumeOperation: before.operations.some(({ fromNode }) => fromNode === task.nodeId),
+    volumeOperation: before.operations.some(
+      ({ phase, fromNode, volumes }) =>
+        (phase === 'holding' || phase === 'switching') &&
+        fromNode === task.nodeId &&
+        volumes.some((one) => movesWith(before, task.serviceId, one)),
+    ),
     providerGone:
       task.providers?.some(({ taskId }) => !after.tasks.some((one) => one.id === taskId && isWanted(one))) ===
       true,

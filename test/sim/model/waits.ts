@@ -154,7 +154,8 @@ function startBlocker(state: Healed, task: Task, isStuck: (other: Task | undefin
   const waitsForAll = service.spec.rollout?.strategy === 'recreate';
   if (!(waitsForAll ? tasks : slotMates(state, task)).some(isOld)) return null;
   // The old task stays while the update does not go on.
-  if (isPaused(service) || service.spec.rollout?.paused) return 'UpdatePaused';
+  if (isPaused(service)) return 'UpdatePaused';
+  if (service.spec.rollout?.paused) return 'RolloutPaused';
   return tasks.some(isStuck) ? 'AwaitingPredecessor' : null;
 }
 

@@ -34,7 +34,8 @@ export const exclusiveMutants = {
   'ignore-volume-claims': {
     ...noExclusiveTask,
     defect: 'no task is exclusive, although it writes the volume of its slot',
-    violation: /^one writer, volume/,
-    stake: calm(['fence', 'slotVolume', 'grace', 'bounce', 'recreate']),
+    // Two tasks of one slot would only show the fence's violation again.
+    violation: /^one writer, volume [^:]*: (\S+) .*? beside (?!\1 )\S+/,
+    stake: calm(['fence', 'commonVolume']),
   },
 } satisfies Record<string, Mutant>;

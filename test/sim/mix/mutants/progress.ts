@@ -1,11 +1,14 @@
 /** Mutants that misplace tasks or leave them waiting. The naive model must catch each. */
+import type { Action } from '../../../../src/manager/state/actions.ts';
 import { emptyPlan } from '../../../../src/manager/state/planner.ts';
+import type { StateView } from '../../../../src/manager/state/view.ts';
 import type { Service } from '../../../../src/model/objects.ts';
 import type { Placement, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
 import { graceTheme } from '../../draws.ts';
+import { isGang } from '../../model/state.ts';
 import { planWith, wrapPlanners } from '../../patches.ts';
 import type { Feature } from '../features.ts';
-import type { Mutant } from './mutant.ts';
+import { calm, type Mutant } from './mutant.ts';
 
 export const progressMutants = {
   'reject-every-node': {
@@ -52,7 +55,42 @@ export const progressMutants = {
     patch: () => wrapPlanners(['delayed-starts'], () => () => emptyPlan),
     stake: {},
   },
+  'start-no-canaries': {
+    defect: 'a trial never starts its canaries',
+    promise: 'settled',
+    violation: /unexplained: .* is updating \(starting canaries\)/,
+    patch: () => wrapPlanners(['canaries', 'canary-ends'], () => () => emptyPlan),
+    stake: calm(['canary'], { workers: 1, workloadEveryMs: 15_000 }),
+  },
+  'hide-unschedulable': {
+    defect: 'a task that no node takes does not say so',
+    promise: 'settled',
+    violation: /unstated: .* does not tell of Unschedulable/,
+    patch: () =>
+      scheduleWithout((action) => action.kind === 'patch-task' && action.patch.status?.state === 'pending'),
+    stake: calm(['perNode'], { workers: 1, workloadEveryMs: 15_000 }),
+  },
+  'split-gangs': {
+    defect: 'the scheduler assigns a gang without its second task',
+    promise: 'settled',
+    violation: /^placement: .* without the rest of its gang/,
+    skipsHealing: true,
+    patch: () =>
+      scheduleWithout((action, view) => {
+        const task = action.kind === 'patch-task' ? view.get('task', action.id) : undefined;
+        return task?.slot === 1 && isGang(view.get('service', task.serviceId));
+      }),
+    stake: calm(['gang', 'remove']),
+  },
 } satisfies Record<string, Mutant>;
+
+/** Drops some of the scheduler's actions. */
+function scheduleWithout(isDropped: (action: Action, view: StateView) => boolean): () => void {
+  return wrapPlanners(['scheduler'], (plan) => (view, context) => {
+    const result = plan(view, context);
+    return { ...result, actions: result.actions.filter((action) => !isDropped(action, view)) };
+  });
+}
 
 /** The scheduler sees every task without the setting that the model's rule is about. */
 function ignoring(rule: string, setting: Feature, change: (spec: TaskSpec) => TaskSpec): Mutant {

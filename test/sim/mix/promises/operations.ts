@@ -4,6 +4,9 @@ import type { ClusterNode, Service, Task } from '../../../../src/model/objects.t
 import { volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import { hasEnded, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
+import { selects } from '../../model/rules.ts';
+import type { Healed } from '../../model/state.ts';
+import { failedMoves, movesWith, movingServices } from '../../model/volume-users.ts';
 import { namedVolumes } from '../../world/runtime.ts';
 import { isWanted, type Ledger } from '../ledger.ts';
 import { budgetBreach } from './stops.ts';
@@ -54,12 +57,18 @@ function runsAnywhere({ spec: { mode, task, endpoint, networkPolicy } }: Service
   return isMovable && !hasRule && needs === undefined;
 }
 
+/** Whether another service's required anti-affinity may keep the service off a node. */
+function isRepelled({ services }: Healed, { spec }: Service): boolean {
+  return services
+    .flatMap((other) => other.spec.task.placement.affinities ?? [])
+    .some((term) => term.kind === 'anti-affinity' && term.required && selects(term, spec));
+}
+
 /**
  * The volumes that a drain has left although another node could take them. It names only the cases that need
- * no scheduler to tell: all services run anywhere, and an open node has no volume of the same name as the
- * drained one.
+ * no scheduler to tell: their users run anywhere, and an open node has none of the drained node's names.
  */
-function unmoved(ledger: Ledger, store: Store, node: ClusterNode): string[] {
+function unmoved(ledger: Ledger, store: Store, state: Healed, node: ClusterNode): string[] {
   const namesOn = ({ id }: ClusterNode): Set<string> =>
     new Set([
       ...(ledger.machineOf(id)?.engine.volumes.keys() ?? []),
@@ -74,18 +83,28 @@ function unmoved(ledger: Ledger, store: Store, node: ClusterNode): string[] {
   const hasDestination = store
     .all('node')
     .some((one) => isOpen(one) && namesOn(one).isDisjointFrom(namesOn(node)));
-  // A move that failed is repeated only on request.
-  const hasFailed = store.all('managedVolume').some((one) => one.nodeId === node.id && one.failures.move);
-  if (!hasDestination || hasFailed || !store.all('service').every(runsAnywhere)) return [];
+  const isExcused = (name: string): boolean => {
+    const users = movingServices(state, name);
+    // The volumes that a removed service has left go together too.
+    const goesAlong = (other: { readonly name: string }): boolean =>
+      users.length === 0
+        ? movingServices(state, other.name).length === 0
+        : users.some(({ id }) => movesWith(state, id, other));
+    return ledger.exempt({
+      'unmoved.noDestination': !hasDestination,
+      'unmoved.moveFailed': failedMoves(state, node.id).some(goesAlong),
+      'unmoved.usersMayNotFit': users.some((one) => !runsAnywhere(one) || isRepelled(state, one)),
+    });
+  };
   const volumes = ledger.machineOf(node.id)?.engine.volumes;
   return store
     .all('volume')
     .filter(({ nodeId, unused, abandoned }) => nodeId === node.id && !unused && !abandoned)
     .map(volumeName)
-    .filter((name) => volumes?.get(name)?.isLocal === true);
+    .filter((name) => volumes?.get(name)?.isLocal === true && !isExcused(name));
 }
 
-export function unfinishedOperations(ledger: Ledger, store: Store, nowMs: number): string[] {
+export function unfinishedOperations(ledger: Ledger, store: Store, state: Healed): string[] {
   const open = store.all('volumeOperation').filter((one) => !hasEnded(one));
   const held = open.filter((one) => ledger.exempt(obstaclesOf(ledger, store, one)));
   const isExcused = ({ cause, phase, meta }: VolumeOperation): boolean =>
@@ -93,7 +112,7 @@ export function unfinishedOperations(ledger: Ledger, store: Store, nowMs: number
       queuedBehindHold: phase === 'queued' && held.length > 0,
       // Copies follow each other without end.
       routineOperation:
-        cause === 'policy' && phase !== 'holding' && Math.abs(nowMs - meta.createdAt) <= ROUTINE_MS,
+        cause === 'policy' && phase !== 'holding' && Math.abs(state.nowMs - meta.createdAt) <= ROUTINE_MS,
     });
   const isHeld = (name: string): boolean =>
     held.some(({ volumes }) => volumes.some((one) => one.name === name));
@@ -110,7 +129,7 @@ export function unfinishedOperations(ledger: Ledger, store: Store, nowMs: number
       .filter(({ name }) => !ledger.exempt({ queuedBehindHold: isHeld(name) }))
       .map(({ name }) => `operations: an outdated ${name} is not set aside`),
     ...draining
-      .flatMap((node) => unmoved(ledger, store, node))
+      .flatMap((node) => unmoved(ledger, store, state, node))
       .filter(() => !ledger.exempt({ queuedBehindHold: held.length > 0 }))
       .map((name) => `operations: the drain does not move ${name}`),
   ];

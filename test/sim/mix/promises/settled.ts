@@ -16,21 +16,50 @@ import { isHeldByBudget } from '../../model/stops.ts';
 import { isClaimed } from '../../model/waits.ts';
 import { isWanted, type Ledger, type Run, type TaskRecord } from '../ledger.ts';
 
-/** The reasons of tasks that tell a user of a wait that may last. */
-const lastingReasons = [
-  'Unschedulable',
-  'AllocationFailed',
-  'AwaitingDependency',
-  'DependencyFailing',
-  'DependencyFailed',
-  'AwaitingProvider',
-  'AwaitingVolume',
-  'DisruptionBudget',
-  'Claimed',
-  'Retrying',
-];
-/** The reasons of services that say that all is well, or soon will be. */
-const hopefulReasons = ['Running', 'RecentFailures', 'RolledBack', 'Starting', 'Updating', 'RollingBack'];
+/** The reasons of tasks and services that tell a user of a wait that may last, whatever its blocker. */
+const lastingReasons = {
+  ofTasks: [
+    'Unschedulable',
+    'AllocationFailed',
+    'AwaitingDependency',
+    'DependencyFailing',
+    'DependencyFailed',
+    'AwaitingProvider',
+    'DisruptionBudget',
+    'Claimed',
+  ],
+  ofServices: [
+    'TaskFailed',
+    'LastRunFailed',
+    'UpdatePaused',
+    'RollbackPaused',
+    'AwaitingPromotion',
+    'AnalyzingCanaries',
+    'AwaitingDependency',
+    'DependencyFailing',
+    'DependencyFailed',
+    'Complete',
+    'Completing',
+    'Suspended',
+    'AwaitingSchedule',
+  ],
+};
+const failingReasons = ['CrashLoop', 'Restarting', 'SlowStart', 'Unhealthy', 'RolloutStalled', 'Retrying'];
+/** By blocker, the further reasons of a service or its tasks that tell of it. */
+const ownReasons: Readonly<Record<string, readonly string[]>> = {
+  Crashing: failingReasons,
+  Unpullable: failingReasons,
+  ProviderRestarts: failingReasons,
+  Deadline: ['CrashLoop'],
+  VolumeDeleted: ['SlowStart'],
+  NodeDown: ['NodeDown'],
+  AwaitingVolume: ['AwaitingVolume'],
+  MoveFailed: ['AwaitingVolume'],
+  MoveHeld: ['AwaitingVolume'],
+  NoDestination: ['AwaitingVolume'],
+};
+/** The waits for another task. If the service has a further blocker, that one is their cause and is judged. */
+const consequences = ['AwaitingTurn', 'AwaitingPredecessor', 'AwaitingGang', 'StartFirst', 'SharerHandover'];
 /** The blockers that only follow from what the user asked for, so that no condition has to name them. */
 const intended = ['Complete', 'Repeating', 'RestartPolicy', 'NodeNotUpdated', 'RolloutPaused'];
 
@@ -89,23 +118,43 @@ function falseReasons(state: Healed, { id, conditions = [] }: TaskView): Shortfa
     }));
 }
 
-function admitsBlocker(health: HealthCondition | undefined, wanted: readonly TaskView[]): boolean {
+/** The blockers that a condition has to tell of. */
+function notable(blockers: readonly string[]): string[] {
+  const causes = blockers.filter((one) => !consequences.includes(one));
+  return (causes.length > 0 ? causes : blockers).filter((one) => !intended.includes(one));
+}
+
+/** A service has one reason at a time, so it is enough that it tells of one of its blockers. */
+function admitsOneOf(
+  blockers: readonly string[],
+  health: HealthCondition | undefined,
+  wanted: readonly TaskView[],
+): boolean {
+  const own = blockers.flatMap((one) => ownReasons[one] ?? []);
   const reasons = wanted.flatMap(({ conditions = [] }) => conditions).map(({ reason }) => reason);
   return (
-    !hopefulReasons.includes(health?.reason ?? '') || reasons.some((one) => lastingReasons.includes(one))
+    [...lastingReasons.ofServices, ...own].includes(health?.reason ?? '') ||
+    [...lastingReasons.ofTasks, ...own].some((one) => reasons.some((reason) => reason === one))
   );
 }
 
-export function unsettled(ledger: Ledger, store: Store, nowMs: number, steadySinceMs: number): string[] {
+/** The stored objects, with what the ledger knows of the simulated world. */
+export function healedState(ledger: Ledger, store: Store, nowMs: number, steadySinceMs: number): Healed {
   const serving = new Set(readyRuns(ledger, store).map(({ container }) => container.taskId));
-  const state: Healed = {
+  return {
     ...readState(store, nowMs),
     steadySinceMs,
     serves: ({ id }) => serving.has(id),
     wasDeleted: (node, volume) => wasDeleted(ledger, node, volume),
+    couldNotMove: (volume) => ledger.failedMoves.has(volume),
+    missedDeadline: ({ id }) => ledger.records.get(id)?.missedDeadline === true,
+    specsOf: ({ id }) => ledger.records.get(id)?.specs ?? [],
     history: Array.from(ledger.records.values(), ({ task }) => task),
   };
-  const context: Pick<ReadContext, 'view' | 'nowMs'> = { view: store, nowMs: () => nowMs };
+}
+
+export function unsettled(ledger: Ledger, store: Store, state: Healed): string[] {
+  const context: Pick<ReadContext, 'view' | 'nowMs'> = { view: store, nowMs: () => state.nowMs };
   const views = listTasks(context, { service: null, node: null, stack: null }).filter(isWanted);
   const problems: string[] = [];
   const silent: [problem: string, blockers: ReadonlySet<string>][] = [];
@@ -125,8 +174,9 @@ export function unsettled(ledger: Ledger, store: Store, nowMs: number, steadySin
     for (const { what } of found.filter(({ blocker }) => blocker === null))
       problems.push(`unexplained: ${subject} ${what}`);
     const blockers = new Set(found.flatMap(({ blocker }) => blocker ?? []));
-    if (blockers.size > 0 && !intended.some((one) => blockers.has(one)) && !admitsBlocker(health, wanted))
-      silent.push([`unstated: ${subject} does not tell of ${[...blockers].join(', ')}`, blockers]);
+    const toTell = notable([...blockers]);
+    if (toTell.length > 0 && !admitsOneOf(toTell, health, wanted))
+      silent.push([`unstated: ${subject} does not tell of ${toTell.join(', ')}`, blockers]);
     outcomes.push(...(blockers.size === 0 ? ['converged'] : blockers));
   }
   if (problems.length > 0) return problems;

@@ -27,8 +27,11 @@ export function withheld(ledger: Ledger): PromiseCheck {
         if (after.eviction !== TASK_DEADLINE_ERROR || before?.eviction === TASK_DEADLINE_ERROR) continue;
         ledger.count('check.taskDeadline');
         const activeMs = Math.max(elapsedMs, after.meta.updatedAt - (after.activeSince ?? Infinity));
-        const specs = ledger.records.get(id)?.specs;
-        if (specs?.every(({ taskDeadlineMs = Infinity }) => activeMs < taskDeadlineMs))
+        const record = ledger.records.get(id);
+        if (record === undefined) continue;
+        if (record.specs.some(({ taskDeadlineMs = Infinity }) => activeMs >= taskDeadlineMs))
+          record.missedDeadline = true;
+        else
           ledger.world.violation(`deadline: task ${id.slice(0, 5)} is stopped as late after ${activeMs} ms`);
       }
     },
