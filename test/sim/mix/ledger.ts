@@ -55,12 +55,6 @@ export interface PromiseCheck {
   settingAside?(machine: Machine, volume: string): void;
 }
 
-/** Whether the managers want the task, and know of no end. */
-export function isWanted({ desiredState, status }: Task): boolean {
-  const hasEnded = ['complete', 'shutdown', 'failed', 'rejected', 'orphaned'].includes(status.state);
-  return desiredState !== 'shutdown' && desiredState !== 'remove' && !hasEnded;
-}
-
 /** The service's name with the slot, or with the node for a global service. */
 export function slotOf({ task, specs }: TaskRecord): string {
   return `${task.serviceAnnotations.name}.${specs[0].mode.kind.startsWith('global') ? task.nodeId : task.slot}`;

@@ -1,3 +1,5 @@
+import type { MutantName } from './mutants/all.ts';
+
 /**
  * The counters `check.NAME` that a long run of the mix must reach. `npm run sim -- --coverage` fails
  * otherwise.
@@ -70,3 +72,22 @@ export const OCCASIONS = [
   'leftovers.live',
   'newRepository',
 ];
+
+/** The occasions that mix.test.ts must reach, each with a mutant whose stake makes it likely. */
+export const CENTRAL_OCCASIONS = {
+  derived: 'forget-objects',
+  'rollout.unavailable': 'ignore-held-rollouts',
+  'rollout.recreate': 'recreate-too-early',
+  'limits.unavailable': 'ignore-unavailability',
+  'limits.surge': 'ignore-surge',
+  'identity.descent': 'update-upwards',
+  dataAfterRecovery: 'trust-restored-state',
+  'accept.owner': 'trust-restored-state',
+  'restore.recovery': 'recover-without-data',
+  fencedSlot: 'ignore-fences',
+  identitySlot: 'ignore-identity',
+  slotVolume: 'ignore-volume-claims',
+  'budget.drain': 'ignore-budgets',
+  'move.user': 'skip-last-pass',
+  'move.drain': 'drain-moves-nothing',
+} satisfies Record<string, MutantName>;

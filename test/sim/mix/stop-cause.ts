@@ -6,11 +6,11 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Change } from '../../../src/manager/state/actions.ts';
 import { isCanary } from '../../../src/model/canary/status.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
-import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
+import type { Service, Task } from '../../../src/model/objects.ts';
 import { TASK_DEADLINE_ERROR } from '../../../src/model/status/texts.ts';
 import { groupOf } from '../model/groups.ts';
-import { readState, slotMates } from '../model/state.ts';
-import { isWanted } from './ledger.ts';
+import { suits } from '../model/rules.ts';
+import { isWanted, readState, slotMates } from '../model/state.ts';
 import { mountKey, mountKeys } from '../../../src/manager/state/volume-holds.ts';
 
 /** The causes that a disruption budget limits. */
@@ -36,23 +36,6 @@ export type StopCause =
 
 export function isVoluntary(cause: StopCause): boolean {
   return voluntaryCauses.some((one) => one === cause);
-}
-
-/** Understands the constraints that the mix draws. */
-export function meetsConstraints({ id, spec }: ClusterNode, task: Task): boolean {
-  const { constraints, anyOf = [[]] } = task.spec.placement;
-  const holds = (constraint: string): boolean => {
-    const [key, operator, value] = constraint.split(/([=!]=)/);
-    if (key === 'node.id') return id === value;
-    return ((key === 'node.role' ? spec.role : spec.labels['zone']) === value) === (operator === '==');
-  };
-  return constraints.every(holds) && anyOf.some((list) => list.every(holds));
-}
-
-function suits(node: ClusterNode, task: Task): boolean {
-  const isTolerant = (task.spec.placement.tolerations?.length ?? 0) > 0;
-  const isEvicted = !isTolerant && node.spec.taints?.some(({ effect }) => effect === 'no-execute');
-  return !isEvicted && meetsConstraints(node, task);
 }
 
 /**
@@ -111,7 +94,7 @@ export function stopCause(store: Store, task: Task, known: ReadonlyMap<string, S
   if (task.removedAt !== undefined) return 'removal';
   if (task.eviction === TASK_DEADLINE_ERROR) return 'deadline';
   if (node === undefined || node.status.state === 'down') return 'nodeLost';
-  if (!suits(node, task)) return 'nodeUnsuitable';
+  if (!suits(task.spec, node)) return 'nodeUnsuitable';
   if (task.status.healthy === false || !['running', 'rejected'].includes(task.status.state)) return 'failure';
   if (task.preemptedBy !== undefined) return 'preemption';
   const isHeld = [...store.all('volumeOperation')].some(

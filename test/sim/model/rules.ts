@@ -83,6 +83,11 @@ export function taintEffects({ placement: { tolerations = [] } }: TaskSpec, node
     .map(({ effect }) => effect);
 }
 
+/** Whether the node's labels and taints let a task stay on it. */
+export function suits(spec: TaskSpec, node: ClusterNode): boolean {
+  return meetsConstraints(spec, node) && !taintEffects(spec, node).includes('no-execute');
+}
+
 function passesTaints({ nodes }: State, spec: TaskSpec, node: ClusterNode): boolean {
   const exclusive = spec.placement.tolerations?.filter((one) => one.exclusive) ?? [];
   const isReserved = ({ spec: { taints = [] } }: ClusterNode): boolean =>

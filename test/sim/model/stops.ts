@@ -26,32 +26,36 @@ function budgetMembers(state: State, service: Service): Service[] {
   return state.services.filter((one) => groupName(one) === groupName(service));
 }
 
-/** How many ready tasks the budgets of the service and of its group can spare; Infinity without a budget. */
-function spareTasks(state: State, service: Service | undefined): number {
-  if (service?.spec.disruptionBudget === undefined) return Infinity;
-  const members = budgetMembers(state, service);
-  let [total, ready] = [0, 0];
-  for (const { id, spec } of members) {
-    const replicas = spec.mode.kind === 'replicated' ? spec.mode.replicas : 0;
-    const slots = new Set(
-      tasksOf(state, id)
-        .filter((task) => isReady(state, task))
-        .map(({ slot }) => slot),
-    );
-    total += replicas;
-    ready += Math.min(slots.size, replicas);
-  }
+function replicasOf({ spec: { mode } }: Service): number {
+  return mode.kind === 'replicated' ? mode.replicas : 0;
+}
+
+/** How many replicas the members of a budget have together, and how many of them must stay ready. */
+export function budgetSize(members: readonly Service[]): { total: number; required: number } {
+  const total = members.reduce((sum, one) => sum + replicasOf(one), 0);
   const amount = (count: number | string): number =>
     typeof count === 'number' ? count : Math.ceil((Number.parseFloat(count) * total) / 100);
   const required = members.map(({ spec }) => {
     const { minAvailable, maxUnavailable = 0 } = spec.disruptionBudget ?? {};
     return minAvailable === undefined ? total - amount(maxUnavailable) : amount(minAvailable);
   });
-  return ready - Math.max(...required);
+  return { total, required: Math.max(...required) };
+}
+
+/** How many ready tasks the budgets of the service and of its group can spare; Infinity without a budget. */
+function spareTasks(state: State, service: Service | undefined): number {
+  if (service?.spec.disruptionBudget === undefined) return Infinity;
+  const members = budgetMembers(state, service);
+  let ready = 0;
+  for (const member of members) {
+    const tasks = tasksOf(state, member.id).filter((task) => isReady(state, task));
+    ready += Math.min(new Set(tasks.map(({ slot }) => slot)).size, replicasOf(member));
+  }
+  return ready - budgetSize(members).required;
 }
 
 /** The task, and those on its node that it shares with. They are drained together. */
-function companions(state: State, task: Task): Task[] {
+export function companions(state: State, task: Task): Task[] {
   const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
   const all = [task];
   for (const one of all)

@@ -61,7 +61,7 @@ export const dataMutants = {
     // A recovery doubts no removed volume.
     patch: () => planWith(['recovery'], { managedVolume: (volume) => ({ ...volume, removed: true }) }),
     skipsHealing: true,
-    stake: onData(['backup', 'restoreSnapshot']),
+    stake: onData(['backup', 'restoreSnapshot', 'chooseOwner']),
   },
   'skip-last-pass': {
     defect: 'a move does not copy what was written before the tasks stopped',

@@ -1,7 +1,8 @@
 /** Mutants that stop or start too many tasks in updates and drains. */
+import type { SecretId } from '../../../../src/model/ids.ts';
 import type { UpdateConfig } from '../../../../src/model/spec.ts';
 import { taskStateRank } from '../../../../src/model/task-state.ts';
-import { planWith, planWithSpecs, rewriteActions } from '../../patches.ts';
+import { planWith, planWithSpecs, rewriteActions, together } from '../../patches.ts';
 import { calm, type Mutant } from './mutant.ts';
 
 /** Has the updater misread the settings of updates and rollbacks. */
@@ -11,6 +12,30 @@ function updateWith(change: (config: UpdateConfig) => Partial<UpdateConfig>): ()
     update: { ...spec.update, ...change(spec.update) },
     rollback: { ...spec.rollback, ...change(spec.rollback) },
   }));
+}
+
+/** Has the updater take a new task for prepared as soon as it has a node. */
+function skipPreparation(): () => void {
+  return planWith(['updates'], {
+    task: (task) =>
+      task.desiredState === 'ready' &&
+      task.nodeId !== '' &&
+      taskStateRank[task.status.state] < taskStateRank.ready
+        ? { ...task, status: { ...task.status, state: 'ready' } }
+        : task,
+  });
+}
+
+/** Has every changed service name secrets that do not exist. */
+function loseSecrets(): () => void {
+  return rewriteActions((action) => {
+    if (action.kind !== 'update' || action.table !== 'service') return action;
+    const { spec, previousSpec } = action.object;
+    if (previousSpec === undefined) return action;
+    const secrets = spec.task.container.secrets.map((one) => ({ ...one, id: 'removed' as SecretId }));
+    const task = { ...spec.task, container: { ...spec.task.container, secrets } };
+    return { ...action, object: { ...action.object, spec: { ...spec, task } } };
+  });
 }
 
 const ofRollouts = { promise: 'rollouts', skipsHealing: true } as const;
@@ -65,6 +90,25 @@ export const updateMutants = {
     patch: () => planWithSpecs(['delayed-starts'], ({ rollout: _rollout, ...spec }) => spec),
     stake: calm(['rolloutStrategy', 'remove']),
   },
+  'overlap-versions': {
+    ...ofRollouts,
+    defect: 'a rollout without a surge starts the new task first',
+    violation: /^rollout: .* starts beside another version/,
+    patch: () =>
+      planWithSpecs(['updates', 'delayed-starts'], (spec) => ({
+        ...spec,
+        update: { ...spec.update, maxSurge: 1 },
+      })),
+    stake: calm(['rolloutStrategy', 'remove']),
+  },
+  'overlap-in-slots': {
+    defect: 'a stop-first update starts the new task first',
+    promise: 'cluster-checks',
+    violation: /two tasks are wanted running in slot/,
+    skipsHealing: true,
+    patch: () => updateWith(() => ({ order: 'start-first' })),
+    stake: calm([]),
+  },
   'roll-back-at-once': {
     defect: 'a rollback ignores its parallelism',
     promise: 'cluster-checks',
@@ -85,16 +129,24 @@ export const updateMutants = {
     ...ofStops,
     defect: 'an update takes a new task for prepared as soon as it has a node',
     violation: /^cannot start: the next task cannot be pulled/,
-    patch: () =>
-      planWith(['updates'], {
-        task: (task) =>
-          task.desiredState === 'ready' &&
-          task.nodeId !== '' &&
-          taskStateRank[task.status.state] < taskStateRank.ready
-            ? { ...task, status: { ...task.status, state: 'ready' } }
-            : task,
-      }),
+    patch: skipPreparation,
     stake: calm([]),
+  },
+  'stop-for-removed-secret': {
+    ...ofStops,
+    defect: 'an update names a removed secret, and stops the old task before the new one is prepared',
+    violation: /^cannot start: the next task needs a removed secret/,
+    patch: () => together(loseSecrets(), skipPreparation()),
+    stake: calm(['secret']),
+  },
+  'evict-from-failed-engines': {
+    ...ofStops,
+    defect: 'a task is evicted from a failed engine, although its volume is there',
+    violation: /^cannot start: its volume is on the failed engine/,
+    // Only a task that is up may stay.
+    patch: () =>
+      planWith(['enforcer'], { task: (task) => ({ ...task, status: { ...task.status, healthy: false } }) }),
+    stake: calm(['volume', 'volumeAffinity', 'stopEngine']),
   },
   'try-rollbacks': {
     defect: 'a rollback begins a trial with canaries',

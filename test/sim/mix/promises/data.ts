@@ -13,7 +13,8 @@ import type { Conditions } from '../../exemptions.ts';
 import type { Machine } from '../../world/manager-host.ts';
 import { namedVolumes } from '../../world/runtime.ts';
 import { isWritten, type VolumeSteps } from '../../world/volume-steps.ts';
-import { describeRun, type Ledger, type PromiseCheck, isWanted } from '../ledger.ts';
+import { isWanted } from '../../model/state.ts';
+import { describeRun, type Ledger, type PromiseCheck } from '../ledger.ts';
 import { TARGET } from '../service-settings.ts';
 import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
 

@@ -10,7 +10,8 @@ import { isOneOff } from '../../../../src/model/stack/one-off.ts';
 import { isOfProject } from '../../../../src/model/stack/project.ts';
 import { UNHEALTHY_ERROR } from '../../../../src/model/status/texts.ts';
 import { SLOW_START_LABEL } from '../../../../src/model/workload/slow-start.ts';
-import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+import { isWanted } from '../../model/state.ts';
+import { describeRun, type Ledger, type PromiseCheck } from '../ledger.ts';
 
 export function oneOffs(ledger: Ledger): PromiseCheck {
   const first = new Map<string, string>();

@@ -7,11 +7,11 @@ import { localVolumes, volumeName } from '../../../../src/model/placement/local-
 import type { Task } from '../../../../src/model/objects.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
+import { meetsConstraints } from '../../model/rules.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
 import { endedOperations } from './data.ts';
-import { meetsConstraints } from '../stop-cause.ts';
 import type { Conditions } from '../../exemptions.ts';
 import type { Machine } from '../../world/manager-host.ts';
 
@@ -100,7 +100,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   function note(store: Store, { table, id, before, after }: Change): void {
     if (table === 'task' && after?.nodeId && before?.nodeId !== after.nodeId) {
       const nodes = store.all('node').filter((node) => ledger.machineOf(node.id)?.nodeId === node.id);
-      const unsuitable = nodes.filter((node) => !meetsConstraints(node, after));
+      const unsuitable = nodes.filter((node) => !meetsConstraints(after.spec, node));
       const excluded = new Set(unsuitable.map((node) => ledger.machineOf(node.id)?.engineId));
       placements.set(id, { index: store.index, task: after, excluded });
     } else if (table === 'volume' && before && (after === null || after.abandoned)) {

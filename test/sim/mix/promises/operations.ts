@@ -5,32 +5,30 @@ import { volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import { hasEnded, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
 import { selects } from '../../model/rules.ts';
-import type { Healed } from '../../model/state.ts';
+import { type Healed, isWanted } from '../../model/state.ts';
+import { companions } from '../../model/stops.ts';
 import { failedMoves, movesWith, movingServices } from '../../model/volume-users.ts';
 import { namedVolumes } from '../../world/runtime.ts';
-import { isWanted, type Ledger } from '../ledger.ts';
+import type { Ledger } from '../ledger.ts';
 import { budgetBreach } from './stops.ts';
 
 /** A scheduled backup or copy that is younger is not late. */
 const ROUTINE_MS = 15_000;
 
 /** The tasks that mount the operation's volumes on their node, and those that share with one of them. */
-function usersOf(ledger: Ledger, store: Store, { fromNode, volumes }: VolumeOperation): Task[] {
-  const tasks = [...store.tasksOfNode(fromNode)].filter(isWanted);
+function usersOf(ledger: Ledger, state: Healed, { fromNode, volumes }: VolumeOperation): Task[] {
+  const tasks = state.tasks.filter((task) => task.nodeId === fromNode && isWanted(task));
   const mounts = (task: Task): boolean => {
     const main = ledger.records.get(task.id)?.main;
     const mounted = main === undefined ? [] : namedVolumes(main).map(({ source }) => source);
     return volumes.some(({ name }) => mounted.includes(name) || mountKeys(task).includes(mountKey(name)));
   };
-  const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
-  const users = new Set(tasks.filter(mounts));
-  for (const user of users) for (const one of tasks) if (uses(one, user) || uses(user, one)) users.add(one);
-  return [...users];
+  return tasks.filter(mounts).flatMap((task) => companions(state, task));
 }
 
 /** Why the operation may leave its tasks running. Its time limit is longer than a run. */
-function obstaclesOf(ledger: Ledger, store: Store, operation: VolumeOperation) {
-  const users = operation.phase === 'holding' ? usersOf(ledger, store, operation) : [];
+function obstaclesOf(ledger: Ledger, store: Store, state: Healed, operation: VolumeOperation) {
+  const users = operation.phase === 'holding' ? usersOf(ledger, state, operation) : [];
   const services = store.all('service').filter(({ id }) => users.some(({ serviceId }) => serviceId === id));
   const isAwaited = (name: string): boolean =>
     store
@@ -106,7 +104,7 @@ function unmoved(ledger: Ledger, store: Store, state: Healed, node: ClusterNode)
 
 export function unfinishedOperations(ledger: Ledger, store: Store, state: Healed): string[] {
   const open = store.all('volumeOperation').filter((one) => !hasEnded(one));
-  const held = open.filter((one) => ledger.exempt(obstaclesOf(ledger, store, one)));
+  const held = open.filter((one) => ledger.exempt(obstaclesOf(ledger, store, state, one)));
   const isExcused = ({ cause, phase, meta }: VolumeOperation): boolean =>
     ledger.exempt({
       queuedBehindHold: phase === 'queued' && held.length > 0,

@@ -2,7 +2,8 @@
 import { type QuotaResource, quotaResources } from '../../../../src/model/access/quota.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
-import { isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+import { isWanted } from '../../model/state.ts';
+import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { STACK } from '../service-settings.ts';
 
 function sizeOf({ resources }: TaskSpec, resource: QuotaResource): number {

@@ -22,7 +22,8 @@ import { isOfProject } from '../../../../src/model/stack/project.ts';
 import type { UpdateConfig } from '../../../../src/model/spec.ts';
 import type { Conditions } from '../../exemptions.ts';
 import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
-import { isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+import { isWanted } from '../../model/state.ts';
+import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { isAbandonedCanary, stopCause } from '../stop-cause.ts';
 
 const isReleased = (task: Task): boolean => isWanted(task) && task.desiredState === 'running';

@@ -11,10 +11,10 @@ import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { HealthCondition, TaskView } from '../../../../src/model/status/conditions.ts';
 import { mountsOf } from '../../model/homes.ts';
 import { type Shortfall, shortfalls } from '../../model/services.ts';
-import { type Healed, nameOf, readState } from '../../model/state.ts';
+import { type Healed, isWanted, nameOf, readState } from '../../model/state.ts';
 import { isHeldByBudget } from '../../model/stops.ts';
 import { isClaimed } from '../../model/waits.ts';
-import { isWanted, type Ledger, type Run, type TaskRecord } from '../ledger.ts';
+import type { Ledger, Run, TaskRecord } from '../ledger.ts';
 
 /** The reasons of tasks and services that tell a user of a wait that may last, whatever its blocker. */
 const lastingReasons = {

@@ -10,10 +10,11 @@
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
-import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
 import type { Conditions } from '../../exemptions.ts';
+import { budgetSize } from '../../model/stops.ts';
 import { isUnpullable } from '../../world/runtime.ts';
-import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+import { isWanted } from '../../model/state.ts';
+import { describeRun, type Ledger, type PromiseCheck } from '../ledger.ts';
 import { FOREIGN_ARCHITECTURE } from '../service-settings.ts';
 import { isAbandonedCanary, isVoluntary, type StopCause, stopCause } from '../stop-cause.ts';
 
@@ -37,19 +38,10 @@ function budgetMembers(store: Store, service: Service): Service[] {
 export function budgetBreach(store: Store, service: Service, serves: (task: Task) => boolean): string | null {
   if (service.spec.disruptionBudget === undefined) return null;
   const members = budgetMembers(store, service);
-  let [total, ready] = [0, 0];
-  for (const { id, spec } of members) {
-    total += spec.mode.kind === 'replicated' ? spec.mode.replicas : 0;
+  let ready = 0;
+  for (const { id } of members)
     ready += new Set([...store.tasksOfService(id)].filter(serves).map(({ slot }) => slot)).size;
-  }
-  const amount = (count: TaskCount): number =>
-    typeof count === 'number' ? count : Math.ceil((Number.parseFloat(count) * total) / 100);
-  const required = Math.max(
-    ...members.map(({ spec }) => {
-      const { minAvailable, maxUnavailable = 0 } = spec.disruptionBudget ?? {};
-      return minAvailable === undefined ? total - amount(maxUnavailable) : amount(minAvailable);
-    }),
-  );
+  const { total, required } = budgetSize(members);
   return ready < required ? `${ready} of ${total} tasks are left, ${required} required` : null;
 }
 

@@ -3,7 +3,8 @@
  * - A task is marked as removed only on request, and as late only once its time is over. Other promises allow both stops.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
-import { isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+import { isWanted } from '../../model/state.ts';
+import type { Ledger, PromiseCheck } from '../ledger.ts';
 import { TASK_DEADLINE_ERROR } from '../../../../src/model/status/texts.ts';
 
 export function withheld(ledger: Ledger): PromiseCheck {
