@@ -133,7 +133,7 @@ function lastingDrainBlocker(state: Healed, task: Task): Blocker {
   return mayMoveWithData(state, task) ? null : 'NoDestination';
 }
 
-/** Whether the task's move waits for an operation that holds tasks. The check of operations judges that one. */
+/** Whether the task's move waits for an operation that holds tasks. Another check judges that one. */
 function isMoveHeld(state: Healed, task: Task): boolean {
   const holding = state.operations.filter(({ phase }) => phase === 'holding');
   // All drains of the cluster together move one group at a time.

@@ -133,10 +133,11 @@ function startsFirst({ spec: { update, rollout } }: Service): boolean {
 
 /** What keeps the task on its drained node; null if nothing does. */
 export function drainBlocker(state: State, task: Task): string | null {
-  if (isHeldByBudget(state, task)) return 'DisruptionBudget';
-  if (awaitsRemoval(state, task)) return 'RemovalOrder';
   const node = nodeOf(state, task);
-  if (node !== undefined && awaitsMove(state, task, node)) return 'VolumeMove';
+  const isMoving = node !== undefined && awaitsMove(state, task, node);
+  if (isHeldByBudget(state, task)) return isMoving ? 'BudgetAndMove' : 'DisruptionBudget';
+  if (awaitsRemoval(state, task)) return 'RemovalOrder';
+  if (isMoving) return 'VolumeMove';
   const isStarting = (next: Task): boolean =>
     isWanted(next) && next.nodeId !== task.nodeId && !isReady(state, next);
   if (!mayOverlap(state, task) || !slotMates(state, task).some(isStarting)) return null;

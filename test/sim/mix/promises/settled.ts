@@ -54,11 +54,12 @@ const ownReasons: Readonly<Record<string, readonly string[]>> = {
   VolumeDeleted: ['SlowStart'],
   NodeDown: ['NodeDown'],
   AwaitingVolume: ['AwaitingVolume'],
+  BudgetAndMove: ['AwaitingVolume'],
   MoveFailed: ['AwaitingVolume'],
   MoveHeld: ['AwaitingVolume'],
   NoDestination: ['AwaitingVolume'],
 };
-/** The waits for another task. If the service has a further blocker, that one is their cause and is judged. */
+/** The waits for another task. If the service has a further blocker, that cause is judged instead. */
 const consequences = ['AwaitingTurn', 'AwaitingPredecessor', 'AwaitingGang', 'StartFirst', 'SharerHandover'];
 /** The blockers that only follow from what the user asked for, so that no condition has to name them. */
 const intended = ['Complete', 'Repeating', 'RestartPolicy', 'NodeNotUpdated', 'RolloutPaused'];
