@@ -135,20 +135,16 @@ export function decideScale(
   const demand = demandOf(config, task.resources, usages, traffic, replicas);
   const update = blockingUpdate(service);
   const needed = update === null ? demand.needed : Math.max(demand.needed, replicas);
-  const continues =
-    before !== null &&
-    before.replicas === replicas &&
-    nowMs - (before.evaluations.at(-1)?.atMs ?? 0) <= SAMPLE_GAP_MS;
+  const earlier = continuedHistory(before, replicas, nowMs);
   const keptMs = nowMs - Math.max(config.shrinkAfterMs, MINUTE_MS);
-  const kept = continues ? before.evaluations.filter(({ atMs }) => atMs >= keptMs) : [];
+  const kept = earlier.evaluations.filter(({ atMs }) => atMs >= keptMs);
   const evaluations = [...kept, { atMs: nowMs, replicas, needed }];
-  const sinceMs = continues ? before.sinceMs : nowMs;
+  const { sinceMs, servingSinceMs = nowMs } = earlier;
   const next = update === null ? nextReplicas(config, evaluations, sinceMs) : replicas;
   const lowForMs = nowMs - lowSince(evaluations, replicas, sinceMs);
   const used = demand.texts.join(', ');
   // Canaries that wait do not block scaling, but they need old tasks to be compared with.
   const isServing = traffic?.isServing === true && update === null && service.canaryStatus?.state !== 'ready';
-  const servingSinceMs = (continues ? before.servingSinceMs : undefined) ?? nowMs;
   const { idleAfterMs = IDLE_AFTER_MS } = config;
   // A service that starts slowly must get the whole idle time too, or it might never serve a request.
   const idleMs = isServing && traffic.isComplete ? Math.min(traffic.idleMs, nowMs - servingSinceMs) : 0;
@@ -166,6 +162,13 @@ export function decideScale(
     },
     history: { sinceMs, replicas: next, evaluations, ...(isServing ? { servingSinceMs } : {}) },
   };
+}
+
+/** The history begins again after a gap in the samples, or if someone else has changed the replicas. */
+function continuedHistory(before: SampleHistory | null, replicas: number, nowMs: number): SampleHistory {
+  const continues =
+    before?.replicas === replicas && nowMs - (before.evaluations.at(-1)?.atMs ?? 0) <= SAMPLE_GAP_MS;
+  return continues ? before : { sinceMs: nowMs, replicas, evaluations: [] };
 }
 
 /** The decision for a service without tasks. `isWanted`: a request waits for it. */
