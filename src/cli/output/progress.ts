@@ -1,6 +1,7 @@
 /**
  * The progress display of a service, derived from the service, its tasks and the nodes.
  * A view is `converged` only if no update is in progress and every desired task runs the current spec.
+ * A global service does not wait for the nodes that take no new task.
  */
 import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
@@ -10,6 +11,7 @@ import {
   fillsSlot,
   jobProgress,
 } from '../../model/status/rollout-verdict.ts';
+import { closedNodeIds } from '../../model/placement/closed-nodes.ts';
 import { groupSlots, type Slot } from '../../model/slots/slot.ts';
 import { classifySlot, type SlotState } from '../../model/slots/slot-state.ts';
 import { isUpdating } from '../../model/status/service-status.ts';
@@ -69,6 +71,8 @@ function bar(state: Task['status']['state']): string {
 /** A slot as the display shows it. */
 interface SlotView {
   readonly name: string;
+  /** The node of a global service's slot. */
+  readonly nodeId: string;
   /** The task that is to fill the slot; absent while the slot waits for one. */
   readonly current: Task | undefined;
   readonly lastFailed: Task | undefined;
@@ -99,26 +103,32 @@ function slotsView(
   const hasCanaries = awaitsPromotion(service);
   const all = groupSlots(service, tasks, hasCanaries);
   const nodeOf = nodeLookup(nodes);
-  const slots =
+  const listed =
     mode.kind === 'replicated'
       ? replicatedSlots(all, hasCanaries ? canaryCount(service.spec) : mode.replicas).map((slot, i) =>
           slotView(service, String(i + 1), slot, nodeOf),
         )
       : globalSlots(service, all, nodeOf);
-  const desired =
-    mode.kind === 'replicated' ? slots.length : Math.max(slots.length, service.taskCounts.desired);
-  const done = slots.filter(
-    ({ current }) => current !== undefined && fillsSlot(service, current) && isUpToDate(service, current),
-  ).length;
+  const isDone = ({ current }: SlotView): boolean =>
+    current !== undefined && fillsSlot(service, current) && isUpToDate(service, current);
+  const closed = mode.kind === 'global' ? closedNodeIds(service, nodes) : new Set<string>();
+  const isSkipped = (slot: SlotView): boolean => closed.has(slot.nodeId) && !isDone(slot);
+  const slots = listed.filter((slot) => !isSkipped(slot));
+  const skipped = listed.filter(isSkipped);
+  const total =
+    mode.kind === 'replicated' ? listed.length : Math.max(listed.length, service.taskCounts.desired);
+  const desired = total - skipped.length;
+  const done = slots.filter(isDone).length;
   const released = tasks.filter(
     (task) => task.desiredState === 'running' && !hasEnded(task) && !isUnreachable(task),
   ).length;
-  const verdict = rolloutVerdict(service, { done, desired, hasSurplus: released > desired });
+  const verdict = rolloutVerdict(service, { done, desired, hasSurplus: released > total });
   const overall = `overall progress: ${done} out of ${desired} ${hasCanaries ? 'canaries' : 'tasks'}`;
   const lines = service.spec.selector === undefined ? [overall] : [];
-  if (slots.length <= SLOT_LINES_MAX) {
+  if (listed.length <= SLOT_LINES_MAX) {
     for (const slot of slots)
       lines.push(slotLine(slot, mode.kind === 'replicated' ? `${slot.name}/${desired}` : slot.name));
+    for (const { name } of skipped) lines.push(`${name}: skipped until the node takes new tasks`);
   }
   const state =
     verdict.state === 'updating' || verdict.state === 'rolling-back' ? 'progressing' : verdict.state;
@@ -146,7 +156,7 @@ function nodeLookup(nodes: readonly ClusterNode[]): NodeLookup {
 }
 
 function slotView(service: ServiceView, name: string, slot: Slot | undefined, nodeOf: NodeLookup): SlotView {
-  if (slot === undefined) return { name, current: undefined, lastFailed: undefined };
+  if (slot === undefined) return { name, nodeId: '', current: undefined, lastFailed: undefined };
   const latestVersion = slot.active.at(-1)?.specVersion ?? 0;
   const state = classifySlot(slot, {
     nodeOf,
@@ -157,7 +167,7 @@ function slotView(service: ServiceView, name: string, slot: Slot | undefined, no
   const [lastFailed] = slot.tasks
     .filter((task) => task.status.error !== '' && hasEnded(task))
     .sort(newestFirst);
-  return { name, current: shownTask(state), lastFailed };
+  return { name, nodeId: slot.nodeId, current: shownTask(state), lastFailed };
 }
 
 function shownTask(state: SlotState): Task | undefined {

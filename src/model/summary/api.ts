@@ -67,6 +67,8 @@ export interface ServiceSummary {
   readonly running: number;
   readonly desired: number;
   readonly completed: number;
+  /** Outdated tasks of a global service that stay until their nodes take new tasks. Absent: none. */
+  readonly skipped?: number;
   /** The image, the command of a process, or a selector. */
   readonly work: string;
   /** As `service ls` prints them. */

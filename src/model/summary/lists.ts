@@ -25,7 +25,7 @@ export function summaryOfLists(
   return {
     nodes: selection.nodes ? nodes.map((node) => nodeSummary(node, onNode.get(node.id) ?? [])) : [],
     services: selection.services
-      ? services.map((service) => serviceSummary(service, ofService.get(service.id) ?? [], nowMs))
+      ? services.map((service) => serviceSummary(service, ofService.get(service.id) ?? [], nodes, nowMs))
       : [],
     tasks: tasks
       .filter((task) => filter !== null && matchesFilter(filter, task))

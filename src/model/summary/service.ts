@@ -1,7 +1,10 @@
 /** The summary of a service. */
 import type { ScaledView } from '../api.ts';
-import { type Service, STACK_LABEL, type Task } from '../objects.ts';
+import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../objects.ts';
+import { closedNodeIds } from '../placement/closed-nodes.ts';
 import { isVolumeCondition, type VolumeCondition } from '../status/conditions.ts';
+import { isUpToDate } from '../task-currency.ts';
+import { isActive, isUnreachable } from '../task-state.ts';
 import type { Problem, ServiceSummary } from './api.ts';
 import { serviceHealth } from './service-health.ts';
 import { portsText, serviceWorkOf } from './texts.ts';
@@ -13,10 +16,26 @@ function riskProblem({ message, hint }: VolumeCondition): Problem {
   return { severity: 'troubled', what: 'has data at risk', why: message, help: hint };
 }
 
-/** `tasks` are all tasks of the service. */
-export function serviceSummary(service: ScaledView, tasks: readonly Task[], nowMs: number): ServiceSummary {
+function skippedCount(service: Service, tasks: readonly Task[], nodes: Iterable<ClusterNode>): number {
+  if (service.spec.mode.kind !== 'global') return 0;
+  const outdated = tasks.filter(
+    (task) => isActive(task) && !isUnreachable(task) && !isUpToDate(service, task),
+  );
+  if (outdated.length === 0) return 0;
+  const closed = closedNodeIds(service, [...nodes]);
+  return outdated.filter(({ nodeId }) => closed.has(nodeId)).length;
+}
+
+/** `tasks` are all tasks of the service, and `nodes` are all nodes of the cluster. */
+export function serviceSummary(
+  service: ScaledView,
+  tasks: readonly Task[],
+  nodes: Iterable<ClusterNode>,
+  nowMs: number,
+): ServiceSummary {
   const { id, spec, specVersion, taskCounts, selection } = service;
   const health = serviceHealth(service, tasks, nowMs);
+  const skipped = skippedCount(service, tasks, nodes);
   const risks = service.conditions?.filter(isVolumeCondition).slice(0, RISKS_MAX) ?? [];
   const [risk] = health.severity === 'fine' || health.severity === 'notice' ? risks : [];
   const { severity, reason, state } =
@@ -37,6 +56,7 @@ export function serviceSummary(service: ScaledView, tasks: readonly Task[], nowM
     running: selection?.ready ?? taskCounts.running,
     desired: selection?.selected ?? taskCounts.desired,
     completed: taskCounts.completed,
+    ...(skipped === 0 ? {} : { skipped }),
     work: serviceWorkOf(spec),
     ports: servicePortsText(service),
     changedAt: changedAt(service),

@@ -187,6 +187,33 @@ describe('the progress of other modes', () => {
     assert.equal(view.state, 'converged');
   });
 
+  it('global: does not wait for a node that takes no new task', () => {
+    const api = new FakeApi();
+    const taskCounts = { running: 2, desired: 2, completed: 0 };
+    const agent = service(api, { kind: 'global' }, { taskCounts });
+    const added = api.addNode('beta');
+    const beta = { ...added, description: { ...added.description, runtimes: ['docker' as const] } };
+    const { task } = agent.spec;
+    const spec = { ...task, container: { ...task.container, image: 'old' } };
+    api.addTask(agent, { slot: 0 });
+    api.addTask(agent, { slot: 0, nodeId: beta.id, spec, specVersion: agent.specVersion - 1 });
+    const viewWith = (node: typeof added) => viewOf(agent, api.tasks, [...api.nodes.slice(0, 1), node]);
+    assert.equal(viewWith(beta).state, 'progressing');
+    const closed: (typeof added)[] = [
+      { ...beta, spec: { ...beta.spec, availability: 'pause' } },
+      { ...beta, spec: { ...beta.spec, taints: [{ key: 'gpu', value: '', effect: 'no-schedule' }] } },
+      { ...beta, description: { ...beta.description, runtimes: [] } },
+    ];
+    for (const { state, lines } of closed.map(viewWith)) {
+      assert.equal(state, 'converged');
+      assert.deepEqual(lines, [
+        'overall progress: 1 out of 1 tasks',
+        'alpha: running   [========>]',
+        'beta: skipped until the node takes new tasks',
+      ]);
+    }
+  });
+
   it('jobs: completions of this run', () => {
     const api = new FakeApi();
     const job = service(

@@ -20,7 +20,8 @@ import { restartCause, superviseSlot } from './restart.ts';
 import { isOccupied, type Slot } from '../../../model/slots/slot.ts';
 import { slotsOf } from './slots.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { barringTaint, evictingTaint, matchesExclusive } from '../../../model/placement/taints.ts';
+import { closedNodeCheck } from '../../../model/placement/closed-nodes.ts';
+import { evictingTaint } from '../../../model/placement/taints.ts';
 import { taintIndex } from '../../state/taint-index.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
 
@@ -29,18 +30,14 @@ export type NodeVerdict = 'run' | 'keep' | 'stop';
 
 /** Returns a function that gives the service's verdict for a node. */
 export function nodeVerdict(view: StateView, service: Service): (node: ClusterNode) => NodeVerdict {
-  const { placement, runtime } = releasedTemplate(service).task;
+  const { placement } = releasedTemplate(service).task;
   const fits = placementCheck(placement);
   const { tolerations } = placement;
-  const isExclusive =
-    tolerations !== undefined && matchesExclusive(view.derived(taintIndex).taints, tolerations);
+  const isClosed = closedNodeCheck(service, tolerations === undefined ? [] : view.derived(taintIndex).taints);
   return (node) => {
     const { taints } = node.spec;
     if (isLost(node) || isDrained(node) || !fits(node) || evictingTaint(taints, tolerations)) return 'stop';
-    if (barringTaint(taints, tolerations) || (isExclusive && !matchesExclusive(taints, tolerations)))
-      return 'keep';
-    if (node.spec.availability === 'pause' || !node.description.runtimes.includes(runtime)) return 'keep';
-    return 'run';
+    return isClosed(node) ? 'keep' : 'run';
   };
 }
 

@@ -118,12 +118,18 @@ export class Rows {
     const viewed = healthViewOf({ view, nowMs: () => nowMs }, service);
     const autoscaling = service.spec.autoscale && this.#source.measurements()[service.id];
     return {
-      row: serviceSummary(autoscaling === undefined ? viewed : { ...viewed, autoscaling }, tasks, nowMs),
+      row: serviceSummary(
+        autoscaling === undefined ? viewed : { ...viewed, autoscaling },
+        tasks,
+        view.all('node'),
+        nowMs,
+      ),
       expiresAtMs: Math.min(
         nextHealthChangeMs(service, tasks, nowMs),
         viewed.conditions?.some(isVolumeCondition) ? nowMs + AGES_MS : Infinity,
       ),
-      followsNodes: viewed.selection !== undefined || viewed.runsOnce === true,
+      followsNodes:
+        viewed.selection !== undefined || viewed.runsOnce === true || service.spec.mode.kind === 'global',
     };
   }
 }

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { progressOf, verdictOf } from '../../../../src/dashboard/browser/pages/deploy/rollout/progress.ts';
+import { healthViewOf } from '../../../../src/manager/calls/views/services.ts';
 import type { StackView } from '../../../../src/model/stack/api.ts';
 import type { ServiceSummary, TaskSummary } from '../../../../src/model/summary/api.ts';
+import { summaryOfLists } from '../../../../src/model/summary/lists.ts';
+import { currentCluster } from '../../../support/fixtures/rollout.ts';
 
 const DEPLOYED_MS = 1_000;
 const WEB = {
@@ -26,6 +29,20 @@ it('is deployed once the tasks are those of the new spec', () => {
   assert.equal(titleOf({}, false), 'Rolling out revision 2');
   assert.equal(titleOf({ reason: 'Updating' }), 'Rolling out revision 2');
   assert.equal(titleOf({}), 'Revision 2 is deployed');
+});
+
+it('does not wait for a global service on a node that takes no new task', () => {
+  const cluster = currentCluster(3);
+  cluster.create({ mode: { kind: 'global' } });
+  cluster.settle();
+  cluster.setNode('n2', 'ready', 'pause');
+  cluster.updateImage('new');
+  cluster.advance(3_600_000);
+  const services = [healthViewOf({ view: cluster.store, nowMs: () => cluster.nowMs }, cluster.service())];
+  const lists = { nodes: [...cluster.store.all('node')], services, tasks: cluster.tasks() };
+  const summary = summaryOfLists(lists, { nodes: false, services: true, tasks: {} }, cluster.nowMs);
+  const [row] = progressOf(summary.services, summary.tasks, 0);
+  assert.deepEqual([row?.phase, row?.ready, row?.total], ['done', 2, 2]);
 });
 
 it('fails with a service that is broken, or was rolled back since', () => {

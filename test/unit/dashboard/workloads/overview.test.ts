@@ -22,7 +22,7 @@ function node(id: string, over: Partial<NodeSummary> = {}): NodeSummary {
 
 function service(id: string, over: Partial<ServiceSummary> = {}): ServiceSummary {
   const taskCounts = { running: 1, desired: 1, completed: 0 };
-  const summary = serviceSummary({ ...aService(id), taskCounts }, [], 0);
+  const summary = serviceSummary({ ...aService(id), taskCounts }, [], [], 0);
   return { ...summary, severity: 'fine', reason: 'Running', problems: [], ...over };
 }
 

@@ -298,7 +298,8 @@ test("a target's credentials reach no read, event, audit record or history", asy
 
 test("a service's row in the dashboard follows the conditions of its volume", async (t) => {
   const { cluster, pass, backUp } = await setUp(t, HOURLY);
-  const row = async () => serviceSummary(await cluster.call('service.inspect', { ref: 'shop_db' }), [], 0);
+  const row = async () =>
+    serviceSummary(await cluster.call('service.inspect', { ref: 'shop_db' }), [], [], 0);
   const before = cluster.store.get('managedVolume', 'v') ?? null;
   await pass(120);
   const { id, severity, problems } = await row();

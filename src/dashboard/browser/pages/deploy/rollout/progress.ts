@@ -30,7 +30,7 @@ export function progressOf(
 ): Progress[] {
   const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   const rows = services.map((service): Progress => {
-    const { id, mode, reason, running, desired, completed, changedAt, problems } = service;
+    const { id, mode, reason, running, desired, completed, skipped = 0, changedAt, problems } = service;
     const isUp = ({ state, isCurrent, isUnreachable }: TaskSummary): boolean =>
       state === 'running' && isCurrent && !isUnreachable;
     const ready = isJob(service)
@@ -38,7 +38,7 @@ export function progressOf(
       : mode === 'selector'
         ? running
         : (byService.get(id) ?? []).filter(isUp).length;
-    const total = isJob(service) ? completed + Math.max(running, desired) : desired;
+    const total = isJob(service) ? completed + Math.max(running, desired) : desired - skipped;
     const isAtLimit = service.state === 'at its limit' && problems.length > 0;
     const hasFailed = FAILED.test(reason)
       ? reason !== 'RolledBack' || changedAt >= sinceMs
