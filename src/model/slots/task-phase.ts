@@ -7,6 +7,7 @@
  */
 import type { Task } from '../objects.ts';
 import { awaitsRestart } from '../status/restarts.ts';
+import { isExitUnconfirmed } from '../status/texts.ts';
 import { awaitsNode, hasEnded, isUnreachable, isUp } from '../task-state.ts';
 
 export type TaskPhase =
@@ -33,7 +34,7 @@ export function countsAsRunning(task: Task): boolean {
   switch (taskPhase(task)) {
     case 'serving':
     case 'unready':
-      return !awaitsRestart(task.status);
+      return !awaitsRestart(task.status) && !isExitUnconfirmed(task.status);
     case 'starting':
     case 'unreachable':
     case 'lost':

@@ -18,6 +18,7 @@ import {
   AWAITS_NODE_MESSAGE,
   exceededDeadline,
   failedTaskIn,
+  isExitUnconfirmed,
   isPortWarning,
   isRouterPortWarning,
   READ_OUTPUT_HINT,
@@ -76,6 +77,8 @@ interface Evidence {
   readonly unhealthy: Task[];
   /** Tasks with a container that keeps restarting in place. */
   readonly crashing: Task[];
+  /** Tasks whose container has exited while their engine does not respond. */
+  readonly exited: Task[];
   /** Tasks that wait for their node. */
   readonly unreachable: Task[];
 }
@@ -155,6 +158,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     slow: [],
     unhealthy: [],
     crashing: [],
+    exited: [],
     unreachable: [],
   };
   const keepsSlot = slotKeeperCheck(service, tasks);
@@ -208,7 +212,8 @@ function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent
     (origin.failures?.count ?? 0) >= REPEATED_FAILURES
   )
     evidence.repeatedErrors.push(origin.error);
-  if (crashingMember(task.status) !== undefined) evidence.crashing.push(task);
+  if (isExitUnconfirmed(task.status)) evidence.exited.push(task);
+  else if (crashingMember(task.status) !== undefined) evidence.crashing.push(task);
   else if (evidence.nowMs - task.status.at > GRACE_PERIOD_MS) {
     if (phase === 'starting' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
       evidence.slow.push(task);
@@ -281,6 +286,7 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
     slow,
     evidence.repeatedErrors,
     crashing,
+    evidence.exited,
     evidence.unreachable,
   ].some((tasks) => tasks.length > 0);
   const sinceFailureMs = nowMs - (recentFailures[0]?.status.at ?? 0);
@@ -321,16 +327,19 @@ function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
     (task) =>
       keepsRunning(task) &&
       !isUnreachable(task) &&
+      !isExitUnconfirmed(task.status) &&
       crashingMember(task.status) === undefined &&
       (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(slotOf(task))),
   ).length;
 }
 
-function problemReason({ unschedulable, abandoned, slow, unreachable, service }: Evidence): ProblemReason {
+function problemReason(evidence: Evidence): ProblemReason {
+  const { unschedulable, abandoned, slow, unreachable, exited, service } = evidence;
   if (service.taskCounts.running >= service.taskCounts.desired) return 'Unhealthy';
   if (abandoned.length > 0) return 'TaskFailed';
   if (unschedulable.length > 0) return 'Unschedulable';
   if (unreachable.length > 0) return 'NodeDown';
+  if (exited.length > 0) return 'Unhealthy';
   return slow.length > 0 ? 'SlowStart' : 'Restarting';
 }
 
@@ -338,10 +347,12 @@ function hintOf({
   abandoned,
   recentFailures,
   crashing,
+  exited,
   unreachable,
 }: Evidence): Pick<HealthCondition, 'hint'> {
   if (abandoned.length > 0)
     return { hint: 'its restart policy does not start it again; an update or a restart does' };
+  if (exited.length > 0) return { hint: 'restart the engine on the node of that task' };
   if (recentFailures.length + crashing.length > 0) return { hint: READ_OUTPUT_HINT };
   return unreachable.length > 0 ? { hint: AWAITS_NODE_HINT } : {};
 }
@@ -453,6 +464,7 @@ function causeOf(evidence: Evidence): Cause {
   const [waiting] = slow;
   const causes: Cause[] = [
     { cause: unschedulable[0] === undefined ? '' : pendingCause(unschedulable[0]) },
+    { cause: evidence.exited[0]?.status.error ?? '' },
     ...evidence.crashing.slice(0, 1).map(({ id, status }) => ({ cause: status.error, taskId: id })),
     failureOf(recentFailures[0]),
     failureOf(abandoned[0]),

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { serviceConditions } from '../../../../../src/model/status/service-conditions.ts';
+import { EXIT_UNCONFIRMED } from '../../../../../src/model/status/texts.ts';
 import type { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
@@ -139,6 +140,30 @@ for (const [name, placement] of Object.entries(conflicts)) {
     assert.match(cluster.active().at(-1)?.status.error ?? '', /web\.\d: .* beside the others/);
   });
 }
+
+it('a task whose container has exited without its engine is missing from its service', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: replicated(3) });
+  cluster.settle();
+  const exit = { healthy: false, error: EXIT_UNCONFIRMED, at: cluster.nowMs };
+  const tasks = cluster
+    .tasks()
+    .map((one) => (one.slot === 2 ? { ...one, status: { ...one.status, ...exit } } : one));
+  const taskCounts = taskCountsOf(cluster.store, cluster.service(), tasks);
+  assert.equal(taskCounts.running, 2);
+  for (const nowMs of [cluster.nowMs, cluster.nowMs + HOUR_MS]) {
+    const [{ type, reason, message, cause }] = serviceConditions(
+      { ...cluster.service(), taskCounts },
+      tasks,
+      [],
+      nowMs,
+    );
+    assert.deepEqual(
+      [type, reason, message, cause],
+      ['Degraded', 'Unhealthy', 'runs 2 of 3 tasks', EXIT_UNCONFIRMED],
+    );
+  }
+});
 
 it('a global service says that a paused node keeps the old version', () => {
   const cluster = currentCluster();
