@@ -91,10 +91,14 @@ export function handoverPhase(next: Task): HandoverPhase {
   }
 }
 
+/** Whether the task's node has lost the task's runtime, and so can neither start nor stop it. */
+export function lacksRuntime(node: ClusterNode | undefined, { spec }: Task): boolean {
+  return node?.description.runtimes.includes(spec.runtime) === false;
+}
+
 /** Whether the task is up on a node whose engine hangs or has died. Its container may well go on serving. */
 export function servesWithoutRuntime(node: ClusterNode | undefined, task: Task): boolean {
-  const hasLostRuntime = node?.description.runtimes.includes(task.spec.runtime) === false;
-  return hasLostRuntime && task.desiredState === 'running' && isUp(task);
+  return lacksRuntime(node, task) && task.desiredState === 'running' && isUp(task);
 }
 
 /** The one of the tasks that keeps serving on a drained node until another is up. */

@@ -1,7 +1,8 @@
-/** Tells which disruption budgets and volumes hold the drain of a node, and waits for its end. */
+/** Tells which budgets, volumes or lost engine hold the drain of a node, and waits for its end. */
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import type { NodeView } from '../../../model/api.ts';
+import { lacksRuntime } from '../../../model/slots/slot-state.ts';
 import { drainHoldsOf, type TaskView } from '../../../model/status/conditions.ts';
 import { isTerminalState, isDesired } from '../../../model/task-state.ts';
 import { KEPT_DATA_NOTE } from '../../../model/volumes/kept.ts';
@@ -20,9 +21,18 @@ async function tasksLeft(api: ApiConnection, node: NodeView): Promise<readonly T
   return tasks.filter(({ status }) => !isTerminalState(status.state));
 }
 
-/** One message for each budget that holds the node's drain. */
+function engineHolds(node: NodeView, tasks: readonly TaskView[]): string[] {
+  if (!tasks.some((task) => lacksRuntime(node, task))) return [];
+  const { hostname } = node.description;
+  return [
+    `the tasks on ${hostname} cannot be stopped while its engine does not respond; restart that engine`,
+  ];
+}
+
+/** One message for each budget that holds the node's drain, and one if its engine does. */
 export async function drainHolds(api: ApiConnection, node: NodeView): Promise<string[]> {
-  return drainHoldsOf(await tasksLeft(api, node));
+  const tasks = await tasksLeft(api, node);
+  return [...drainHoldsOf(tasks), ...engineHolds(node, tasks)];
 }
 
 function groupText(group: DrainedGroup): string {
@@ -48,7 +58,12 @@ export async function followDrain(
     const hint = `To ignore budgets: swarmd node update --availability drain --force ${node.description.hostname}`;
     const holds = drainHoldsOf(tasks);
     const { volumesLeft: groups = [] } = node;
-    const lines = [...holds, ...(holds.length === 0 ? [] : [hint]), ...groups.map(groupText)];
+    const lines = [
+      ...holds,
+      ...(holds.length === 0 ? [] : [hint]),
+      ...engineHolds(node, tasks),
+      ...groups.map(groupText),
+    ];
     if (groups.some(({ state }) => state !== 'stuck')) lines.push(KEPT_DATA_NOTE);
     for (const line of lines) {
       if (!printed.has(line)) printError(cli, escapeValue(line));

@@ -9,6 +9,7 @@
 import { isCanary } from '../../../model/canary/status.ts';
 import { STOP_WAIT_MS } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
+import { lacksRuntime } from '../../../model/slots/slot-state.ts';
 import { sharesLocalVolume } from '../../../model/placement/local-volumes.ts';
 import { drainingOf, taskDraining } from '../../../model/routes/task-ports.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -193,18 +194,13 @@ function patienceEndsAt(view: StateView, service: Service, task: Task, old: Task
   if (isReleased(old) && slotKey(service, old) === slotKey(service, task)) return Infinity;
   // Two tasks must not write to one volume, however long the old task takes to stop.
   if ((task.nodeId === '' || task.nodeId === old.nodeId) && sharesLocalVolume(task, old)) return Infinity;
-  if (lacksEngine(view, old)) return -Infinity;
+  if (lacksRuntime(view.get('node', old.nodeId), old)) return -Infinity;
   const { endpointSpec } = withSelectorDraining(view, old);
   const periodMs = STOP_WAIT_MS + (taskDraining(endpointSpec, drainingOf(service.spec))?.drainMs ?? 0);
   // An update may have kept the old task until this one was prepared.
   const isRestart = task.update === undefined && task.specVersion === old.specVersion;
   const fromMs = isRestart ? task.meta.createdAt : Math.max(task.meta.createdAt, old.meta.updatedAt);
   return isDue(fromMs, periodMs, nowMs) ? -Infinity : fromMs + periodMs;
-}
-
-/** Whether the task's node cannot stop it. */
-function lacksEngine(view: StateView, { nodeId, spec }: Task): boolean {
-  return view.get('node', nodeId)?.description.runtimes.includes(spec.runtime) === false;
 }
 
 /** The wait for the first of `others` that may still run, as `classify` names it. */
@@ -241,7 +237,7 @@ function claimWait(service: Service, task: Task, blocker: Task, view: StateView,
     return goneMs < Infinity
       ? { reason: 'fence', blocker }
       : { reason: 'lost-holder', blocker, remedy: remedyForLost(view, blocker) };
-  if (lacksEngine(view, blocker))
+  if (lacksRuntime(view.get('node', blocker.nodeId), blocker))
     return { reason: 'hung-engine', blocker, remedy: { kind: 'restart-engine' } };
   return isDesired(blocker) ? oldTaskWait(service, task, blocker) : { reason: 'claim', blocker };
 }

@@ -342,6 +342,22 @@ describe('node commands', () => {
     assert.match((await cli.run(...drain, 'pause')).stderr, /requires --availability drain/);
   });
 
+  it('say that a lost engine holds a drain', async () => {
+    const cli = new TestCli();
+    await cli.run('service', 'create', '-d', '--name', 'web', 'nginx:1');
+    const { description } = cli.api.addNode('beta');
+    const { id: nodeId } = cli.api.addNode('gamma', {
+      description: { ...description, hostname: 'gamma', runtimes: [] },
+    });
+    const drain = ['node', 'update', '--availability', 'drain', 'gamma'];
+    assert.equal((await cli.run(...drain)).stderr, '');
+    cli.api.tasks = cli.api.tasks.map((task) => ({ ...task, nodeId, desiredState: 'shutdown' }));
+    const hold =
+      'the tasks on gamma cannot be stopped while its engine does not respond; restart that engine';
+    assert.equal((await cli.run(...drain)).stderr, `${hold}\n`);
+    assert.ok((await cli.run('node', 'inspect', '--pretty', 'gamma')).stdout.includes(hold));
+  });
+
   it('change labels and availability', async () => {
     const cli = new TestCli();
     assert.equal(
