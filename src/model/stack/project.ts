@@ -41,6 +41,20 @@ export function withPins(spec: ServiceSpec['task'], nodeFor: (id: string) => str
     : { ...spec, placement: { ...placement, constraints } };
 }
 
+/**
+ * How a service gets back to the data that a change leaves on `hostnames`. Undoing the change is not enough:
+ * a task stays on the node where its slot ran last, since it may have written newer data there.
+ */
+export function returnAdvice(hostnames: readonly string[], replicas: number): string {
+  const isOne = hostnames.length === 1;
+  const constraint = `node.hostname==${isOne ? hostnames[0] : 'NODE'}`;
+  return (
+    `to use ${isOne ? 'them' : 'those of one node'} again, undo this change and add the constraint ` +
+    `${constraint} (under deploy.placement.constraints, or with "swarmd service update --constraint-add")` +
+    (replicas > 1 ? ', which moves all replicas there' : '')
+  );
+}
+
 const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;
 
 /** How the names of a slot's anonymous volumes start. A digest of the target follows. */

@@ -3,7 +3,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
-import { withPins } from '../../../model/stack/project.ts';
+import { returnAdvice, withPins } from '../../../model/stack/project.ts';
 import { isDesired } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -18,12 +18,13 @@ export function leftAnonymousWarnings(view: StateView, next: Service): string[] 
   const before = view.get('service', next.id)?.spec ?? next.spec;
   if (!traitsOf(next.spec).keepsAnonymousVolumes || isGlobal(next) || deepEqual(before.task, next.spec.task))
     return [];
-  const slots = [...view.tasksOfService(next.id)].filter(isDesired).map(({ slot }) => slot);
+  const slots = [...new Set([...view.tasksOfService(next.id)].filter(isDesired).map(({ slot }) => slot))];
   const left = (slots.length > 0 ? slots : [1]).flatMap((slot) => holdersLeft(view, next, slot));
   if (left.length === 0) return [];
-  const hosts = [...new Set(left.map(({ description }) => description.hostname))].sort().join(', ');
+  const hosts = [...new Set(left.map(({ description }) => description.hostname))].sort();
   return [
-    `${next.spec.name} needs another node for its named volumes or its placement, and its anonymous volumes stay on ${hosts}; to use them again, undo this change`,
+    `${next.spec.name} needs another node for its named volumes or its placement, ` +
+      `and its anonymous volumes stay on ${hosts.join(', ')}; ${returnAdvice(hosts, slots.length)}`,
   ];
 }
 

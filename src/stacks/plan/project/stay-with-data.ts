@@ -8,7 +8,7 @@ import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
 import { barringTaint } from '../../../model/placement/taints.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { isPinnedTo, PIN, PROJECT_LABEL } from '../../../model/stack/project.ts';
+import { isPinnedTo, PIN, PROJECT_LABEL, returnAdvice } from '../../../model/stack/project.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { dataFindings, type Findings, hostsOf } from './data-checks.ts';
 import { holdersOf, type Location, type Member, memberOf, type ProjectFacts, tiesOf } from './members.ts';
@@ -191,9 +191,11 @@ function moveWarnings(
     ...(facts.bound.has(spec.name) && pins.some((id) => id !== home)
       ? [`${spec.name} moves here from another node; the files in its relative binds do not move with it`]
       : []),
-    ...left.map(
-      ({ what, nodeIds }) => `${spec.name} moves to ${host}; ${what} stay on ${hostsOf(facts, nodeIds)}`,
-    ),
+    ...left.map(({ what, nodeIds }) => {
+      const hosts = nodeIds.map((id) => hostsOf(facts, [id]));
+      const advice = returnAdvice(hosts, replicasOf(spec));
+      return `${spec.name} moves to ${host}; ${what} stay on ${hostsOf(facts, nodeIds)}; ${advice}`;
+    }),
     ...ambiguous.map(
       (name) =>
         `volume ${name} exists on ${hostsOf(facts, holdersOf(facts.inventory, name))}; ${spec.name} uses the one on ${host}`,

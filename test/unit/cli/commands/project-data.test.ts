@@ -668,7 +668,7 @@ for (const scale of [1, 2])
     assert.match(await up(1), /shop_db would move to vm and leave its anonymous volumes on far/);
     assert.deepEqual(homes(), { db: '' });
     write({ db: { ...db, deploy: { placement: { 'x-volume-affinity': 'preferred' } } } });
-    assert.match(await up(), /its anonymous volumes stay on far/);
+    assert.match(await up(), /moves to vm; its anonymous volumes stay on far; .* node\.hostname==far /);
   });
 
 test('volumes that a service of an inactive profile shares start on one node', async (t) => {

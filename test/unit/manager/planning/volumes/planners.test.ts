@@ -8,6 +8,7 @@ import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.t
 import { relocationRefusal } from '../../../../../src/manager/planning/volumes/hold.ts';
 import { planAbandonment } from '../../../../../src/manager/planning/volumes/abandon.ts';
 import { rollBackOrPause } from '../../../../../src/manager/planning/update/failure-action.ts';
+import { leftAnonymousWarnings } from '../../../../../src/manager/planning/update/anonymous-warnings.ts';
 import { automaticRollback } from '../../../../../src/manager/planning/update/start.ts';
 import { defaultRestartPolicy } from '../../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
@@ -346,6 +347,34 @@ for (const constraints of [[], pinned.constraints])
       const expected = earlier === 'data' ? /^$/ : /svc .* its anonymous volumes stay on \S*n2/;
       assert.match(next.updateStatus?.warnings?.join() ?? '', expected);
     });
+
+test('the remedy for anonymous volumes that a constraint leaves behind brings the task back', () => {
+  const site = new Site({ svc: { labels, ...using([], { placement: { volumeAffinity: 'required' } }) } });
+  const hostOf = (id: NodeId): string => site.node(id).description.hostname;
+  const runsOn = (id: NodeId): void => {
+    site.advance(60_000);
+    assert.deepEqual(places(site), [id]);
+    report(site, id, listing([ANONYMOUS]));
+  };
+  runsOn(N3);
+  const { spec } = site.service();
+  const placement = { ...spec.task.placement, constraints: [`node.hostname==${hostOf(N1)}`] };
+  const moved = { ...spec, task: { ...spec.task, placement } };
+  const [warning = ''] = leftAnonymousWarnings(site.store, { ...site.service(), spec: moved });
+  site.update(() => moved);
+  runsOn(N1);
+
+  // The task may have written newer data on n1, so undoing the change does not move it.
+  site.rollback();
+  runsOn(N1);
+  const [, constraint] =
+    /undo this change and add the constraint (\S+)/.exec(warning) ?? assert.fail(warning);
+  place(site, { constraints: [constraint] });
+  runsOn(N3);
+  place(site, { constraints: [] });
+  site.updateImage('new');
+  runsOn(N3);
+});
 
 for (const [names, constraints, lastTaskAt] of [
   [['data'], pinned.constraints, 0],
