@@ -132,6 +132,7 @@ export const importRules: readonly ImportRule[] = [
   {
     files: [
       'manager/planning/orchestrator/{rebalance,lost-runtime,stop-first}.ts',
+      'manager/planning/replacement/wait-reader.ts',
       'manager/planning/update/slot-step.ts',
       'manager/planning/sharing/**',
       'manager/planning/preemption/**',

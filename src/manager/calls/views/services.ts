@@ -4,7 +4,7 @@ import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { countsAsRunning } from '../../../model/slots/task-phase.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
-import { isHeldBack, isUnreachable, taskStateRank } from '../../../model/task-state.ts';
+import { foundNoNode, isHeldBack, isUnreachable, taskStateRank } from '../../../model/task-state.ts';
 import type { HealthCondition, ServiceConditions } from '../../../model/status/conditions.ts';
 import { serviceConditions } from '../../../model/status/service-conditions.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
@@ -62,7 +62,7 @@ function withOwnConditions(
   const taskCounts = taskCountsOf(view, service, tasks);
   const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
   const waits = new WaitReader(view, { nowMs });
-  const shown = tasks.map((task) => (isHeldBack(task) ? waits.withWait(task) : task));
+  const shown = tasks.map((task) => (isHeldBack(task) || foundNoNode(task) ? waits.withWait(task) : task));
   return { ...counted, conditions: serviceConditions(counted, shown, nodes, nowMs) };
 }
 

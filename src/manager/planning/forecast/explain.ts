@@ -41,7 +41,7 @@ import { taskEndpointSpec } from '../../../model/routes/task-ports.ts';
 import { requiredOf, spreadKeysOf } from '../../../model/placement/requirements.ts';
 import { pendingCause } from '../../../model/status/task-origin.ts';
 import { preemptedText } from '../../../model/placement/priority.ts';
-import { isBehindError, WaitReader } from '../replacement/wait-reader.ts';
+import { isBehindError, replacesSchedulingError, WaitReader } from '../replacement/wait-reader.ts';
 import { needsPerson, waitCondition, waitHelp } from '../replacement/wait-texts.ts';
 import type { Wait } from '../replacement/wait.ts';
 import { victimsFor } from '../preemption/preempt.ts';
@@ -348,7 +348,8 @@ type Reason = Pick<TaskExplanation, 'reason' | 'help'>;
 function reasonOf(view: StateView, task: Task, wait: Wait | null, nodes: readonly NodeExplanation[]): Reason {
   if (wait === null || isBehindError(task, wait)) return reasonOfState(view, task, nodes);
   const { message } = waitCondition(view, task, wait);
-  if (holdsPlace(task)) return { reason: message, help: waitHelp(wait) };
+  if (holdsPlace(task) || replacesSchedulingError(task, wait))
+    return { reason: message, help: waitHelp(wait) };
   // The task needs a node first. The wait matters already if it delays that, or if a person has to act.
   const own = reasonOfState(view, task, nodes);
   const matters = wait.reason === 'image-pull' || needsPerson(wait);

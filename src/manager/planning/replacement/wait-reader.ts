@@ -1,12 +1,15 @@
 /** Finds the wait to show for a task. It follows from other tasks and the time, so each read computes it. */
 import type { Service, Task } from '../../../model/objects.ts';
+import { slotKey } from '../../../model/slots/slot.ts';
 import { conditionsOf, type TaskReason, type TaskView } from '../../../model/status/conditions.ts';
-import { awaitsNode, isDesired, isHeldBack, keepsRunning } from '../../../model/task-state.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
+import { awaitsNode, foundNoNode, isDesired, isHeldBack, keepsRunning } from '../../../model/task-state.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
 import type { StateView } from '../../state/view.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
 import { newLedger } from '../orchestrator/plan-builder.ts';
+import { blocksReplacement } from '../scheduler/replaced.ts';
 import { budgetWait } from './budgets.ts';
 import { lastRivalFinder } from './claims.ts';
 import { type Gate, gatesOf } from './gates.ts';
@@ -21,6 +24,7 @@ export class WaitReader {
   readonly #view: StateView;
   readonly #time: PlanTime;
   readonly #gates = new Map<Service, readonly Gate[]>();
+  readonly #running = new Map<Service, ReadonlyMap<unknown, readonly Task[]>>();
   readonly #budgets = newLedger();
   #afterJump: WaitReader | undefined;
 
@@ -35,7 +39,7 @@ export class WaitReader {
     if (stop !== null) return stop;
     const start = isHeldBack(task) ? this.#startWait(task) : null;
     if (start !== null && needsPerson(start)) return start;
-    return this.#pullWait(task) ?? this.#providerWait(task) ?? start;
+    return this.#placeWait(task) ?? this.#pullWait(task) ?? this.#providerWait(task) ?? start;
   }
 
   /** The task with the condition of its wait. */
@@ -49,6 +53,10 @@ export class WaitReader {
     if (wait === null || isBehindError(task, wait))
       return own.length === conditionsOf(task).length ? task : { ...task, conditions: own };
     const condition = waitCondition(this.#view, task, wait);
+    if (replacesSchedulingError(task, wait)) {
+      const conditions = [...own.filter(({ reason }) => reason !== 'Unschedulable'), condition];
+      return { ...task, status: { ...task.status, message: condition.message, error: '' }, conditions };
+    }
     // Docker's clients know no conditions.
     const isError = wait.reason === 'node-down' || (needsPerson(wait) && task.status.error === '');
     const status = isError ? { ...task.status, error: condition.message } : task.status;
@@ -98,6 +106,24 @@ export class WaitReader {
     });
   }
 
+  /**
+   * A new task may find no node only because the old task of its slot has the place, and a paused update does
+   * not stop that task. This is no gate, because the new task of a start-first update is not held.
+   */
+  #placeWait(task: Task): Wait | null {
+    if (!foundNoNode(task) || !isDesired(task)) return null;
+    const view = this.#view;
+    const service = view.get('service', task.serviceId);
+    if (service === undefined || !isPaused(service.updateStatus)) return null;
+    const running = this.#running.getOrInsertComputed(service, () =>
+      Map.groupBy([...view.tasksOfService(service.id)].filter(keepsRunning), (one) => slotKey(service, one)),
+    );
+    const old = running.get(slotKey(service, task))?.find((one) => one.specVersion !== task.specVersion);
+    return old !== undefined && blocksReplacement(view, old, task, this.#time)
+      ? { reason: 'paused-update', blocker: old }
+      : null;
+  }
+
   #pullWait(task: Task): Wait | null {
     const node = this.#view.get('node', prepullingNode(task) ?? '');
     const isOwn = node !== undefined && task.prepull?.operationId === undefined;
@@ -115,6 +141,11 @@ export class WaitReader {
     }
     return null;
   }
+}
+
+/** Whether the wait is why the task found no node. The scheduler's error would suggest the wrong remedy. */
+export function replacesSchedulingError(task: Task, wait: Wait): boolean {
+  return wait.reason === 'paused-update' && foundNoNode(task);
 }
 
 /**

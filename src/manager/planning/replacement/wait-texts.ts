@@ -7,8 +7,10 @@ import {
   AWAITS_NODE_MESSAGE,
   AWAITS_PREPULL_MESSAGE,
   AWAITS_PROVIDER_MESSAGE,
+  failedTaskIn,
 } from '../../../model/status/texts.ts';
-import { compareTaskStates } from '../../../model/task-state.ts';
+import { compareTaskStates, hasEnded } from '../../../model/task-state.ts';
+import { prepullingNode } from '../../state/prepulls.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Blockers, Remedy, Wait, WaitReason } from './wait.ts';
 
@@ -43,14 +45,7 @@ const WAITS: { readonly [Reason in WaitReason]: Entry<Reason> } = {
         ? `waiting to be prepared before ${nameOf(old)} stops`
         : `waiting to take over from ${nameOf(old)}`,
   },
-  'paused-update': {
-    code: PREDECESSOR,
-    text: ({ serviceId }, _, view) => {
-      const subject =
-        view.get('service', serviceId)?.updateStatus?.state === 'paused' ? 'update' : 'rollback';
-      return `the ${subject} is paused until the service is updated again`;
-    },
-  },
+  'paused-update': { code: PREDECESSOR, text: (_, task, view) => pauseText(view, task) },
   claim: { code: PREDECESSOR, text: (holder) => `waiting for ${nameOf(holder)} to stop` },
   fence: {
     code: PREDECESSOR,
@@ -122,6 +117,26 @@ function nameOf({ id }: Task): string {
 
 function hostOf(view: StateView, { nodeId }: Task): string {
   return view.get('node', nodeId)?.description.hostname ?? 'a removed node';
+}
+
+function pauseText(view: StateView, task: Task): string {
+  const status = view.get('service', task.serviceId)?.updateStatus;
+  const cause = pauseCause(view, task, status?.message ?? '');
+  const paused = cause === '' ? 'is paused' : `is paused: ${cause}`;
+  const rollback = `swarmd service rollback ${task.serviceAnnotations.name}`;
+  return status?.state === 'paused'
+    ? `the update ${paused}; fix the cause and update the service again, or run "${rollback}"`
+    : `the rollback ${paused}; update the service to a version that works`;
+}
+
+/** The failure that paused the update of the waiting `task`; '' if it is not known. */
+function pauseCause(view: StateView, task: Task, updateMessage: string): string {
+  const failed = view.get('task', failedTaskIn(updateMessage) ?? '');
+  if (failed !== undefined && hasEnded(failed)) return failed.status.error;
+  // The task history may be too short to keep the failed task.
+  if (task.origin?.kind === 'ended') return task.origin.error;
+  const puller = view.get('node', prepullingNode(task) ?? '');
+  return puller === undefined ? '' : `the pull of its image on ${puller.description.hostname} has not ended`;
 }
 
 function remedyText(remedy: Remedy): string {

@@ -22,7 +22,7 @@ export interface Blockers {
   readonly 'old-task': Task;
   /** An earlier task was not asked to stop yet, as during a handover whose new task is not prepared. */
   readonly 'kept-task': Task;
-  /** An earlier task stays because the update is paused. */
+  /** An earlier task stays because the update is paused. The new task is prepared, or lacks its place. */
   readonly 'paused-update': Task;
 
   /** The holder of a claim is stopping on a node that is up. */

@@ -8,7 +8,7 @@ import { tally } from '../../../base/tally.ts';
 import type { ServiceId, TaskId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
 import { foundNoNode, holdsPlace, isDesired } from '../../../model/task-state.ts';
-import type { PlanContext } from '../../state/planner.ts';
+import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { preparePipeline } from './pipeline.ts';
 import { clusterUsage } from './usage.ts';
@@ -42,18 +42,18 @@ export function replacedTasks(
  * Whether a node passes the filters for `task`.
  * @param gone a task that was tentatively displaced. Only the nodes that this can affect are tried.
  */
-export function fitsNow(view: StateView, task: Task, context: PlanContext, gone?: Task): boolean {
+export function fitsNow(view: StateView, task: Task, time: PlanTime, gone?: Task): boolean {
   const usage = view.derived(clusterUsage);
   const isSpread = task.spec.placement.spreadLimits !== undefined;
   const replaced = isSpread ? replacedTasks(view, task.serviceId, gone?.id) : undefined;
-  const pipeline = preparePipeline(task, usage, replaced, volumeBinding(view, task, context)?.nodes);
+  const pipeline = preparePipeline(task, usage, replaced, volumeBinding(view, task, time)?.nodes);
   const isAnywhere = task.nodeId === '' && (gone === undefined || pipeline.isCoupled);
   const nodes = isAnywhere ? usage.nodes : [usage.get((gone ?? task).nodeId)];
   return nodes.some((info) => info !== undefined && pipeline.accepts(info));
 }
 
 /** Whether `task` is unschedulable now but would pass the filters if `old` were gone. */
-export function blocksReplacement(view: StateView, old: Task, task: Task, context: PlanContext): boolean {
+export function blocksReplacement(view: StateView, old: Task, task: Task, time: PlanTime): boolean {
   if (!foundNoNode(task) || !holdsPlace(old)) return false;
   const usage = view.derived(clusterUsage);
   const home = usage.get(old.nodeId);
@@ -61,9 +61,9 @@ export function blocksReplacement(view: StateView, old: Task, task: Task, contex
   return (
     usage.attempt(() => {
       usage.displace(home, old);
-      return fitsNow(view, task, context, old);
+      return fitsNow(view, task, time, old);
     }) &&
     // The task's error may be older than the room that another task has just left.
-    !fitsNow(view, task, context)
+    !fitsNow(view, task, time)
   );
 }

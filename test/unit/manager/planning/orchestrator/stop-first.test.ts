@@ -1,11 +1,12 @@
 /** A ready task stops only for a successor that is prepared, and that no claim blocks. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { explainTask } from '../../../../../src/manager/planning/forecast/explain.ts';
-import { waitingFor } from '../../../../../src/model/status/conditions.ts';
+import { explainService, explainTask } from '../../../../../src/manager/planning/forecast/explain.ts';
+import { conditionsOf, waitingFor } from '../../../../../src/model/status/conditions.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { AWAITS_SUBNET_ERROR } from '../../../../../src/model/status/texts.ts';
+import { foundNoNode } from '../../../../../src/model/task-state.ts';
 import type { FakeCluster, TaskFate } from '../../../../support/fakes/cluster.ts';
 import { makeNetwork, makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, images, replicated } from '../../../../support/fixtures/rollout.ts';
@@ -68,6 +69,38 @@ for (const [kind, settings] of Object.entries({ ...kinds, ...needingPlaces }))
       cluster.update((spec) => spec);
       finishOneByOne(cluster);
     });
+
+for (const [fate, names] of [
+  ['rejected', Object.keys(needingPlaces)],
+  ['hang', ['host port, start-first']],
+] as const)
+  for (const kind of names)
+    it(`a task that lacks only the old task's place (${kind}, ${fate}) tells of the paused update`, () => {
+      const cluster = failedUpdate(needingPlaces[kind], fate);
+      const task = cluster.active().find(foundNoNode) ?? assert.fail('no task is pending');
+      const cause = fate === 'hang' ? 'the pull of its image on \\S+ has not ended' : 'task: rejected';
+      const view = shown(cluster, task);
+      assert.match(waitingFor(view), new RegExp(`^the update is paused: ${cause}; .*service rollback svc"$`));
+      assert.deepEqual(
+        [view.status.error, conditionsOf(view).map(({ reason }) => reason)],
+        ['', ['AwaitingPredecessor']],
+      );
+      const { tasks } = explainService(cluster.store, cluster.service(), cluster.nowMs);
+      const { reason, help } = tasks.find(({ taskId }) => taskId === task.id) ?? assert.fail();
+      assert.deepEqual([reason, help], [waitingFor(view), []]);
+
+      cluster.rollback();
+      cluster.advance(90_000);
+      assert.deepEqual([cluster.active(), cluster.up().length], [cluster.up(), 2]);
+    });
+
+it("a task of a paused update stays unschedulable if the old task's place would not do", () => {
+  const cluster = failedUpdate(needingPlaces['replica limit']);
+  for (const { nodeId } of cluster.up()) cluster.setNode(nodeId, 'ready', 'pause');
+  cluster.settle();
+  const task = cluster.active().find(foundNoNode) ?? assert.fail('no task is pending');
+  assert.match(waitingFor(shown(cluster, task)), /^no suitable node/);
+});
 
 it('an automatic rollback leaves only the old tasks', () => {
   const cluster = failedUpdate({ update: { ...defaultUpdateConfig, failureAction: 'rollback' } });
