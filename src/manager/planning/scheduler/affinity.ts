@@ -3,6 +3,7 @@
  *
  * A term applies to a topology domain: one node, or all nodes with the same value of a label.
  * - Only tasks that are not being stopped count.
+ * - Room that is only kept for another service's task satisfies no required affinity.
  * - A required affinity of a service to itself applies from its second task on.
  * - A required anti-affinity is symmetric: neither service is placed beside the other.
  * - A running task is never moved to satisfy a term.
@@ -102,8 +103,11 @@ function prepareTerm(
   const { topology } = term;
   const domainOf = (info: NodeInfo): string =>
     topology === undefined ? info.node.id : spreadValue(topology, info.node);
-  const hasTasks = (info: NodeInfo, id: ServiceId): boolean =>
-    tasksOf(info, id) > (id === own ? (replaced?.get(info.node.id) ?? 0) : 0);
+  const needsAssigned = term.kind === 'affinity' && term.required;
+  const hasTasks = (info: NodeInfo, id: ServiceId): boolean => {
+    if (id === own) return tasksOf(info, id) > (replaced?.get(info.node.id) ?? 0);
+    return tasksOf(info, id) > (needsAssigned ? (info.keptByService.get(id) ?? 0) : 0);
+  };
   const taken = [...ids].flatMap((id) => [...context.nodesOf(id)].filter((info) => hasTasks(info, id)));
   const domains = new Set(taken.map(domainOf));
   return {

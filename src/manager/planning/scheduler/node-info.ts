@@ -37,6 +37,8 @@ export interface NodeInfo {
   takesTasks: boolean;
   activeTasks: number;
   readonly activeByService: Map<ServiceId, number>;
+  /** Those of `activeByService` that are not assigned yet: the plan in progress only keeps their room. */
+  readonly keptByService: Map<ServiceId, number>;
   available: AvailableResources;
   /** The number of tasks that hold each host-mode port, keyed like `tcp/8080`. */
   readonly hostPorts: Map<string, number>;
@@ -122,6 +124,7 @@ export function newNodeInfo(node: ClusterNode): NodeInfo {
     takesTasks: isSchedulable(node),
     activeTasks: 0,
     activeByService: new Map(),
+    keptByService: new Map(),
     available: offeredResources(node),
     hostPorts: new Map(),
     namesTaken: new Set(),

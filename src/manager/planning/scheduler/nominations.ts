@@ -37,7 +37,7 @@ export type Preempt = (requests: readonly RoomRequest[], isGang: boolean) => Roo
 export type PreemptionPlanner = (view: StateView, context: PlanContext) => Preempt;
 
 /** Takes the room that these tasks are nominated for, or gives it back, until the plan ends. Returns their number. */
-export function holdRoom(usage: ClusterUsage, tasks: readonly Task[], how: 'place' | 'displace'): number {
+export function holdRoom(usage: ClusterUsage, tasks: readonly Task[], how: 'keepRoom' | 'releaseRoom'): number {
   let count = 0;
   for (const task of tasks) {
     const { nominatedNodeId } = task.status;
@@ -57,7 +57,7 @@ export function holdForRetries(view: StateView, usage: ClusterUsage, above: numb
   if (above === upTo) return;
   for (const task of usage.retrying.values()) {
     const [info, priority] = [usage.get(task.nodeId), effectivePriority(view, task.serviceId)];
-    if (info !== undefined && priority > above && priority <= upTo) usage.place(info, task);
+    if (info !== undefined && priority > above && priority <= upTo) usage.keepRoom(info, task);
   }
 }
 

@@ -157,7 +157,7 @@ export function planScheduling(
     for (const [priority, tier] of byPriority(view, withoutHeld(pending.values(), placerOf(draft).wait))) {
       holdForRetries(view, usage, priority, previous);
       draft.held += draft.delayed.length;
-      for (const [info, task] of draft.delayed.splice(0)) usage.place(info, task);
+      for (const [info, task] of draft.delayed.splice(0)) usage.keepRoom(info, task);
       planTier(draft, tier, placeSharing);
       previous = priority;
     }
@@ -204,7 +204,7 @@ function planTier(draft: Draft, pending: Iterable<Task>, placeSharing?: SharingP
     : Object.groupBy(pending, (task) => (isShared(task) ? 'shared' : 'alone'));
   const { preassigned, free } = groupTasks(view, alone);
   for (const groups of [preassigned, free])
-    for (const tasks of groups.values()) draft.held += holdRoom(usage, tasks, 'place');
+    for (const tasks of groups.values()) draft.held += holdRoom(usage, tasks, 'keepRoom');
   for (const [key, tasks] of preassigned) placeOrPreempt(draft, key, tasks, placePreassigned);
   // These need the most room on one node, so they go before the rest.
   if (shared.length > 0) placeSharing?.(view, draft.context, shared, placerOf(draft));
@@ -220,7 +220,7 @@ function planTier(draft: Draft, pending: Iterable<Task>, placeSharing?: SharingP
 }
 
 function placeOrPreempt(draft: Draft, key: string, tasks: readonly Task[], place: typeof placeGroup): void {
-  holdRoom(draft.usage, tasks, 'displace');
+  holdRoom(draft.usage, tasks, 'releaseRoom');
   const known = draft.unplaced.length;
   place(draft, key, tasks);
   const refused = draft.unplaced.splice(known);
@@ -240,7 +240,7 @@ function makeRoom(draft: Draft, key: string, requests: readonly RoomRequest[], i
   if (room.isHeldByBudget) draft.usage.heldByBudget.add(key);
   for (const action of room.actions) draft.actions.push(action);
   for (const [task, info] of room.nodes) {
-    draft.usage.place(info, task);
+    draft.usage.keepRoom(info, task);
     draft.actions.push(...nomination(task, info, draft.nowMs));
     draft.held++;
   }

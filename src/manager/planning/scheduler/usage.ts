@@ -5,6 +5,7 @@
  * back before it returns.
  */
 import { assertDefined } from '../../../base/assert.ts';
+import { tally } from '../../../base/tally.ts';
 import type { ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
@@ -80,6 +81,7 @@ interface TentativeChange {
   readonly info: NodeInfo;
   readonly task: Task;
   readonly by: 1 | -1;
+  readonly isKept: boolean;
 }
 
 /** The usage of all nodes. Get it by `view.derived(clusterUsage)`. */
@@ -194,7 +196,11 @@ export class ClusterUsage implements Follower {
     try {
       return run();
     } finally {
-      for (const one of tried.reverse()) this.#count(one.info, one.task, one.by === 1 ? -1 : 1);
+      for (const { info, task, by, isKept } of tried.reverse()) {
+        const back = by === 1 ? -1 : 1;
+        this.#count(info, task, back);
+        if (isKept) tally(info.keptByService, task.serviceId, back);
+      }
       this.#tentative = before;
       if (before === null) this.#tentativeNodes.clear();
     }
@@ -203,9 +209,6 @@ export class ClusterUsage implements Follower {
   /** Adds a task to a node until the enclosing `attempt` ends. */
   place(info: NodeInfo, task: Task): void {
     this.#try(info, task, 1);
-    const nodes = this.#tentativeNodes.get(task.serviceId);
-    if (nodes === undefined) this.#tentativeNodes.set(task.serviceId, [info]);
-    else nodes.push(info);
   }
 
   /** Removes a task from its node until the enclosing `attempt` ends. */
@@ -213,9 +216,24 @@ export class ClusterUsage implements Follower {
     this.#try(info, task, -1);
   }
 
-  #try(info: NodeInfo, task: Task, by: 1 | -1): void {
-    assertDefined(this.#tentative, 'tentative placement outside an attempt').push({ info, task, by });
+  /**
+   * Like `place`, for a task that may still go elsewhere or never start. It keeps other tasks away, but
+   * satisfies no required affinity.
+   */
+  keepRoom(info: NodeInfo, task: Task): void {
+    this.#try(info, task, 1, true);
+  }
+
+  /** Undoes `keepRoom` until the enclosing `attempt` ends. */
+  releaseRoom(info: NodeInfo, task: Task): void {
+    this.#try(info, task, -1, true);
+  }
+
+  #try(info: NodeInfo, task: Task, by: 1 | -1, isKept = false): void {
+    assertDefined(this.#tentative, 'tentative placement outside an attempt').push({ info, task, by, isKept });
     this.#count(info, task, by);
+    if (isKept) tally(info.keptByService, task.serviceId, by);
+    if (by === 1) this.#tentativeNodes.getOrInsertComputed(task.serviceId, () => []).push(info);
   }
 
   mayReturn(task: Task, { node }: NodeInfo): boolean {

@@ -98,6 +98,18 @@ test('a preemptor waits for its victims, and keeps their room across a change of
   );
 });
 
+test('a required affinity follows a nominated task only once that is assigned', () => {
+  const cluster = run(clusterOf(1), { low: spec(0, 2) });
+  cluster.stopsAtOnce = false;
+  const affinities = [{ kind: 'affinity', service: 'top', required: true }] as const;
+  run(cluster, { top: spec(10, 3), near: spec(0, 0, 1, { placement: { affinities } }) });
+  assert.equal(pending(cluster, 'top').status.nominatedNodeId, 'n1');
+  addNode(cluster, 'n2');
+  cluster.advance(60_000);
+  const nodes = ['top', 'near'].map((id) => cluster.tasks(id).map(({ nodeId }) => nodeId));
+  assert.deepEqual(nodes, [['n2'], ['n2']]);
+});
+
 test('a nominated task takes room that appears elsewhere, and a removed one gives its room back', () => {
   const cluster = run(clusterOf(1), { low: spec(0, 3) });
   cluster.stopsAtOnce = false;
