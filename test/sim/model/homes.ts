@@ -68,12 +68,20 @@ function isAnonymous(name: string): boolean {
 }
 
 /** The node, or the one as which its machine has joined again with the volume. */
-function holderOf(state: State, nodeId: string, volume: string, engineId?: string): ClusterNode | undefined {
+function holderOf(
+  state: State,
+  nodeId: string,
+  volume: string,
+  removed?: VolumeLocation['machine'],
+): ClusterNode | undefined {
   const node = nodeOf(state, { nodeId });
   if (!isLost(node)) return node;
-  const engine = engineId ?? node?.description.volumes?.engineId;
+  const engine = removed?.engineId ?? node?.description.volumes?.engineId;
+  // The machine may also have left an earlier node behind. That one is no rejoin.
+  const isEarlier = (one: ClusterNode): boolean =>
+    isLost(one) && (one.joinIndex ?? 0) < (removed?.lostIndex ?? 0);
   const same = state.nodes.filter(
-    (one) => one.description.volumes?.engineId === engine && hasVolume(one, volume),
+    (one) => one.description.volumes?.engineId === engine && hasVolume(one, volume) && !isEarlier(one),
   );
   return same.toSorted((a, b) => (a.joinIndex ?? 0) - (b.joinIndex ?? 0)).at(-1) ?? node;
 }
@@ -130,7 +138,7 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
   const records = state.records.filter((one) => one.name === name && mayHaveData(state, one, name));
   const recorded = records.flatMap((record) => {
     const { id, nodeId, machine, user, required, unused } = record;
-    const node = holderOf(state, nodeId, name, machine?.engineId);
+    const node = holderOf(state, nodeId, name, machine);
     const isOwn =
       !id.includes('/@') && (isPerSlot || id.endsWith(`/${task.serviceAnnotations.name}/${task.slot}`));
     const isRequired = affinity === 'required' || required === true || (isPerSlot && affinity === undefined);

@@ -184,15 +184,24 @@ export function mayMoveWithData(state: State, task: Task): boolean {
   const group = [...new Set([task, ...users].flatMap((one) => groupOf(state, one)))];
   if (group.some((one) => isGlobal(serviceOf(state, one)) || isJob(serviceOf(state, one)))) return false;
   const all = group.flatMap(mountsOf).map(({ name }) => name);
-  // A destination must have no volume of the same name.
+  // A destination must have no volume of the same name. Nor may a slot wait there for such a volume, without
+  // which its machine has rejoined.
   const isTaken = (node: ClusterNode): boolean =>
-    all.some(
-      (name) =>
-        hasVolume(node, name) || state.records.some((one) => one.name === name && one.nodeId === node.id),
+    all.some((name) => hasVolume(node, name)) ||
+    state.records.some(
+      ({ name = '', nodeId, removedFrom, required, abandoned }) =>
+        all.includes(name) &&
+        (nodeId === node.id || (removedFrom === node.description.hostname && required && !abandoned)),
     );
+  // The tasks that start at the destination are new ones, with the current spec.
+  const successors = group.map((one) => {
+    const service = serviceOf(state, one);
+    const spec = service?.dependencyStatus?.hold?.released?.task ?? service?.spec.task ?? one.spec;
+    return { ...one, spec };
+  });
   return state.nodes.some((node) => {
     let next = without(state, group);
-    for (const member of group) {
+    for (const member of successors) {
       if (obstacles(next, member, node, true).some((rule) => rule !== 'spreadLimit')) return false;
       next = withTasks(next, [placedOn(member, node)]);
     }

@@ -94,6 +94,8 @@ function taskShortfall(state: Healed, service: Service, task: Task): Shortfall |
   const { state: observed, error, message } = task.status;
   const states = `${observed} and wanted ${task.desiredState}`;
   const what = `has ${nameOf(task)}, which is ${states} (${error || message})`;
+  // A recovered cluster may have forgotten that it released the task. The completion counts all the same.
+  if (isJob(service) && observed === 'complete' && task.desiredState === 'ready') return null;
   if (keepsSlot(task))
     return {
       what,
