@@ -86,6 +86,11 @@ function holderOf(
   return same.toSorted((a, b) => (a.joinIndex ?? 0) - (b.joinIndex ?? 0)).at(-1) ?? node;
 }
 
+/** Whether required data was on a removed node, and a machine of the same name has joined as this one. */
+export function isAwaitedOn(record: VolumeLocation, { description }: ClusterNode): boolean {
+  return record.removedFrom === description.hostname && record.required === true && !record.abandoned;
+}
+
 export function homesOf(state: State, task: Task): Home[] {
   if (isGlobal(serviceOf(state, task))) return [];
   const local = mountsOf(task).filter(({ isLocal }) => isLocal);

@@ -2,7 +2,7 @@
  * Judges an assignment, and searches all nodes for a place for a pending task, its sharing group or its gang.
  */
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
-import { awaitsMove, hasVolume, type Home, homesOf, mountsOf } from './homes.ts';
+import { awaitsMove, hasVolume, type Home, homesOf, isAwaitedOn, mountsOf } from './homes.ts';
 import { groupOf, linkedServices, providerNames, providerOf } from './groups.ts';
 import { brokenRules, isOpen, leavingTasks, selects } from './rules.ts';
 import {
@@ -184,14 +184,11 @@ export function mayMoveWithData(state: State, task: Task): boolean {
   const group = [...new Set([task, ...users].flatMap((one) => groupOf(state, one)))];
   if (group.some((one) => isGlobal(serviceOf(state, one)) || isJob(serviceOf(state, one)))) return false;
   const all = group.flatMap(mountsOf).map(({ name }) => name);
-  // A destination must have no volume of the same name. Nor may a slot wait there for such a volume, without
-  // which its machine has rejoined.
+  // A destination must have no volume of the same name, and no slot may wait for one there.
   const isTaken = (node: ClusterNode): boolean =>
     all.some((name) => hasVolume(node, name)) ||
     state.records.some(
-      ({ name = '', nodeId, removedFrom, required, abandoned }) =>
-        all.includes(name) &&
-        (nodeId === node.id || (removedFrom === node.description.hostname && required && !abandoned)),
+      (one) => all.includes(one.name ?? '') && (one.nodeId === node.id || isAwaitedOn(one, node)),
     );
   // The tasks that start at the destination are new ones, with the current spec.
   const successors = group.map((one) => {

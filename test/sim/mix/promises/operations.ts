@@ -4,6 +4,7 @@ import type { ClusterNode, Service, Task } from '../../../../src/model/objects.t
 import { volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import { hasEnded, type VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { mountKey, mountKeys } from '../../../../src/manager/state/volume-holds.ts';
+import { isAwaitedOn } from '../../model/homes.ts';
 import { selects } from '../../model/rules.ts';
 import { type Healed, isWanted } from '../../model/state.ts';
 import { companions } from '../../model/stops.ts';
@@ -76,11 +77,13 @@ function unmoved(ledger: Ledger, store: Store, state: Healed, node: ClusterNode)
         .map(volumeName),
       ...store.all('managedVolume').flatMap(({ name, nodeId }) => (nodeId === id ? name : [])),
     ]);
+  const awaitedOn = (other: ClusterNode): Set<string> =>
+    new Set(state.records.filter((one) => isAwaitedOn(one, other)).map(volumeName));
   const isOpen = ({ spec, status }: ClusterNode): boolean =>
     status.state === 'ready' && spec.availability === 'active' && !spec.taints?.length;
   const hasDestination = store
     .all('node')
-    .some((one) => isOpen(one) && namesOn(one).isDisjointFrom(namesOn(node)));
+    .some((one) => isOpen(one) && namesOn(one).union(awaitedOn(one)).isDisjointFrom(namesOn(node)));
   const isExcused = (name: string): boolean => {
     const users = movingServices(state, name);
     // The volumes that a removed service has left go together too.
