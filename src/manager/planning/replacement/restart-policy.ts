@@ -12,6 +12,7 @@ import { isOneOff } from '../../../model/stack/one-off.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { isLive } from '../../../model/task-state.ts';
 import { BACKOFF_RESET_MS } from '../../../model/workload/rollout-limits.ts';
+import { awaitsTurn } from '../orchestrator/slots.ts';
 import { rules, type StopCause } from './rules.ts';
 
 /** When the task terminated, by the leader's clock. For a task with a delayed start, no earlier than that start. */
@@ -37,7 +38,8 @@ export function mayRestart(task: Task, cause: StopCause, isJob = false): boolean
   const { policy } = rules[cause];
   // Its client is attached to this task alone.
   if (isOneOff(task.serviceAnnotations) && isLive(task)) return false;
-  if (policy === 'ignored') return true;
+  // The slot's first start is still to come, and the higher slots wait for it.
+  if (policy === 'ignored' || (awaitsTurn(task) && isLive(task))) return true;
   if (condition === 'none') return false;
   if (policy === 'condition') return true;
   if ((condition === 'on-failure' || isJob) && task.status.state === 'complete') return false;

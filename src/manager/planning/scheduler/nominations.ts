@@ -37,7 +37,11 @@ export type Preempt = (requests: readonly RoomRequest[], isGang: boolean) => Roo
 export type PreemptionPlanner = (view: StateView, context: PlanContext) => Preempt;
 
 /** Takes the room that these tasks are nominated for, or gives it back, until the plan ends. Returns their number. */
-export function holdRoom(usage: ClusterUsage, tasks: readonly Task[], how: 'keepRoom' | 'releaseRoom'): number {
+export function holdRoom(
+  usage: ClusterUsage,
+  tasks: readonly Task[],
+  how: 'keepRoom' | 'releaseRoom',
+): number {
   let count = 0;
   for (const task of tasks) {
     const { nominatedNodeId } = task.status;

@@ -151,6 +151,23 @@ test('slots that were rejected for good before their turn start in order after a
   assert.equal(ready(cluster).length, 3);
 });
 
+test('a task that loses its node before its turn keeps the turn, even without restarts', () => {
+  for (const cause of ['drain', 'removal']) {
+    const cluster = members({ task: makeTaskSpec({ restart: { condition: 'none' } }) });
+    cluster.fate = () => 'unhealthy';
+    cluster.settle();
+    const { nodeId } = inSlot(cluster, 2);
+    if (cause === 'drain') cluster.setNode(nodeId, 'ready', 'drain');
+    else cluster.removeNode(nodeId);
+    cluster.advance(1_000);
+    assert.deepEqual([inSlot(cluster, 2)?.awaitsTurn, inSlot(cluster, 2)?.desiredState], [true, 'ready']);
+    cluster.fate = () => 'run';
+    cluster.report(inSlot(cluster, 1), 'running', true);
+    cluster.advance(MINUTE);
+    assert.equal(ready(cluster).length, 3);
+  }
+});
+
 test('an update goes from the highest slot down, each after the last is ready', () => {
   const cluster = members();
   cluster.settle();
