@@ -221,15 +221,19 @@ export function rollouts(ledger: Ledger): PromiseCheck {
       });
   }
 
-  /** The slots, as `SERVICE.SLOT`, that have started a task since scaling last added them. */
+  /**
+   * The slots, as `SERVICE.SLOT`, that are not new any more. Since scaling last added them, they have started
+   * a task, or got one while the start was not ordered.
+   */
   const begun = new Set<string>();
+
+  function isCreatedInOrder({ id }: Task): boolean {
+    return ledger.records.get(id)?.specs.every(({ identity }) => identity?.start === 'ordered') === true;
+  }
 
   function checkFirstStart(step: Step): void {
     const { store, service, task } = step;
-    const isOrdered = ledger.records
-      .get(task.id)
-      ?.specs.every(({ identity }) => identity?.start === 'ordered');
-    if (!isOrdered || begun.has(`${service.id}.${task.slot}`) || task.slot <= 1) return;
+    if (!isCreatedInOrder(task) || begun.has(`${service.id}.${task.slot}`) || task.slot <= 1) return;
     ledger.count('check.identity.firstStart');
     const lower = [...store.tasksOfService(service.id)].filter(({ slot }) => slot < task.slot);
     const count = (isCounted: (one: Task) => boolean): number =>
@@ -266,7 +270,8 @@ export function rollouts(ledger: Ledger): PromiseCheck {
           if (isRelease && isOfUpdate) checkStart(step);
           if (before === null && isOfUpdate && service.spec.identity) checkDescent(step);
         }
-        if (isRelease) begun.add(`${service.id}.${after.slot}`);
+        if (isRelease || (before === null && !isCreatedInOrder(after)))
+          begun.add(`${service.id}.${after.slot}`);
         if (
           after.desiredState === 'remove' &&
           before?.desiredState !== 'remove' &&
