@@ -109,6 +109,7 @@ function applyEvent(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
       return [event.taskId];
     }
     case 'wake':
+      dropPassedDeadlines(draft);
       return [...draft.tasks.keys()];
     case 'leaderless':
       draft.isLeaderless = event.isLeaderless;
@@ -155,6 +156,18 @@ function newRecord(task: Task, status: TaskStatus, nowMs: number): LocalTask {
     stopAt: needsDraining(status, task) ? nowMs + UNROUTED_WAIT_MS : null,
     touched: 0,
   };
+}
+
+/**
+ * After the clock was set back, a deadline that counts as passed lies far ahead, and {@link earliestRetry}
+ * asks for a wake-up at once. If the deadline stayed, it would do so again until the clock had caught up.
+ */
+function dropPassedDeadlines({ tasks, nowMs }: Draft): void {
+  const kept = (at: number | null): number | null => (isBefore(at, nowMs) ? at : null);
+  for (const [id, local] of tasks) {
+    const [retryAt, stopAt] = [kept(local.retryAt), kept(local.stopAt)];
+    if (retryAt !== local.retryAt || stopAt !== local.stopAt) tasks.set(id, { ...local, retryAt, stopAt });
+  }
 }
 
 function applyAssignments(

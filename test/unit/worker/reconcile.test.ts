@@ -272,6 +272,21 @@ test('a routed task is stopped shortly after its routes are withdrawn, an unrout
   }
 });
 
+test('a clock that is set back ends a drain, and causes only one wake-up', () => {
+  const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8_080, publishMode: 'ingress' } as const;
+  const bench = new Bench();
+  bench.nowMs = 10_000_000;
+  const task = makeTask({ endpointPorts: [port] });
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create', 'start', 'listen');
+  bench.assign({ ...task, desiredState: 'shutdown' });
+  bench.nowMs -= 3_600_000;
+  bench.feed({ kind: 'wake' });
+  done(bench, task.id, 'stop');
+  assert.equal(bench.last(task.id)?.state, 'shutdown');
+  assert.equal(bench.wakeAt, null);
+});
+
 test('a task that exits while it drains, or whose node leaves, is not waited for', () => {
   const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8_080, publishMode: 'ingress' } as const;
   for (const ends of ['itself', 'with its node']) {
