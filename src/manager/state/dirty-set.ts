@@ -9,6 +9,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
+import { localVolumeSources } from '../../model/placement/local-volumes.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { hasEnded, isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
@@ -49,6 +50,17 @@ function movesOnNetworks(before: Task | null, after: Task | null): boolean {
 function leavesRoom(before: Task | null, after: Task | null): boolean {
   if (before === null || before.nodeId === '' || hasEnded(before)) return false;
   return after === null || hasEnded(after);
+}
+
+/**
+ * The node on which a task with local volumes has ended, or for which it is no longer nominated. The record
+ * of a volume on which nothing has started stops counting then, without a change of its own.
+ */
+function nodeLeftWithVolumes(before: Task, after: Task | null): NodeId | '' | undefined {
+  const { nominatedNodeId } = before.status;
+  const given = nominatedNodeId === after?.status.nominatedNodeId ? undefined : nominatedNodeId;
+  const left = leavesRoom(before, after) ? before.nodeId : given;
+  return left !== undefined && localVolumeSources(before.spec).length > 0 ? left : undefined;
 }
 
 /** A node joins a network with nearly every task that it gets. Only the allocator cares, not the services on that node. */
@@ -276,10 +288,7 @@ export class DirtySet implements Follower, Scope {
         if (change.before !== null && change.before.nodeId !== change.after?.nodeId) this.markAll();
         break;
       case 'volume':
-        // A drain may have kept tasks on the node for this data.
-        if (this.#view.get('node', change.before?.nodeId ?? '')?.spec.moveVolumes === true)
-          for (const task of this.#view.tasksOfNode(change.before?.nodeId as NodeId))
-            this.services.add(task.serviceId);
+        if (change.before !== null) this.#dataMayHaveLeft(change.before.nodeId);
         break;
       case 'cluster':
         this.markAll();
@@ -298,8 +307,17 @@ export class DirtySet implements Follower, Scope {
   #taskChanged(before: Task | null, after: Task | null): void {
     if (movesOnNetworks(before, after)) this.attachments = true;
     if (leavesRoom(before, after)) for (const id of this.#rebalanced) this.services.add(id);
+    const left = before === null ? undefined : nodeLeftWithVolumes(before, after);
+    if (left !== undefined) this.#dataMayHaveLeft(left);
     if (before !== null && after !== null && !isRelevant(before, after)) return;
     this.services.add(((after ?? before) as Task).serviceId);
+  }
+
+  /** A drain that moves volumes may have kept the node's tasks there for the data. */
+  #dataMayHaveLeft(nodeId: NodeId | ''): void {
+    const node = this.#view.get('node', nodeId);
+    if (node?.spec.moveVolumes !== true) return;
+    for (const task of this.#view.tasksOfNode(node.id)) this.services.add(task.serviceId);
   }
 
   #track(id: ServiceId, service: Service | null): void {

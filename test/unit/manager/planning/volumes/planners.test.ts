@@ -10,6 +10,7 @@ import { planAbandonment } from '../../../../../src/manager/planning/volumes/aba
 import { rollBackOrPause } from '../../../../../src/manager/planning/update/failure-action.ts';
 import { leftAnonymousWarnings } from '../../../../../src/manager/planning/update/anonymous-warnings.ts';
 import { automaticRollback } from '../../../../../src/manager/planning/update/start.ts';
+import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 import { defaultRestartPolicy } from '../../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../../src/model/ids.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
@@ -184,6 +185,22 @@ test('a drain that moves volumes takes no new task for a volume on which none ha
   site.report(first, 'rejected');
   site.advance(60_000);
   assert.equal(current(site).nodeId, '');
+});
+
+test('a drain goes on when the sharer whose volume it waited for ends before its start', () => {
+  const site = new Site({ svc: using([]) });
+  site.fate = () => 'hang';
+  site.create(using(['data'], { shares }), 'side');
+  site.settle();
+  site.configure(N3, { availability: 'drain', moveVolumes: true });
+  assert.deepEqual(places(site), [N3]);
+  const dirty = site.store.derived(dirtySetOf);
+  dirty.end();
+  for (const task of site.active('side')) site.report(task, 'rejected');
+  assert.ok(dirty.services.has(site.service().id));
+  site.fate = () => 'run';
+  site.advance(DAY_MS);
+  assert.notDeepEqual(places(site), [N3]);
 });
 
 test('a drain names what cannot move, and repeats a failed move only on request', () => {
