@@ -154,10 +154,12 @@ function countIn(tasks: readonly Task[], state: State, key: string, node: Cluste
  * The tasks of the service that an update or a drain is about to replace. A spread limit may leave them out.
  */
 export function leavingTasks(state: State, task: Task): Task[] {
+  // A successor that has failed keeps its desired state until the next attempt takes its place.
+  const isComing = (next: Task): boolean => isWanted(next) || next.desiredState === 'ready';
   return siblings(state, task).filter(
     (old) =>
       nodeOf(state, old)?.spec.availability === 'drain' ||
-      slotMates(state, old).some((next) => isWanted(next) && next.specVersion > old.specVersion),
+      slotMates(state, old).some((next) => isComing(next) && next.specVersion > old.specVersion),
   );
 }
 
