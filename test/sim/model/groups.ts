@@ -35,8 +35,11 @@ export function providerOf(state: State, sharer: Task, name: string): Task | und
 export function groupOf(state: State, task: Task): Task[] {
   if (state.tasks.every(({ spec }) => spec.shares === undefined)) return [task];
   const isSame = (a: Task, b: Task | undefined): boolean => a.serviceId === b?.serviceId && a.slot === b.slot;
+  // A task that has completed stays in its group if another service shares with it.
+  const isProvider = ({ serviceAnnotations: { name } }: Task): boolean =>
+    state.services.some(({ spec }) => providerNames({ spec: spec.task }).includes(name));
   const uses = (a: Task, b: Task): boolean =>
-    isWanted(a) && providerNames(a).some((name) => isSame(b, providerOf(state, a, name)));
+    (isWanted(a) || isProvider(a)) && providerNames(a).some((name) => isSame(b, providerOf(state, a, name)));
   const all = state.services.filter((one) => !isGlobal(one)).flatMap((one) => currentTasks(state, one));
   const group = [task];
   for (const member of group)
