@@ -92,6 +92,16 @@ export function lastUserOf(view: StateView, prefix: string, exceptId?: string): 
   return last;
 }
 
+/**
+ * Whether the task is the last of its slot that has had anonymous volumes. While its node has no engine, the
+ * node reports no volumes, and only this task tells where they are.
+ */
+export function locatesAnonymous(view: StateView, task: Task): boolean {
+  if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return false;
+  const hasAny = task.status.container?.hasLastingVolumes ?? declaresLasting(task);
+  return hasAny && lastUserOf(view, anonymousPrefix(task))?.id === task.id;
+}
+
 /** Whether it is an anonymous volume whose slot has since run on another machine, with other data. */
 export function hasSlotLeft(view: StateView, { name, nodeId, left }: ManagedVolume): boolean {
   const last = lastUserOf(view, parseAnonymous(name)?.prefix ?? '');

@@ -5,7 +5,8 @@
  * - an active task, or one that a worker may still be running while its node exists;
  * - a task that holds a claim;
  * - a task that an update in progress or the run of a job counts;
- * - the task that records that its slot is finished.
+ * - the task that records that its slot is finished;
+ * - the task that tells where its slot's anonymous volumes are.
  */
 import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ServiceId } from '../../../model/ids.ts';
@@ -20,6 +21,7 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
+import { locatesAnonymous } from '../../state/anonymous-volumes.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -167,6 +169,7 @@ function trimHistory(
       if (excess <= 0) break;
       if (isOfKeptRun(service, task)) continue;
       if (isCounted(service, task) || (task.finished === true && newest.get(key) === task)) continue;
+      if (!isGlobal(service) && locatesAnonymous(view, task)) continue;
       drop(builder, task);
       excess--;
     }

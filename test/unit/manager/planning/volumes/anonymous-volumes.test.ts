@@ -36,6 +36,24 @@ test('after a crash, before the node has reported them', () => {
   assert.deepEqual(places(cluster), ['n3']);
 });
 
+test('while their node reports none, however many later tasks have ended without a container', () => {
+  const cluster = database({ ...options, task: makeTaskSpec({}) });
+  const { id, status } = current(cluster);
+  const container = { containerId: 'c', pid: 0, exitCode: 1, hasLastingVolumes: true } as const;
+  const failed = { ...status, state: 'failed', container } as const;
+  cluster.apply([{ kind: 'report-task', id, nodeId: cluster.node('n3').id, status: failed }]);
+  cluster.fate = () => 'rejected';
+  cluster.advance(120_000);
+  assert.equal(cluster.tasks().length, 5);
+  cluster.setNode('n3', 'ready', 'drain');
+  cluster.fate = () => 'run';
+  cluster.advance(120_000);
+  assert.deepEqual(places(cluster), []);
+  cluster.setNode('n3', 'ready', 'active');
+  cluster.advance(120_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});
+
 test('after an update and a stop, and it waits out a drain unless its affinity is preferred', () => {
   const cluster = database(options);
   report(cluster, 'n3', listing([`${anonymousPrefix(current(cluster))}-ab`]));
