@@ -141,18 +141,24 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
     return { volume: name, node, isAwaited, ...facts };
   };
   const records = state.records.filter((one) => one.name === name && mayHaveData(state, one, name));
+  const isOwnRecord = ({ id }: VolumeLocation): boolean =>
+    !id.includes('/@') && (isPerSlot || id.endsWith(`/${task.serviceAnnotations.name}/${task.slot}`));
   const recorded = records.flatMap((record) => {
-    const { id, nodeId, machine, user, required, unused } = record;
+    const { nodeId, machine, user, required, unused } = record;
     const node = holderOf(state, nodeId, name, machine);
-    const isOwn =
-      !id.includes('/@') && (isPerSlot || id.endsWith(`/${task.serviceAnnotations.name}/${task.slot}`));
+    const isOwn = isOwnRecord(record);
     const isRequired = affinity === 'required' || required === true || (isPerSlot && affinity === undefined);
     // A new constraint that excludes the node is a request to move.
     const added = task.spec.placement.constraints.filter((one) => !user?.constraints.includes(one));
     if (isOwn && !isRequired && node !== undefined && !added.every((one) => holds(one, node))) return [];
+    // A slot that has used a copy which another service requires waits for it too.
+    const isShared =
+      required === true &&
+      affinity !== 'preferred' &&
+      records.some((one) => isOwnRecord(one) && one.nodeId === nodeId);
     // Further replicas get copies of their own, unless they take over the slots of a removed service.
     const mayFollow =
-      task.slot <= 1 || isPerSlot || isJob(service) || !serviceNamed(state, user?.service ?? '');
+      isShared || task.slot <= 1 || isPerSlot || isJob(service) || !serviceNamed(state, user?.service ?? '');
     const found = home(node, { isOwn, hasData: !unused, isRequired });
     // After `node rm` a slot does not wait for preferred data, even if the machine has rejoined with it.
     if (isOwn) return record.removedFrom === undefined || isRequired ? found : { ...found, isAwaited: false };
