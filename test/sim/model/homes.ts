@@ -193,7 +193,8 @@ function anonymousHomes(state: State, task: Task): Home[] {
   const mayHaveCreated = (old: Task): boolean =>
     old.status.container?.hasLastingVolumes === true ||
     old.spec.container.mounts.some(({ type, source }) => type === 'volume' && !source);
-  const users = slotMates(state, task).filter(mayHaveCreated);
+  const own = task.status.container === undefined ? [] : [task];
+  const users = [...own, ...slotMates(state, task)].filter(mayHaveCreated);
   return state.nodes
     .filter((node) => hasVolume(node, volume) || users.some(({ nodeId }) => nodeId === node.id))
     .map((node) => holderOf(state, node.id, volume) ?? node)
