@@ -35,11 +35,17 @@ export function providerOf(state: State, sharer: Task, name: string): Task | und
 export function groupOf(state: State, task: Task): Task[] {
   if (state.tasks.every(({ spec }) => spec.shares === undefined)) return [task];
   const isSame = (a: Task, b: Task | undefined): boolean => a.serviceId === b?.serviceId && a.slot === b.slot;
+  // A slot joins the group as soon as its service shares, even if the update has not reached its task.
+  const namesOf = (one: Task): string[] => {
+    const service = serviceOf(state, one);
+    const spec = service?.dependencyStatus?.hold?.released?.task ?? service?.spec.task ?? one.spec;
+    return [...providerNames(one), ...providerNames({ spec })];
+  };
   // A task that has completed stays in its group if another service shares with it.
   const isProvider = ({ serviceAnnotations: { name } }: Task): boolean =>
     state.services.some(({ spec }) => providerNames({ spec: spec.task }).includes(name));
   const uses = (a: Task, b: Task): boolean =>
-    (isWanted(a) || isProvider(a)) && providerNames(a).some((name) => isSame(b, providerOf(state, a, name)));
+    (isWanted(a) || isProvider(a)) && namesOf(a).some((name) => isSame(b, providerOf(state, a, name)));
   const all = state.services.filter((one) => !isGlobal(one)).flatMap((one) => currentTasks(state, one));
   const group = [task];
   for (const member of group)
