@@ -172,7 +172,9 @@ export function rollouts(ledger: Ledger): PromiseCheck {
     const tasks = tasksOf(store, service);
     if (service.spec.rollout?.strategy === 'recreate') {
       ledger.count('check.rollout.recreate');
+      // The update leaves the slots of a partition as they are.
       const old = tasks
+        .filter(({ slot }) => slot > (service.spec.identity?.partition ?? -1))
         .filter(({ status, spec }) => status.state === 'running' && versionOf(spec) !== versionOf(task.spec))
         .map(({ nodeId }) => store.get('node', nodeId));
       if (old.length > 0)
