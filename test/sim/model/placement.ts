@@ -81,7 +81,8 @@ function isKeptAway(state: Healed, task: Task, node: ClusterNode, homes: readonl
 function takes(state: Healed, task: Task, node: ClusterNode): boolean {
   if (task.nodeId !== '' && task.nodeId !== node.id) return false;
   const homes = homesOf(state, task);
-  const isHome = homes.some((home) => home.node === node && home.isOwn);
+  // A slot that has never started there has no claim to the exemptions of a return.
+  const isHome = homes.some((home) => home.node === node && home.isOwn && home.hasData);
   const lacksProvider = (name: string): boolean =>
     isGlobal(serviceNamed(state, name)) &&
     providerOf(state, placedOn(task, node), name)?.spec.runtime !== 'docker';
