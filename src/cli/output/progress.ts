@@ -188,7 +188,9 @@ function shownTask(state: SlotState): Task | undefined {
   }
 }
 
-/** The slots are usually 1 to `replicas`, but the lowest may be gone for a moment while a removed one stops. */
+/**
+ * The slots are usually 1 to `replicas`, but the lowest may be gone for a moment while a removed one stops.
+ */
 function replicatedSlots(slots: readonly Slot[], replicas: number): (Slot | undefined)[] {
   const byNumber = new Map(slots.map((slot) => [slot.number, slot]));
   const used = slots.filter(({ active }) => active.length > 0).slice(0, replicas);

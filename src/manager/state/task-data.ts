@@ -1,9 +1,10 @@
 /**
- * The one view of a task's data: for each volume that the next task of its slot would look for, where the data is and
- * whether a task may start without it.
+ * The one view of a task's data: for each volume that the next task of its slot would look for, where the
+ * data is and whether a task may start without it.
  *
- * It is derived from the location records, the managed volumes with their operations, and the nodes' reports. It is never
- * stored. Volumes that are on no particular node, or are named after their node or task, have no entry.
+ * It is derived from the location records, the managed volumes with their operations, and the nodes' reports.
+ * It is never stored. Volumes that are on no particular node, or are named after their node or task, have no
+ * entry.
  */
 import { assertNever } from '../../base/assert.ts';
 import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
@@ -41,7 +42,10 @@ export type RecordedPlace =
   /** The node may be down. Its data is not lost while it is a member of the cluster. */
   | { readonly kind: 'at'; readonly node: ClusterNode }
   | { readonly kind: 'lost'; readonly cause: 'node-removed' }
-  /** The node is up and does not report the volume: it was deleted there, or the machine has rejoined without it. */
+  /**
+   * The node is up and does not report the volume: it was deleted there, or the machine has rejoined without
+   * it.
+   */
   | { readonly kind: 'lost'; readonly cause: 'deleted' | 'rejoined-without'; readonly node: ClusterNode };
 
 /** No task may start on the volume for now. */
@@ -110,7 +114,9 @@ export function recordedPlace(place: DataPlace): RecordedPlace {
   }
 }
 
-/** The node to which the data ties its task. A deleted volume still does, because it may be restored there. */
+/**
+ * The node to which the data ties its task. A deleted volume still does, because it may be restored there.
+ */
 export function homeOf(data: TaskData): ClusterNode | undefined {
   const place = recordedPlace(data.place);
   switch (place.kind) {
@@ -133,7 +139,8 @@ function locate(view: StateView, task: Task, record: VolumeLocation, nowMs: numb
       ? { kind: 'lost', cause: 'node-removed' }
       : { kind: 'lost', cause: 'rejoined-without', node: rejoined };
   }
-  // The report of a node that is down may be older than the volume, and an engine that is away is missing from it.
+  // The report of a node that is down may be older than the volume, and an engine that is away is missing
+  // from it.
   const isReported = isNodeUp(node) && node.description.runtimes.includes(task.spec.runtime);
   return isReported && isDeleted(record, node, nowMs)
     ? { kind: 'lost', cause: 'deleted', node }

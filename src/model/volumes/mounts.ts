@@ -1,6 +1,7 @@
 /**
- * Classifies a mount: what kind of data it has, how long the data lasts, where it is, and what its name depends on.
- * Other code reads these facts from {@link classifyMount}, and does not work them out from the mount's fields.
+ * Classifies a mount: what kind of data it has, how long the data lasts, where it is, and what its name
+ * depends on. Other code reads these facts from {@link classifyMount}, and does not work them out from the
+ * mount's fields.
  */
 import { assertNever } from '../../base/assert.ts';
 import type { Mount } from '../container-spec.ts';
@@ -20,8 +21,9 @@ export interface MountClass {
    */
   readonly locality: 'node' | 'driver' | 'none';
   /**
-   * The placeholder in a named volume's source that changes most often. `slot` and `ordinal` both give each replica
-   * its own volume, but in slot 0 (a global task, or a job's first) `{{.Task.Slot}}` is the node's id.
+   * The placeholder in a named volume's source that changes most often. `slot` and `ordinal` both give each
+   * replica its own volume, but in slot 0 (a global task, or a job's first) `{{.Task.Slot}}` is the node's
+   * id.
    */
   readonly nameDependsOn: 'nothing' | 'ordinal' | 'slot' | 'node' | 'task';
   readonly isWritten: boolean;

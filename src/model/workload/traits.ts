@@ -1,8 +1,10 @@
 /**
- * The table of traits: every way in which a workload behaves differently because of the command that created it.
+ * The table of traits: every way in which a workload behaves differently because of the command that created
+ * it.
  *
- * Code asks for the trait that it depends on, and never tests a label. A trait can then become a setting, or apply to
- * another kind of workload, by a change to this file alone. Traits are derived from labels, and never stored.
+ * Code asks for the trait that it depends on, and never tests a label. A trait can then become a setting, or
+ * apply to another kind of workload, by a change to this file alone. Traits are derived from labels, and
+ * never stored.
  */
 import type { Labels } from '../meta.ts';
 import { isOneOff } from '../stack/one-off.ts';
@@ -20,7 +22,9 @@ export interface Traits {
   readonly servesWhileStarting: boolean;
   /** A task's own host name and service names resolve to its own address, from its first moment. */
   readonly resolvesOwnNames: boolean;
-  /** A `node.id` constraint follows the service's data: to a machine's new id, and through a move or restore. */
+  /**
+   * A `node.id` constraint follows the service's data: to a machine's new id, and through a move or restore.
+   */
   readonly pinFollowsData: boolean;
   /** A scale-down to one replica keeps the lowest running slot, by whose data `up` chose the node. */
   readonly keepsFirstReplica: boolean;
@@ -28,9 +32,13 @@ export interface Traits {
   readonly createsHostPaths: boolean;
   /** The node remembers the host paths that tasks could write, so that `up` can find the data later. */
   readonly recordsHostPaths: boolean;
-  /** Of a network: a host has its first address, and its members also reach each other's ingress addresses. */
+  /**
+   * Of a network: a host has its first address, and its members also reach each other's ingress addresses.
+   */
   readonly actsAsBridge: boolean;
-  /** Of a network: a service gets no virtual IP where the range is small or the service has a fixed address. */
+  /**
+   * Of a network: a service gets no virtual IP where the range is small or the service has a fixed address.
+   */
   readonly omitsVirtualIps: boolean;
 }
 
@@ -68,8 +76,8 @@ const PROJECT: Traits = {
 const ONE_OFF: Traits = { ...SWARM, recordsHostPaths: true };
 
 /**
- * The traits of a service's or a network's spec, or of a task's `serviceAnnotations`. A task keeps the traits that its
- * service had when the task was created. The result is a shared row, so a call allocates nothing.
+ * The traits of a service's or a network's spec, or of a task's `serviceAnnotations`. A task keeps the traits
+ * that its service had when the task was created. The result is a shared row, so a call allocates nothing.
  */
 export function traitsOf(owner: { readonly labels: Labels }): Traits {
   if (isOfProject(owner)) return PROJECT;

@@ -54,7 +54,8 @@ export function isPrepared(builder: PlanBuilder, task: Task): boolean {
 }
 
 /**
- * Why `old` keeps running; null if it may stop. `blocked`: no node could take the successor, or another task is in its way.
+ * Why `old` keeps running; null if it may stop. `blocked`: no node could take the successor, or another task
+ * is in its way.
  * @param successor absent if it has not been created yet.
  */
 export function reasonToKeep(
@@ -74,7 +75,8 @@ export function reasonToKeep(
     return 'blocked';
   }
   if (successor === undefined) return 'unprepared';
-  // The update was start-first until now. Nothing holds this task back, so waiting would make the two overlap.
+  // The update was start-first until now. Nothing holds this task back, so waiting would make the two
+  // overlap.
   if (isReleased(successor)) return null;
   if (foundNoNode(successor)) builder.blocked.add(service.id);
   if (!isPrepared(builder, successor) && !mayTakePlace(builder, view, old, successor)) return 'unprepared';
@@ -102,7 +104,10 @@ function mayTakePlace(builder: PlanBuilder, view: StateView, old: Task, successo
   return needsPlace(builder, view, successor) && awaitedPuller(builder, view, old, successor) === undefined;
 }
 
-/** Whether the update of another service's task has its images. Any slot counts, so that a swap cannot deadlock. */
+/**
+ * Whether the update of another service's task has its images. Any slot counts, so that a swap cannot
+ * deadlock.
+ */
 function canLeave(builder: PlanBuilder, view: StateView, holder: Task): boolean {
   const service = view.get('service', holder.serviceId);
   if (service === undefined || !isDesired(holder) || !isAvailable(view, holder)) return true;
@@ -157,7 +162,10 @@ export function needsPlace({ context }: PlanBuilder, view: StateView, task: Task
   return state === 'pending' && (wait === 'place' || wait === 'volume-user');
 }
 
-/** Whether `task` would wait for a recovery, for a lost node, or for another service's task that is not going to stop. */
+/**
+ * Whether `task` would wait for a recovery, for a lost node, or for another service's task that is not going
+ * to stop.
+ */
 function meetsClaim(builder: PlanBuilder, view: StateView, service: Service, old: Task, task: Task): boolean {
   const { context } = builder;
   if (awaitsRecovery(builder, view, task)) return true;
@@ -189,8 +197,8 @@ function leavesVolumes(view: StateView, rival: Task, task: Task): boolean {
 }
 
 /**
- * The node whose pull `old` has to wait for; none if the pull is done, or the node or the cluster is too old for it.
- * It is one that could run `task`, since it needs the platform and gets the credentials.
+ * The node whose pull `old` has to wait for; none if the pull is done, or the node or the cluster is too old
+ * for it. It is one that could run `task`, since it needs the platform and gets the credentials.
  * @param home where `task` is expected to run.
  */
 export function awaitedPuller(

@@ -75,7 +75,9 @@ export function isNodeGone(view: StateView, task: Task): boolean {
   return nodeId !== '' && (isLost(node) || (isDrained(node) && !awaitsMove(view, task, node)));
 }
 
-/** Whether the slot's first start is still to come. That is also so if its first task was rejected for good. */
+/**
+ * Whether the slot's first start is still to come. That is also so if its first task was rejected for good.
+ */
 function passesOnTurn(task: Task): boolean {
   const neverStarted = task.finished === true && task.status.state === 'rejected';
   return awaitsTurn(task) || (task.awaitsTurn === true && neverStarted);

@@ -203,7 +203,9 @@ function isPending({ current }: Member): boolean {
   return current?.status.state === 'pending' && current.spec.waitsFor === undefined;
 }
 
-/** A node that has some of the group, or else one of `preferred`, or else the best node; or why there is none. */
+/**
+ * A node that has some of the group, or else one of `preferred`, or else the best node; or why there is none.
+ */
 function chooseNode(run: Run, fit: GroupFit, preferred: readonly NodeInfo[]): NodeInfo | string {
   const usage = run.view.derived(clusterUsage);
   const accepts = (info: NodeInfo): boolean => fit.obstacleOn(info) === null;

@@ -85,9 +85,9 @@ export function hasKnownVolumes(view: StateView, task: Task): boolean {
 }
 
 /**
- * The task's restriction at this time; null if it may go anywhere. Tasks of global services are never restricted.
- * The first of these decides: a managed volume that is held or unused, required data, the slot's own data, and data
- * of the same name that the slot could take over.
+ * The task's restriction at this time; null if it may go anywhere. Tasks of global services are never
+ * restricted. The first of these decides: a managed volume that is held or unused, required data, the slot's
+ * own data, and data of the same name that the slot could take over.
  * @param isWaitOnly leaves out the nodes that the task prefers for their data, but would not wait for.
  */
 export function volumeBinding(
@@ -131,7 +131,10 @@ interface Search {
   readonly isRequired: boolean;
 }
 
-/** Binds a task that requires no data: to its slot's most recently placed volume, or else to one of the same name. */
+/**
+ * Binds a task that requires no data: to its slot's most recently placed volume, or else to one of the same
+ * name.
+ */
 function bindToOptional(
   search: Search,
   data: readonly TaskData[],
@@ -182,7 +185,8 @@ function bindToManaged(
   for (const one of data) {
     const tie = managedTie(one);
     if (tie === null) continue;
-    // Required data on another node decides instead. Only an unused volume has no record that would show the split.
+    // Required data on another node decides instead. Only an unused volume has no record that would show the
+    // split.
     const apart = required.filter(({ record }) => record.nodeId !== tie.nodeId);
     if (apart.length > 0 && one.isUnused !== true) continue;
     const infos = [view.derived(clusterUsage).get(tie.nodeId), ...apart.map((it) => homeInfo(view, it))];
