@@ -90,7 +90,7 @@ export class WaitReader {
       if (first === null || (first.reason === 'kept-task' && wait.reason !== 'kept-task')) first = wait;
     }
     if (first !== null || this.#time.steadySinceMs !== undefined) return first;
-    // The leader counts a fence anew if it cannot rule out a jump of its clock, and only the leader knows
+    // The leader counts a fence again if it cannot rule out a jump of its clock, and only the leader knows
     // that. The task is still held, so assume that this has just happened.
     const { nowMs } = this.#time;
     const reader = this.#afterJump ?? new WaitReader(this.#view, { nowMs, steadySinceMs: nowMs });
