@@ -38,8 +38,9 @@ export function mayRestart(task: Task, cause: StopCause, isJob = false): boolean
   const { policy } = rules[cause];
   // Its client is attached to this task alone.
   if (isOneOff(task.serviceAnnotations) && isLive(task)) return false;
-  // The slot's first start is still to come, and the higher slots wait for it.
-  if (policy === 'ignored' || (awaitsTurn(task) && isLive(task))) return true;
+  // The slot's first start is still to come, and the higher slots wait for it. Only a task that could not be
+  // prepared has failed by itself: any other has lost its node, or was stopped by its fence.
+  if (policy === 'ignored' || (awaitsTurn(task) && task.status.state !== 'rejected')) return true;
   if (condition === 'none') return false;
   if (policy === 'condition') return true;
   if ((condition === 'on-failure' || isJob) && task.status.state === 'complete') return false;

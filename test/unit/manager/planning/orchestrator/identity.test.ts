@@ -151,13 +151,14 @@ test('slots that were rejected for good before their turn start in order after a
   assert.equal(ready(cluster).length, 3);
 });
 
-test('a task that loses its node before its turn keeps the turn, even without restarts', () => {
-  for (const cause of ['drain', 'removal']) {
-    const cluster = members({ task: makeTaskSpec({ restart: { condition: 'none' } }) });
+test('a task that loses its node or its lease before its turn keeps the turn, even without restarts', () => {
+  for (const cause of ['drain', 'removal', 'fence']) {
+    const cluster = members({ task: makeTaskSpec({ restart: { condition: 'none', delayMs: 5_000 } }) });
     cluster.fate = () => 'unhealthy';
     cluster.settle();
     const { nodeId } = inSlot(cluster, 2);
     if (cause === 'drain') cluster.setNode(nodeId, 'ready', 'drain');
+    else if (cause === 'fence') cluster.report(inSlot(cluster, 2), 'failed');
     else cluster.removeNode(nodeId);
     cluster.advance(1_000);
     assert.deepEqual([inSlot(cluster, 2)?.awaitsTurn, inSlot(cluster, 2)?.desiredState], [true, 'ready']);
