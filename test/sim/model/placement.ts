@@ -179,9 +179,11 @@ export function mayMoveWithData(state: State, task: Task): boolean {
   const names = mountsOf(task).map(({ name }) => name);
   const mounts = (one: Task): boolean => mountsOf(one).some(({ name }) => names.includes(name));
   const isLinked = (one: Task): boolean => linkedServices(state, task).some(({ id }) => id === one.serviceId);
-  const users = state.tasks.filter(
-    (one) => one.nodeId === task.nodeId && isWanted(one) && (mounts(one) || isLinked(one)),
-  );
+  // A slot that waits for its data on the node moves with that data, so it needs a place too.
+  const isHere = (one: Task): boolean =>
+    one.nodeId === task.nodeId ||
+    (one.nodeId === '' && homesOf(state, one).some(({ node, isOwn }) => isOwn && node?.id === task.nodeId));
+  const users = state.tasks.filter((one) => isHere(one) && isWanted(one) && (mounts(one) || isLinked(one)));
   const group = [...new Set([task, ...users].flatMap((one) => groupOf(state, one)))];
   if (group.some((one) => isGlobal(serviceOf(state, one)) || isJob(serviceOf(state, one)))) return false;
   const all = group.flatMap(mountsOf).map(({ name }) => name);
