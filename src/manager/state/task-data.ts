@@ -139,8 +139,7 @@ function locate(view: StateView, task: Task, record: VolumeLocation, nowMs: numb
       ? { kind: 'lost', cause: 'node-removed' }
       : { kind: 'lost', cause: 'rejoined-without', node: rejoined };
   }
-  // The report of a node that is down may be older than the volume, and an engine that is away is missing
-  // from it.
+  // The last report of a node or an engine that is down may be older than the volume.
   const isReported = isNodeUp(node) && node.description.runtimes.includes(task.spec.runtime);
   return isReported && isDeleted(record, node, nowMs)
     ? { kind: 'lost', cause: 'deleted', node }

@@ -19,6 +19,7 @@ import {
 } from '../../../model/placement/local-volumes.ts';
 import { isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
 import { requiredOf } from '../../../model/placement/requirements.ts';
+import { lacksRuntime } from '../../../model/slots/slot-state.ts';
 import { holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts';
 import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
@@ -357,7 +358,7 @@ function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBindi
   if (reported.length > 0) {
     const latest = reported.filter(({ info }) => info.node.id === lastId);
     const binding = bindToCopies({ ...search, isRequired }, latest.length > 0 ? latest : reported, true);
-    if (binding === null || !isRequired || binding.holders.some(({ takesTasks }) => takesTasks))
+    if (binding === null || !isRequired || !binding.holders.every((info) => isAwayFor(info, task)))
       return binding;
     return {
       ...binding,
@@ -410,11 +411,15 @@ function bindToCopies(
   const nodes = new Set(copies.map(({ info }) => info));
   const holders = [...nodes];
   const untilMs = isRequired ? null : surelyDueAt(task.meta.createdAt, VOLUME_WAIT_MS, time);
-  const isAway = holders.every(({ takesTasks }) => !takesTasks);
+  const isAway = holders.every((info) => isAwayFor(info, task));
   const waits = mayWait && (untilMs === null || (isAway && time.nowMs < untilMs));
   if (!waits && !canTake(search, holders)) return null;
   const names = [...new Set(copies.map(({ name }) => name))];
   return { names, holders, nodes, untilMs, ...(!mayWait && { neverWaits: true }) };
+}
+
+function isAwayFor({ takesTasks, node }: NodeInfo, task: Task): boolean {
+  return !takesTasks || lacksRuntime(node, task);
 }
 
 function canTake({ view, task, isWaitOnly }: Search, nodes: readonly NodeInfo[]): boolean {

@@ -196,7 +196,8 @@ export function draftMove(drafting: Drafting, to: NodeId): Draft {
 function isIntact(view: StateView, volume: ManagedVolume): boolean {
   const owner = view.get('node', volume.nodeId);
   if (owner === undefined || isLost(owner) || volume.content?.loss) return false;
-  return reportsVolume(owner, volume.name) || runningUser(view, volume) !== undefined;
+  const isListed = owner.description.runtimes.includes(volume.runtime) && reportsVolume(owner, volume.name);
+  return isListed || runningUser(view, volume) !== undefined;
 }
 
 /** Why a failover would lose data for nothing. */

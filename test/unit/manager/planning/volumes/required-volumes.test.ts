@@ -463,3 +463,14 @@ it('a volume counts as used by a container that was removed before it became hea
   cluster.advance(600_000);
   assert.deepEqual(places(cluster), []);
 });
+
+it('a new service waits for a volume whose engine is down, also if it only prefers the data', () => {
+  for (const volumeAffinity of ['required', 'preferred'] as const) {
+    const cluster = new FakeCluster();
+    cluster.addNode('n4', { description: { runtimes: [], volumes: listing(['data'], 'engine') } });
+    cluster.create(specWith({ placement: { volumeAffinity } }));
+    cluster.advance(60_000);
+    assert.deepEqual(places(cluster), []);
+    assert.match(current(cluster).status.error, /waiting .*for node host-n4, which has volume data/);
+  }
+});
