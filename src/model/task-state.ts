@@ -68,7 +68,12 @@ interface Desired {
 }
 
 interface Observed {
-  readonly status: { readonly state: TaskState; readonly healthy?: boolean; readonly error?: string };
+  readonly status: {
+    readonly state: TaskState;
+    readonly healthy?: boolean;
+    readonly error?: string;
+    readonly container?: { readonly pid?: number; readonly exitCode?: number };
+  };
   readonly outage?: string;
 }
 
@@ -155,6 +160,19 @@ export function isStopped(task: Desired & Observed): boolean {
 /** Whether the task is not held back, and is not known to have stopped. */
 export function mayHaveStarted(task: Desired & Observed): boolean {
   return task.desiredState !== 'ready' && !isStopped(task);
+}
+
+/**
+ * Whether the task is known to have run. A container runs before it is healthy, and leaves no exit code if
+ * another program removes it.
+ */
+export function hasStarted({ status: { state, container } }: Observed): boolean {
+  return (
+    state === 'running' ||
+    state === 'complete' ||
+    container?.exitCode !== undefined ||
+    (container?.pid ?? 0) > 0
+  );
 }
 
 /** Whether the status tells of a project's anonymous volumes ahead of the start, which waits until it is stored. */

@@ -232,6 +232,16 @@ const placementTheme: readonly Feature[] = [
   'label',
   'drain',
 ];
+/** Slots stop and change nodes sooner than the nodes report their anonymous volumes. */
+const anonymousTheme: readonly Feature[] = [
+  'anonymousVolume',
+  'constraint',
+  'reconfigure',
+  'rollback',
+  'label',
+  'bounce',
+  'stopEngine',
+];
 /** Nodes go down under tasks that wait for them. */
 export const graceTheme: readonly Feature[] = ['unreachableGrace', 'stopDaemon', 'rejoin'];
 
@@ -266,6 +276,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     ...(seed % 80 === 31 && { theme: graceTheme }),
     ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
+    ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
     ...(dice.chance(120) && {
       managers: 3,

@@ -3,7 +3,7 @@ import type { ClusterNode, Task } from '../../model/objects.ts';
 import { isPod } from '../../model/pod.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
-import { holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
+import { hasStarted, holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
 import { classifyMount, isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
@@ -18,11 +18,11 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
   const prefix = anonymousPrefix(task);
   const reporters = view.derived(volumeIndex).reporters.get(prefix);
   // A node's report takes seconds, but the volumes exist as soon as their container does.
-  const last = hadContainer(task) ? task : (lastUser(view, task) ?? possibleUser(view, task));
-  const hasAny =
-    last !== undefined &&
-    (last.status.container?.hasLastingVolumes ??
-      (reporters.length === 0 && declaresLasting(task) && declaresLasting(last)));
+  const users = hadContainer(task) ? [task] : possibleUsers(view, task);
+  const [last] = users;
+  const hasAny = (user: Task): boolean =>
+    user.status.container?.hasLastingVolumes ??
+    (reporters.length === 0 && declaresLasting(task) && declaresLasting(user));
   const moved = lastMovedFirst(liveVolumes(view, prefix)).find(
     ({ left, formerNodes }) => left ?? formerNodes.length > 0,
   );
@@ -31,8 +31,13 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
   const isCurrent =
     last === undefined || last.nodeId === owner?.id || last.meta.createdAt <= (moved?.left?.lastTaskAt ?? 0);
   if (owner !== undefined && isCurrent) return [currentHolder(view, owner, prefix)];
-  const node = hasAny ? view.get('node', last.nodeId) : undefined;
-  return [...new Set([...reporters, ...(node ? [node] : [])].map((one) => currentHolder(view, one, prefix)))];
+  const nodes = users.filter(hasAny).flatMap(({ nodeId }) => view.get('node', nodeId) ?? []);
+  return [...new Set([...reporters, ...nodes].map((one) => currentHolder(view, one, prefix)))];
+}
+
+/** A container that was only prepared, or could not start, leaves empty volumes. Those are not the slot's data. */
+function hasUsedVolumes(task: Task): boolean {
+  return hasStarted(task) || (task.status.state === 'starting' && hadContainer(task));
 }
 
 function hadContainer({ status }: Task): boolean {
@@ -59,47 +64,55 @@ export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task
 
 const slotIndex = reverseIndex('task', (task) => [anonymousPrefix(task)], ['serviceId', 'slot']);
 
-/** Another task of the slot that its node may have started without a report so far. */
-function possibleUser(view: StateView, task: Task): Task | undefined {
-  for (const id of view.derived(slotIndex).ids.get(anonymousPrefix(task))) {
-    const other = view.get('task', id) ?? null;
-    if (id !== task.id && holdsPlace(other) && mayHaveStarted(other)) return other;
-  }
-  return undefined;
+function tasksOfSlot(view: StateView, prefix: string): Task[] {
+  return [...view.derived(slotIndex).ids.get(prefix)].flatMap((id) => view.get('task', id) ?? []);
 }
 
-/** Whether the slot's tasks reach back to its last container, or to the last move of its volumes. */
+/** The slot's last user, and then the other tasks that their nodes may have started without a report so far. */
+function possibleUsers(view: StateView, task: Task): Task[] {
+  const last = lastUser(view, task);
+  const unreported = tasksOfSlot(view, anonymousPrefix(task)).filter(
+    (one) => one.id !== task.id && holdsPlace(one) && mayHaveStarted(one) && !hasUsedVolumes(one),
+  );
+  return last === undefined ? unreported : [last, ...unreported];
+}
+
+/** Whether the slot's tasks reach back to the last use or the last move of its volumes. */
 export function hasKnownPast(view: StateView, task: Task): boolean {
   const prefix = anonymousPrefix(task);
   const movedAt = Math.max(0, ...liveVolumes(view, prefix).map(({ left }) => left?.lastTaskAt ?? 0));
-  return [...view.derived(slotIndex).ids.get(prefix)]
-    .flatMap((id) => view.get('task', id) ?? [])
-    .some((one) => hadContainer(one) || one.meta.createdAt <= movedAt);
+  return tasksOfSlot(view, prefix).some((one) => hasUsedVolumes(one) || one.meta.createdAt <= movedAt);
 }
 
-/** The newest other task of the slot that has had a container. */
+/** The newest other task of the slot that has started. */
 export function lastUser(view: StateView, task: Task): Task | undefined {
   return lastUserOf(view, anonymousPrefix(task), task.id);
 }
 
 export function lastUserOf(view: StateView, prefix: string, exceptId?: string): Task | undefined {
   let last: Task | undefined;
-  for (const id of view.derived(slotIndex).ids.get(prefix)) {
-    const other = view.get('task', id);
-    if (other === undefined || id === exceptId || !hadContainer(other)) continue;
+  for (const other of tasksOfSlot(view, prefix)) {
+    if (other.id === exceptId || !hasUsedVolumes(other)) continue;
     if (last === undefined || other.meta.createdAt > last.meta.createdAt) last = other;
   }
   return last;
 }
 
-/**
- * Whether the task is the last of its slot that has had anonymous volumes. While its node has no engine, the
- * node reports no volumes, and only this task tells where they are.
- */
+/** Whether the task is the last of its slot that has used anonymous volumes, and so tells which are current. */
 export function locatesAnonymous(view: StateView, task: Task): boolean {
   if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return false;
   const hasAny = task.status.container?.hasLastingVolumes ?? declaresLasting(task);
   return hasAny && lastUserOf(view, anonymousPrefix(task))?.id === task.id;
+}
+
+/** Whether the task's node has yet to report the anonymous volumes that the task has used there. */
+export function hasUnreportedAnonymous(view: StateView, task: Task): boolean {
+  if (task.status.container?.hasLastingVolumes !== true || !locatesAnonymous(view, task)) return false;
+  const node = anonymousHolders(view, task).find(({ id }) => id === task.nodeId);
+  return (
+    node !== undefined &&
+    view.derived(volumeIndex).reporters.find(anonymousPrefix(task), node.id) === undefined
+  );
 }
 
 /** Whether it is an anonymous volume whose slot has since run on another machine, with other data. */

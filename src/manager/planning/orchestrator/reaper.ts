@@ -6,7 +6,8 @@
  * - a task that holds a claim;
  * - a task that an update in progress or the run of a job counts;
  * - the task that records that its slot is finished;
- * - the task that tells where its slot's anonymous volumes are.
+ * - the task that tells where its slot's anonymous volumes are. After scaling down, it stays until its node
+ *   has reported them.
  */
 import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ServiceId } from '../../../model/ids.ts';
@@ -21,7 +22,7 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
-import { locatesAnonymous } from '../../state/anonymous-volumes.ts';
+import { hasUnreportedAnonymous, locatesAnonymous } from '../../state/anonymous-volumes.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -118,7 +119,10 @@ function drop(builder: PlanBuilder, task: Task): void {
 function isDisposable(view: StateView, task: Task, service: Service | undefined): boolean {
   const leaves = service === undefined || task.desiredState === 'remove';
   if (!leaves && isDesired(task)) return false;
-  if (leaves && isStopped(task)) return true;
+  if (leaves && isStopped(task)) {
+    const mayComeBack = service !== undefined && !service.pendingDelete && !isGlobal(service);
+    return !mayComeBack || !hasUnreportedAnonymous(view, task);
+  }
   // One that failed an update shows why.
   if (!leaves && isStopped(task) && !hasEnded(task))
     return task.update?.failedAt === undefined && !isCounted(service, task);

@@ -25,7 +25,7 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../../model/objects.ts';
-import { isDesired, isLive } from '../../../model/task-state.ts';
+import { hasStarted, isDesired, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -242,16 +242,6 @@ function mountedRecords(view: StateView, { spec, pendingDelete }: Service): Volu
   const records = view.derived(volumeIndex).ofService.get(spec.name);
   return records.filter(
     (one) => one.abandoned !== true && (hasTemplate || sources.includes(volumeName(one))),
-  );
-}
-
-/** A container writes before it is healthy, and leaves no exit code if another program removes it. */
-function hasStarted({ status: { state, container } }: Task): boolean {
-  return (
-    state === 'running' ||
-    state === 'complete' ||
-    container?.exitCode !== undefined ||
-    (container?.pid ?? 0) > 0
   );
 }
 

@@ -4,7 +4,6 @@ import { volumeIndex } from '../../../../src/manager/state/volume-index.ts';
 import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import { localVolumes, volumeName } from '../../../../src/model/placement/local-volumes.ts';
-import type { Task } from '../../../../src/model/objects.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
 import { meetsConstraints } from '../../model/rules.ts';
@@ -26,9 +25,10 @@ interface Written {
 /** The circumstances in which a task got its node. */
 interface Placement {
   readonly index: number;
-  readonly task: Task;
   /** The engines of the nodes that its constraints excluded. */
   readonly excluded: ReadonlySet<string | undefined>;
+  /** The earlier tasks of its slot that had run on that node, or were being started there. */
+  readonly predecessors: readonly string[];
 }
 
 /**
@@ -102,7 +102,11 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       const nodes = store.all('node').filter((node) => ledger.machineOf(node.id)?.nodeId === node.id);
       const unsuitable = nodes.filter((node) => !meetsConstraints(after.spec, node));
       const excluded = new Set(unsuitable.map((node) => ledger.machineOf(node.id)?.engineId));
-      placements.set(id, { index: store.index, task: after, excluded });
+      const predecessors = [...ledger.records.values()]
+        .filter(({ task }) => task.serviceId === after.serviceId && task.slot === after.slot)
+        .filter(({ task }) => ledger.machineOf(task.nodeId) === ledger.machineOf(after.nodeId))
+        .flatMap(({ task, main }) => (main !== undefined || task.status.state === 'starting' ? task.id : []));
+      placements.set(id, { index: store.index, excluded, predecessors });
     } else if (table === 'volume' && before && (after === null || after.abandoned)) {
       if (ledger.abandoned.has(volumeName(before))) abandonedAt.set(volumeName(before), store.index);
     } else if (table === 'volumeOperation' && after?.isInPlace) {
@@ -116,10 +120,11 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     isAnonymous: boolean,
   ): Conditions {
     const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
-    const { serviceId, slot } = next.record.task;
-    const later = [...placements.values()].filter(
-      ({ index, task }) => index >= writtenAt && task.serviceId === serviceId && task.slot === slot,
-    );
+    const wasSentAway = (taskId: string): boolean => {
+      const { index = -1, excluded } = placements.get(taskId) ?? {};
+      return index >= writtenAt && excluded?.has(last.machine.engineId) === true;
+    };
+    const { predecessors = [] } = placements.get(next.container.taskId) ?? {};
     return {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(source) ?? -1) >= writtenAt,
@@ -132,7 +137,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         anonymousBesideAbandoned: namedVolumes(next.container).some((one) =>
           ledger.abandoned.has(one.source),
         ),
-        anonymousOnExcludedNode: later.some(({ excluded }) => excluded.has(last.machine.engineId)),
+        anonymousOnExcludedNode: wasSentAway(next.container.taskId),
+        anonymousSlotHasMoved: predecessors.some(wasSentAway),
       }),
     };
   }

@@ -54,6 +54,47 @@ test('while their node reports none, however many later tasks have ended without
   assert.deepEqual(places(cluster), ['n3']);
 });
 
+/** Reports the task's state, with a container that has anonymous volumes. */
+function reportContainer(cluster, { id, nodeId, status }, state, facts = {}) {
+  const container = { containerId: id, pid: 0, hasLastingVolumes: true, ...facts };
+  cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state, container } }]);
+}
+
+test('after a stop that ends before their node has reported them', () => {
+  for (const isReportedMeanwhile of [false, true]) {
+    const cluster = database(options);
+    const task = current(cluster);
+    cluster.scale(0);
+    cluster.turn();
+    reportContainer(cluster, task, 'shutdown', { exitCode: 0 });
+    cluster.advance(60_000);
+    if (isReportedMeanwhile) report(cluster, 'n3', listing([`${anonymousPrefix(task)}-ab`]));
+    cluster.advance(60_000);
+    assert.equal(cluster.tasks().length, isReportedMeanwhile ? 0 : 1);
+    cluster.scale(1);
+    cluster.advance(60_000);
+    assert.deepEqual(places(cluster), ['n3']);
+    assert.equal(cluster.tasks().length, 1);
+  }
+});
+
+for (const state of ['ready', 'shutdown', 'failed'])
+  test(`a task that a constraint sent away, and that is ${state} without a start, does not move the slot`, () => {
+    const cluster = database(options);
+    const first = current(cluster);
+    reportContainer(cluster, first, 'running', { pid: 1 });
+    place(cluster, { constraints: ['node.id==n1'] });
+    cluster.turn();
+    const sent = cluster.tasks().find(({ nodeId }) => nodeId === 'n1');
+    reportContainer(cluster, sent, state);
+    reportContainer(cluster, first, 'shutdown', { exitCode: 0 });
+    report(cluster, 'n1', listing([`${anonymousPrefix(first)}-ab`]));
+    place(cluster, { constraints: [] });
+    cluster.updateImage('app:2');
+    cluster.advance(120_000);
+    assert.deepEqual(places(cluster), ['n3']);
+  });
+
 test('after an update and a stop, and it waits out a drain unless its affinity is preferred', () => {
   const cluster = database(options);
   report(cluster, 'n3', listing([`${anonymousPrefix(current(cluster))}-ab`]));

@@ -416,7 +416,7 @@ test('moving an anonymous volume that its slot has left does not make it the cur
   site.hold({ fromNode: N1 }, [ANONYMOUS]);
   site.finish();
   const { id, status } = site.up()[0];
-  const container = { containerId: 'c', pid: 0 };
+  const container = { containerId: 'c', pid: 0, exitCode: 1 };
   site.apply([{ kind: 'report-task', id, nodeId: N3, status: { ...status, state: 'failed', container } }]);
   site.advance(60_000);
   assert.deepEqual(places(site), [N3]);
