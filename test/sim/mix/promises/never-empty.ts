@@ -120,10 +120,12 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     isAnonymous: boolean,
   ): Conditions {
     const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
-    const wasSentAway = (taskId: string): boolean => {
-      const { index = -1, excluded } = placements.get(taskId) ?? {};
-      return index >= writtenAt && excluded?.has(last.machine.engineId) === true;
-    };
+    const wasSentAway = (taskId: string): boolean =>
+      placements.get(taskId)?.excluded.has(last.machine.engineId) === true;
+    // A task that has run since was judged itself, or had a spec without this volume.
+    const hasMovedSlot = (taskId: string): boolean =>
+      (placements.get(taskId)?.index ?? 0) > writtenAt &&
+      (wasSentAway(taskId) || ledger.records.get(taskId)?.main !== undefined);
     const { predecessors = [] } = placements.get(next.container.taskId) ?? {};
     return {
       ...(earlier !== undefined && { [earlier]: true }),
@@ -138,7 +140,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           ledger.abandoned.has(one.source),
         ),
         anonymousOnExcludedNode: wasSentAway(next.container.taskId),
-        anonymousSlotHasMoved: predecessors.some(wasSentAway),
+        anonymousSlotHasMoved:
+          next.machine.engineId !== last.machine.engineId && predecessors.some(hasMovedSlot),
       }),
     };
   }
