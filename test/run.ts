@@ -1,6 +1,6 @@
 /**
- * Runs the tests: `node test/run.ts [SUITE...] [PATH-PART...] [--name PATTERN] [--all | --rest]`. Without arguments it runs the
- * quick set (runner/files.ts); `--rest` runs all the others, and `--all` both.
+ * Runs the tests: `node test/run.ts [SUITE...] [PATH-PART...] [--name PATTERN] [--all | --rest] [--except SUITE]`.
+ * Without arguments it runs the quick set (runner/files.ts); `--rest` runs all the others, and `--all` both.
  *
  * Test files that need what this machine lacks are left out with a notice that says what to install; with
  * SWARMD_TEST_REQUIRE=all such a lack is a failure, and with SWARMD_TEST_REQUIRE_DATA=1 so is a test of the shared data
@@ -18,7 +18,7 @@ import { run } from 'node:test';
 import { parseArgs } from 'node:util';
 import { projectRoot } from '../tools/imports/check.ts';
 import { ALONE, filesOf, isQuick, suites, type TestFile } from './runner/files.ts';
-import { runPool } from './runner/pool.ts';
+import { hasLowPriority, runPool } from './runner/pool.ts';
 import { Report, type TestEvent } from './runner/report.ts';
 import { isDataRequired, unexecutedDataTests } from './support/data-audit.ts';
 import { isEverythingRequired, missingFor, type Need, thisMachine } from './support/needs.ts';
@@ -70,12 +70,13 @@ function runsBinary({ needs }: TestFile): boolean {
 function runFile(file: TestFile, name: string | undefined): AsyncIterable<TestEvent> {
   const needsBinary = runsBinary(file) || (file.suite.prefersBinary === true && binaryPath !== undefined);
   return run({
-    env: { ...process.env, ...(needsBinary ? { SWARMD_TEST_BINARY: binary() } : {}) },
+    env: { ...process.env, SWARMD_TEST_BINARY: needsBinary ? binary() : '' },
     files: [join(projectRoot, file.path)],
     cwd: projectRoot,
     // Loading the project fills a small young generation many times over.
     execArgv: ['--min-semi-space-size=32'],
-    timeout: file.suite.timeoutMs,
+    // Under `nice`, a test may get almost no processor time for minutes.
+    timeout: file.suite.timeoutMs * (hasLowPriority ? 10 : 1),
     ...(name === undefined ? {} : { testNamePatterns: [name] }),
   });
 }
@@ -86,12 +87,23 @@ async function main(argv: readonly string[]): Promise<number> {
   const { positionals, values } = parseArgs({
     args: [...argv],
     allowPositionals: true,
-    options: { name: { type: 'string' }, all: { type: 'boolean' }, rest: { type: 'boolean' } },
+    options: {
+      name: { type: 'string' },
+      all: { type: 'boolean' },
+      rest: { type: 'boolean' },
+      except: { type: 'string' },
+    },
   });
   const names = suites.map((suite) => suite.name);
+  if (values.except !== undefined && !names.includes(values.except)) {
+    process.stderr.write(`invalid suite "${values.except}"; must be one of ${names.join(', ')}\n`);
+    return 1;
+  }
   const chosen = positionals.filter((word) => names.includes(word));
   const filters = positionals.filter((word) => !names.includes(word));
-  const selected = suites.filter((one) => chosen.length === 0 || chosen.includes(one.name)).flatMap(filesOf);
+  const selected = suites
+    .filter(({ name }) => name !== values.except && (chosen.length === 0 || chosen.includes(name)))
+    .flatMap(filesOf);
   const unmatched = filters.filter((part) => !selected.some(({ path }) => path.includes(part)));
   if (unmatched.length > 0) {
     process.stderr.write(`no test file matches ${unmatched.join(', ')}; suites: ${names.join(', ')}\n`);

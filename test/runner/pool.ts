@@ -4,7 +4,7 @@
  * Tests of real daemons spend much of their time waiting for heartbeats and grace periods, and the others only compute.
  * A fixed number at a time would either waste the waits or overload the machine.
  */
-import { availableParallelism, cpus } from 'node:os';
+import { availableParallelism, cpus, getPriority } from 'node:os';
 import { setInterval } from 'node:timers/promises';
 
 const SAMPLE_MS = 500;
@@ -19,9 +19,12 @@ export interface PoolOptions {
   readonly idleCpus: AsyncIterable<number>;
 }
 
-/** The time that all processors together have been idle since the boot. */
+/** Whether this run was started under `nice`. */
+export const hasLowPriority: boolean = getPriority() > 0;
+
+/** The time that all processors together have been idle since the boot, or busy at a lower priority than this run's. */
 export function idleMs(): number {
-  return cpus().reduce((sum, { times }) => sum + times.idle, 0);
+  return cpus().reduce((sum, { times }) => sum + times.idle + (hasLowPriority ? 0 : times.nice), 0);
 }
 
 async function* sampleIdleCpus(): AsyncGenerator<number> {
