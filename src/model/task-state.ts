@@ -166,7 +166,7 @@ export function mayHaveStarted(task: Desired & Observed): boolean {
  * Whether the task is known to have run. A container runs before it is healthy, and leaves no exit code if
  * another program removes it.
  */
-export function hasStarted({ status: { state, container } }: Observed): boolean {
+export function hasRun({ status: { state, container } }: Observed): boolean {
   return (
     state === 'running' ||
     state === 'complete' ||

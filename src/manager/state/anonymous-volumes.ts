@@ -3,7 +3,7 @@ import type { ClusterNode, Task } from '../../model/objects.ts';
 import { isPod } from '../../model/pod.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
-import { hasStarted, holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
+import { hasRun, holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
 import { classifyMount, isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
@@ -35,9 +35,12 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
   return [...new Set([...reporters, ...nodes].map((one) => currentHolder(view, one, prefix)))];
 }
 
-/** A container that was only prepared, or could not start, leaves empty volumes. Those are not the slot's data. */
+/**
+ * A container that was only prepared, or could not start, leaves empty volumes. Those are not the slot's data.
+ * A container that is starting, or was given up with its node, may have run without a report, and so counts.
+ */
 function hasUsedVolumes(task: Task): boolean {
-  return hasStarted(task) || (task.status.state === 'starting' && hadContainer(task));
+  return hasRun(task) || (['starting', 'orphaned'].includes(task.status.state) && hadContainer(task));
 }
 
 function hadContainer({ status }: Task): boolean {
@@ -108,6 +111,7 @@ export function locatesAnonymous(view: StateView, task: Task): boolean {
 /** Whether the task's node has yet to report the anonymous volumes that the task has used there. */
 export function hasUnreportedAnonymous(view: StateView, task: Task): boolean {
   if (task.status.container?.hasLastingVolumes !== true || !locatesAnonymous(view, task)) return false;
+  // After a move or a rejoin the node is no holder any more, and will never report them.
   const node = anonymousHolders(view, task).find(({ id }) => id === task.nodeId);
   return (
     node !== undefined &&

@@ -3,7 +3,7 @@ import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { didYouMean } from '../../../base/nearest-name.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
-import { isLive } from '../../../model/task-state.ts';
+import { hasEnded, isLive } from '../../../model/task-state.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -54,7 +54,10 @@ export async function findDeployed(
     .filter(({ spec }) => wanted.includes(spec.name))
     .sort((a, b) => naturalCompare(a.spec.name, b.spec.name));
   const ids = new Set(services.map(({ id }) => id));
-  const own = tasks.filter(({ serviceId }) => ids.has(serviceId));
+  // The managers may keep a removed task for a while, because it locates its slot's anonymous volumes.
+  const own = tasks.filter(
+    (task) => ids.has(task.serviceId) && !(task.desiredState === 'remove' && hasEnded(task)),
+  );
   return {
     stack,
     all,

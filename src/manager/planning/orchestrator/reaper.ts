@@ -120,6 +120,7 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
   const leaves = service === undefined || task.desiredState === 'remove';
   if (!leaves && isDesired(task)) return false;
   if (leaves && isStopped(task)) {
+    // A slot that is added again must still find its data.
     const mayComeBack = service !== undefined && !service.pendingDelete && !isGlobal(service);
     return !mayComeBack || !hasUnreportedAnonymous(view, task);
   }

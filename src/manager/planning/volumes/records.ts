@@ -25,7 +25,7 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../../model/objects.ts';
-import { hasStarted, isDesired, isLive } from '../../../model/task-state.ts';
+import { hasRun, isDesired, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -256,7 +256,7 @@ function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
   const slots = new Map<number | string, Task>();
   const running = new Set<Task>();
   for (const task of view.tasksOfService(id)) {
-    if (!hasStarted(task) || view.get('node', task.nodeId) === undefined) continue;
+    if (!hasRun(task) || view.get('node', task.nodeId) === undefined) continue;
     if (isDesired(task) && runsNow(view, task)) running.add(task);
     const slot = isPerNode ? task.nodeId : task.slot;
     const known = slots.get(slot);

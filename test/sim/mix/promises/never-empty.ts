@@ -27,8 +27,8 @@ interface Placement {
   readonly index: number;
   /** The engines of the nodes that its constraints excluded. */
   readonly excluded: ReadonlySet<string | undefined>;
-  /** The earlier tasks of its slot that had run on that node, or were being started there. */
-  readonly predecessors: readonly string[];
+  /** The tasks of its slot that the same node had reported as starting, and so might have been running. */
+  readonly starting: readonly string[];
 }
 
 /**
@@ -61,6 +61,8 @@ function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record
 export function neverEmpty(ledger: Ledger): PromiseCheck {
   const written = new Map<string, Written>();
   const placements = new Map<string, Placement>();
+  /** By slot, the engine on which its last container started. */
+  const lastEngines = new Map<string, string>();
   /** By volume, the last entry that gave up a record of it after the operator had asked for that. */
   const abandonedAt = new Map<string, number>();
 
@@ -102,11 +104,11 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       const nodes = store.all('node').filter((node) => ledger.machineOf(node.id)?.nodeId === node.id);
       const unsuitable = nodes.filter((node) => !meetsConstraints(after.spec, node));
       const excluded = new Set(unsuitable.map((node) => ledger.machineOf(node.id)?.engineId));
-      const predecessors = [...ledger.records.values()]
-        .filter(({ task }) => task.serviceId === after.serviceId && task.slot === after.slot)
-        .filter(({ task }) => ledger.machineOf(task.nodeId) === ledger.machineOf(after.nodeId))
-        .flatMap(({ task, main }) => (main !== undefined || task.status.state === 'starting' ? task.id : []));
-      placements.set(id, { index: store.index, excluded, predecessors });
+      const starting = [...store.tasksOfService(after.serviceId)]
+        .filter(({ slot, status }) => slot === after.slot && status.state === 'starting')
+        .filter(({ nodeId }) => ledger.machineOf(nodeId) === ledger.machineOf(after.nodeId))
+        .map((one) => one.id);
+      placements.set(id, { index: store.index, excluded, starting });
     } else if (table === 'volume' && before && (after === null || after.abandoned)) {
       if (ledger.abandoned.has(volumeName(before))) abandonedAt.set(volumeName(before), store.index);
     } else if (table === 'volumeOperation' && after?.isInPlace) {
@@ -122,11 +124,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
     const wasSentAway = (taskId: string): boolean =>
       placements.get(taskId)?.excluded.has(last.machine.engineId) === true;
-    // A task that has run since was judged itself, or had a spec without this volume.
-    const hasMovedSlot = (taskId: string): boolean =>
-      (placements.get(taskId)?.index ?? 0) > writtenAt &&
-      (wasSentAway(taskId) || ledger.records.get(taskId)?.main !== undefined);
-    const { predecessors = [] } = placements.get(next.container.taskId) ?? {};
+    const { starting = [] } = placements.get(next.container.taskId) ?? {};
+    const { engineId } = next.machine;
     return {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(source) ?? -1) >= writtenAt,
@@ -140,8 +139,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           ledger.abandoned.has(one.source),
         ),
         anonymousOnExcludedNode: wasSentAway(next.container.taskId),
+        anonymousStartInDoubt: starting.some(wasSentAway),
+        // A spec without the volume may run anywhere, and the slot then stays with the copy there.
         anonymousSlotHasMoved:
-          next.machine.engineId !== last.machine.engineId && predecessors.some(hasMovedSlot),
+          engineId !== last.machine.engineId && engineId === lastEngines.get(slotOf(next.record)),
       }),
     };
   }
@@ -194,6 +195,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
             exemptionsOf(last, run, isAnonymous),
           );
       }
+      lastEngines.set(slotOf(run.record), run.machine.engineId);
     },
   };
 }

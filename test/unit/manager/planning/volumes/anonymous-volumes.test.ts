@@ -95,6 +95,22 @@ for (const state of ['ready', 'shutdown', 'failed'])
     assert.deepEqual(places(cluster), ['n3']);
   });
 
+test('a task that may have started unreported still binds its slot after it was given up with its node', () => {
+  for (const state of ['ready', 'starting']) {
+    const cluster = new FakeCluster({ nodes: 2 });
+    cluster.fate = ({ nodeId }) => (nodeId === 'n1' ? 'hang' : 'run');
+    cluster.create(specWith({ ...options, task: makeTaskSpec({}) }));
+    cluster.advance(1_000);
+    reportContainer(cluster, current(cluster), state);
+    cluster.setNode('n1', 'down');
+    cluster.advance(3 * DAY_MS);
+    assert.deepEqual(
+      cluster.tasks().map(({ status }) => status.state),
+      ['orphaned', 'pending'],
+    );
+  }
+});
+
 test('after an update and a stop, and it waits out a drain unless its affinity is preferred', () => {
   const cluster = database(options);
   report(cluster, 'n3', listing([`${anonymousPrefix(current(cluster))}-ab`]));
