@@ -4,8 +4,8 @@ import { timeLimit } from '../base/abort.ts';
 import type { Clock } from '../base/clock.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { GenericResources } from '../model/placement/generic-resources.ts';
-import type { NodeDescription } from '../model/objects.ts';
-import { mergedVolumes } from '../model/placement/local-volumes.ts';
+import type { NodeDescription, NodeVolumes } from '../model/objects.ts';
+import { REPORTED_VOLUMES_MAX } from '../model/placement/local-volumes.ts';
 import type { Listener } from '../model/network/own-listeners.ts';
 import type { NetworkCapabilities } from '../network/capabilities.ts';
 import { redirectsDns } from '../network/task-resolvers.ts';
@@ -117,6 +117,15 @@ export function listenersOf(
 export function canLinkPods(capabilities: NetworkCapabilities, engineHost: string | null): boolean {
   const canEnter = redirectsDns(capabilities) && seesProcessesOf(engineHost ?? '');
   return canEnter && capabilities.features?.policyRouting === true;
+}
+
+/** The engine's volumes and those of processes. */
+function mergedVolumes(reports: readonly NodeVolumes[]): NodeVolumes {
+  return {
+    engineId: reports.find(({ engineId }) => engineId !== '')?.engineId ?? '',
+    local: [...new Set(reports.flatMap(({ local }) => local))].slice(0, REPORTED_VOLUMES_MAX).sort(),
+    other: reports.flatMap(({ other }) => other),
+  };
 }
 
 /** How services are reached with these capabilities, in the form of the node's description. */

@@ -91,7 +91,9 @@ export function shownNode(scope: CallerScope, node: NodeView): NodeView {
     attachments: node.attachments.filter(({ networkId }) => visible.get('network', networkId) !== undefined),
     description: {
       ...description,
-      ...(volumes && { volumes: { ...volumes, local: own(volumes.local), other: own(volumes.other) } }),
+      ...(volumes && {
+        volumes: { engineId: volumes.engineId, local: own(volumes.local), other: own(volumes.other) },
+      }),
       ...(warnings && { warnings: shownWarnings(scope, warnings) }),
       ...(conditions && {
         conditions: conditions.map((one) => ({ ...one, message: scope.redact(one.message) })),

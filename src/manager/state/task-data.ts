@@ -17,6 +17,7 @@ import {
   volumeName,
 } from '../../model/placement/local-volumes.ts';
 import { requiredOf } from '../../model/placement/requirements.ts';
+import { lacksRuntime } from '../../model/slots/slot-state.ts';
 import { anonymousPrefix } from '../../model/stack/project.ts';
 import { holdsTasks, type ManagedVolume, type OperationKind } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
@@ -140,7 +141,7 @@ function locate(view: StateView, task: Task, record: VolumeLocation, nowMs: numb
       : { kind: 'lost', cause: 'rejoined-without', node: rejoined };
   }
   // The last report of a node or an engine that is down may be older than the volume.
-  const isReported = isNodeUp(node) && node.description.runtimes.includes(task.spec.runtime);
+  const isReported = isNodeUp(node) && !lacksRuntime(node, task);
   return isReported && isDeleted(record, node, nowMs)
     ? { kind: 'lost', cause: 'deleted', node }
     : { kind: 'at', node };

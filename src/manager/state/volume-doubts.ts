@@ -10,7 +10,14 @@ import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { clusterLevel } from './feature-levels.ts';
 import { liveVolumes } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
-import { currentHolder, nodesOfMachine, rejoinedHolder, reportsVolume, volumeIndex } from './volume-index.ts';
+import {
+  currentHolder,
+  nodesOfMachine,
+  offersVolume,
+  rejoinedHolder,
+  reportsVolume,
+  volumeIndex,
+} from './volume-index.ts';
 import { isDesired } from '../../model/task-state.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 
@@ -102,7 +109,7 @@ export function seemsMoved(view: StateView, record: VolumeLocation): boolean {
   if (holder === undefined || liveVolumes(view, name).some((one) => [nodeId, holder.id].includes(one.nodeId)))
     return false;
   if (isSetAside(view, { name, nodeId })) return true;
-  const isGone = holder.status.state === 'down' || !reportsVolume(holder, name);
+  const isGone = holder.status.state === 'down' || !offersVolume(holder, name);
   return isGone && record.unused !== true && rivalsOf(view, name).length > 0;
 }
 

@@ -131,6 +131,11 @@ export function reportsVolume(node: ClusterNode, name: string): boolean {
   return localNames(node).includes(name);
 }
 
+/** Like {@link reportsVolume}, but false for a volume whose engine does not respond. */
+export function offersVolume(node: ClusterNode, name: string): boolean {
+  return reportsVolume(node, name) && node.description.volumes?.stale?.includes(name) !== true;
+}
+
 /**
  * The volumes that the task's node must not create. That goes for every task, whatever its affinity: the one that
  * requires the data would take the new volume for it, also on a machine that has rejoined.

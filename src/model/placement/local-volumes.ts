@@ -6,7 +6,7 @@
  */
 import { parseConstraints } from './constraint.ts';
 import type { VolumeId } from '../ids.ts';
-import type { ClusterNode, NodeVolumes, Task, VolumeLocation } from '../objects.ts';
+import type { ClusterNode, Task, VolumeLocation } from '../objects.ts';
 import { containersOf, isPod } from '../pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
@@ -206,13 +206,4 @@ export function volumeAffinityWarning(
   });
   if (uses.length === 0) return null;
   return `the data of a local volume stays on one node: ${uses.join(', ')}. If that node is unavailable for ${VOLUME_WAIT_MS / 60_000} minutes, the task starts on another node with an empty volume. To wait without limit, set ${setting}`;
-}
-
-/** The engine's volumes and those of processes. */
-export function mergedVolumes(reports: readonly NodeVolumes[]): NodeVolumes {
-  return {
-    engineId: reports.find(({ engineId }) => engineId !== '')?.engineId ?? '',
-    local: [...new Set(reports.flatMap(({ local }) => local))].slice(0, REPORTED_VOLUMES_MAX).sort(),
-    other: [...new Set(reports.flatMap(({ other }) => other))],
-  };
 }

@@ -102,7 +102,7 @@ const description = openObject<NodeDescription>({
   engineLabels: record(text),
   plugins: list(orEmpty(z.object({ type: text, name: text }))),
   volumes: orEmpty(
-    openObject<NodeVolumes>({ engineId: text, local: list(text), other: list(text) }),
+    openObject<Omit<NodeVolumes, 'stale'>>({ engineId: text, local: list(text), other: list(text) }),
   ).optional(),
   swarmdVersion: text,
   featureLevel: ifValid(z.int().min(BASE_FEATURE_LEVEL)),

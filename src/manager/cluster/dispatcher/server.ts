@@ -27,7 +27,7 @@ import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '
 import { trustOf } from '../membership/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
 import type { Change, Proposer } from '../../state/actions.ts';
-import { reportedLevel } from '../../state/feature-levels.ts';
+import { clusterLevel, reportedLevel } from '../../state/feature-levels.ts';
 import type { Store } from '../../state/store.ts';
 import {
   digestsNeeded,
@@ -423,7 +423,11 @@ export class DispatcherServer {
       (node) => {
         const status = statusOf(node, 'ready', '', address, this.#dependencies.clock.nowMs());
         const rpcAddress = request.rpcAddress === '' ? node.rpcAddress : request.rpcAddress;
-        const description = nextDescription(node.description, request.description);
+        const description = nextDescription(
+          node.description,
+          request.description,
+          clusterLevel(this.#dependencies.store),
+        );
         const reported = [status, description, rpcAddress];
         const { readmission, ...returned } = node;
         const isSame = isDeepStrictEqual([node.status, node.description, node.rpcAddress], reported);

@@ -7,6 +7,7 @@
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { lacksRuntime } from '../../../model/slots/slot-state.ts';
 import {
   claimFits,
   isEmptyClaim,
@@ -99,7 +100,7 @@ export function nodeMismatch(node: ClusterNode, task: Task): string | null {
   const taint = evictingTaint(node.spec.taints, task.spec.placement.tolerations);
   if (taint !== undefined) return `${NODE_CHANGED} takes it: it has the taint ${taintText(taint)}`;
   if (node.spec.availability === 'pause') return null;
-  if (!node.description.runtimes.includes(task.spec.runtime)) {
+  if (lacksRuntime(node, task)) {
     return `${NODE_CHANGED} offers runtime ${task.spec.runtime}`;
   }
   const constraints = requiredConstraints(task.spec.placement);

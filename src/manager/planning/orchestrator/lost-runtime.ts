@@ -10,7 +10,7 @@ import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { outlastsEngine } from '../../../model/pod.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
-import { handover, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
+import { handover, lacksRuntime, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
 import { awaitsNode, compareTaskStates, isLive } from '../../../model/task-state.ts';
 import { isAnonymousVolume } from '../../../model/volumes/mounts.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
@@ -45,7 +45,7 @@ export function stayingTasks(builder: PlanBuilder, view: StateView, node: Cluste
   const kept = new Map<Task, Stay>();
   const undecided = new Set<Task>();
   for (const task of view.tasksOfNode(node.id)) {
-    const isUnknown = awaitsNode(task) && !node.description.runtimes.includes(task.spec.runtime);
+    const isUnknown = awaitsNode(task) && lacksRuntime(node, task);
     if (isUnknown || awaitsEngine(node, task)) kept.set(task, 'wait');
     else if (servesWithoutRuntime(node, task)) undecided.add(task);
   }

@@ -9,7 +9,7 @@ import { compareTaskStates, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { holderOf, locatesData, recordedVolumes } from '../../state/volume-locations.ts';
-import { reportsVolume } from '../../state/volume-index.ts';
+import { offersVolume } from '../../state/volume-index.ts';
 import { recordEmptyStart, retireRecord } from './records.ts';
 
 /** The volume on one machine. */
@@ -54,7 +54,7 @@ export function planAbandonment(view: StateView, name: string, node: string | nu
   );
   const lost = copies.filter(
     (one) =>
-      one.reachable === undefined || (!reportsVolume(one.reachable, name) && writerOf(one) === undefined),
+      one.reachable === undefined || (!offersVolume(one.reachable, name) && writerOf(one) === undefined),
   );
   const meant = lost.length > 0 ? lost : copies;
   const [copy] = meant;

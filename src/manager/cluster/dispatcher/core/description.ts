@@ -1,11 +1,16 @@
 /** What the state keeps of a node's engine while that does not answer. */
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import type { NodeDescription, NodeVolumes } from '../../../../model/objects.ts';
-import { mergedVolumes } from '../../../../model/placement/local-volumes.ts';
 
-export function nextDescription(stored: NodeDescription, reported: NodeDescription): NodeDescription {
+export function nextDescription(
+  stored: NodeDescription,
+  reported: NodeDescription,
+  level: number,
+): NodeDescription {
   // A description without the engine would end the node's containers, only because the engine is slow.
   if (reported.isEnginePending === true && stored.runtimes.includes('docker')) return stored;
-  const volumes = nextVolumes(stored.volumes, reported.volumes);
+  // An older manager would show the stale names to callers who may not see them.
+  const volumes = level >= LEVEL_0_4 && nextVolumes(stored.volumes, reported.volumes);
   const next = { ...reported, ...(volumes && { volumes }) };
   if (reported.isEngineAwaited !== true) return next;
   // The pods that wait for the engine would be replaced for a changed file, or for a constraint.
@@ -23,5 +28,7 @@ export function nextDescription(stored: NodeDescription, reported: NodeDescripti
  */
 function nextVolumes(stored?: NodeVolumes, reported?: NodeVolumes): NodeVolumes | undefined {
   if (!stored?.engineId || reported?.engineId) return reported;
-  return reported === undefined ? stored : mergedVolumes([stored, reported]);
+  const { local = [] } = reported ?? {};
+  const stale = stored.stale ?? stored.local.filter((name) => !local.includes(name));
+  return { ...stored, local: [...new Set([...stale, ...local])].sort(), stale };
 }

@@ -103,16 +103,16 @@ export function newVolume(
     .sort((a, b) => a.meta.createdAt - b.meta.createdAt)
     .flatMap((one) => ownerOf(view, one) ?? []);
   const epoch = nextEpoch([], nowMs);
-  // The report outlasts an outage of the engine.
-  const hasEngine =
-    node.description.runtimes.includes('docker') || Boolean(node.description.volumes?.engineId);
+  const { runtimes, volumes } = node.description;
+  const isOfEngine =
+    volumes?.stale?.includes(name) ?? (runtimes.includes('docker') && reportsVolume(node, name));
   return {
     id: newId(random),
     meta: NEW_META,
     ...place,
     stack: service?.spec.labels[STACK_LABEL] ?? '',
     hostname: node.description.hostname,
-    runtime: service?.spec.task.runtime ?? (hasEngine && reportsVolume(node, name) ? 'docker' : 'process'),
+    runtime: service?.spec.task.runtime ?? (isOfEngine ? 'docker' : 'process'),
     // The first capture reads them.
     labels: {},
     epoch,

@@ -24,7 +24,7 @@ import {
 import type { StateView } from '../../../state/view.ts';
 import { copiesOf, recoveryOf, usableCopies } from '../../../state/volume-conditions.ts';
 import { isContested } from '../../../state/volume-doubts.ts';
-import { reportsVolume } from '../../../state/volume-index.ts';
+import { offersVolume } from '../../../state/volume-index.ts';
 import {
   followsMachine,
   isSuperseded,
@@ -196,8 +196,7 @@ export function draftMove(drafting: Drafting, to: NodeId): Draft {
 function isIntact(view: StateView, volume: ManagedVolume): boolean {
   const owner = view.get('node', volume.nodeId);
   if (owner === undefined || isLost(owner) || volume.content?.loss) return false;
-  const isListed = owner.description.runtimes.includes(volume.runtime) && reportsVolume(owner, volume.name);
-  return isListed || runningUser(view, volume) !== undefined;
+  return offersVolume(owner, volume.name) || runningUser(view, volume) !== undefined;
 }
 
 /** Why a failover would lose data for nothing. */
