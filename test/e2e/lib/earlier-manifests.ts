@@ -64,8 +64,8 @@ const waiting = workload(
 );
 
 /**
- * It keeps both nodes with an engine on the stack's network. A node that has left the network is no longer
- * sent the Job's ended task, and removes its containers at the next session, with or without an upgrade.
+ * It keeps both nodes with an engine on the stack's network. A leader of 0.3.0 does not send the Job's ended task
+ * to a node that has left the network, so that node would remove the Job's containers when it is upgraded.
  */
 const everywhere = workload('Deployment', 'everywhere', { replicas: 2 }, podSpec(idle));
 
@@ -84,9 +84,10 @@ function writeManifests(manager: Daemon, name: string, objects: readonly object[
 /** Deploys the stack `blog`, and waits until nothing changes any more. */
 export async function deployManifests(manager: Daemon, release: Release): Promise<void> {
   for (const [name, objects] of Object.entries(FILES)) writeManifests(manager, name, objects);
-  if (release !== '0.2.0') writeManifests(manager, 'more', [waiting, everywhere]);
+  if (release !== '0.2.0') writeManifests(manager, 'waiting', [waiting]);
+  if (release === '0.3.0') writeManifests(manager, 'everywhere', [everywhere]);
   await manager.run(...deployment(manager));
-  if (release !== '0.2.0') await manager.waitForRunning('blog_everywhere', 2, 60_000);
+  if (release === '0.3.0') await manager.waitForRunning('blog_everywhere', 2, 60_000);
   for (const name of ['blog_db', 'blog_web']) await manager.waitForRunning(name, 1, 60_000);
   await manager.run('exec', 'blog_db', 'sh', '-c', 'echo $PASSWORD > /data/row');
   await waitFor('the end of the job', async () => {

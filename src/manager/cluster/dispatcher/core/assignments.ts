@@ -13,6 +13,7 @@ import { containersOf } from '../../../../model/pod.ts';
 import { recordPorts } from '../../../../model/network/port-addresses.ts';
 import {
   compareTaskStates,
+  hasEnded,
   holdsPlace,
   isLive,
   isReleased,
@@ -57,11 +58,14 @@ import { servesWhileStarting } from './starting-endpoints.ts';
 import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 import { traitsOf } from '../../../../model/workload/traits.ts';
 
-/** Whether the task can be sent to its node: it is assigned, and the node is attached to all its networks. */
+/**
+ * Whether the task is sent to its node. A task that may still run waits until the node is attached to all its networks.
+ * An ended task needs no network, and must be sent: the node removes the container and logs of a task that it does not get.
+ */
 export function isDispatchable(view: StateView, task: Task): boolean {
   if (task.nodeId === '' || compareTaskStates(task.status.state, 'assigned') < 0) return false;
   if (task.status.state === 'orphaned') return false;
-  return isAttachedFor(view.get('node', task.nodeId) ?? null, task);
+  return hasEnded(task) || isAttachedFor(view.get('node', task.nodeId) ?? null, task);
 }
 
 export function isAttachedFor(node: ClusterNode | null, task: Task): boolean {

@@ -194,9 +194,8 @@ function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, aft
   const [from, to] = [before, after].map((task) => (task && isDispatchable(view, task) ? task.nodeId : ''));
   if (from !== to) for (const nodeId of [from, to]) if (nodeId) sink.rescope(nodeId);
   if (newNode !== '' && after !== null && isDispatchable(view, after)) {
-    const known = before !== null && oldNode === newNode && sameAssignment(before, after);
-    // A task below ASSIGNED was never sent, so reaching ASSIGNED is an update even if nothing else changed.
-    const wasSent = known && before.status.state !== 'new' && before.status.state !== 'pending';
+    // Becoming dispatchable is an update even if only the status changed.
+    const wasSent = before !== null && from === to && sameAssignment(before, after);
     if (!wasSent)
       sink.mark(newNode, 'task', id, { kind: 'task', id: after.id, value: assignedTask(view, after) });
   }
@@ -233,7 +232,8 @@ function nodeChanged(
   for (const task of view.tasksOfNode(id)) {
     if (endpointsChanged) sink.records.refreshTask(view, task.id);
     // A task is held back until its node is attached to its networks, which may be the case now.
-    if (attachmentsChanged && !isAttachedFor(before, task) && isDispatchable(view, task)) {
+    const hasJoined = attachmentsChanged && !isAttachedFor(before, task) && isAttachedFor(after, task);
+    if (hasJoined && isDispatchable(view, task)) {
       sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
     }
   }

@@ -8,6 +8,7 @@ import type { Store } from '../../../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId, SecretId, TaskId } from '../../../../../src/model/ids.ts';
 import type { ClusterNode, Task } from '../../../../../src/model/objects.ts';
 import type { AssignmentItem, AssignmentMessage } from '../../../../../src/model/session/messages.ts';
+import { hasEnded } from '../../../../../src/model/task-state.ts';
 import { aNetwork, aService, aTask, aTaskSpec } from '../../../../support/fixtures/builders.ts';
 import {
   clusterOf,
@@ -355,11 +356,11 @@ describe('dispatcher: property', () => {
 
 /**
  * A task that was sent stays with its worker when the node is detached from its network (the worker is running it),
- * while a fresh session would wait: the one intended difference.
+ * while a fresh session would wait: the one intended difference. An ended task is always sent.
  */
 function withoutDetached(store: Store, items: AssignmentItem[]): AssignmentItem[] {
   return items.filter((item) => {
-    if (item.kind !== 'task') return true;
+    if (item.kind !== 'task' || hasEnded(store.get('task', item.id) ?? item.value)) return true;
     const owner = store.get('node', item.value.nodeId);
     return item.value.networks.every((network) =>
       owner?.attachments.some((own) => own.networkId === network.networkId),
