@@ -485,7 +485,8 @@ export class WorkerAssembly {
       stuckWarning(this.#agent.tasks()),
       unfencedWarning(this.#agent.tasks(), this.#runtimes),
     ];
-    return failed.filter((error) => error !== '').sort((a, b) => (a < b ? -1 : 1));
+    // All networks have the same error while the engine is down.
+    return [...new Set(failed)].filter((error) => error !== '').sort((a, b) => (a < b ? -1 : 1));
   }
 
   /** Resolves when both the data plane and the kernel have applied the routing state. */

@@ -1,13 +1,11 @@
 /** Tells which budgets, volumes or lost engine hold the drain of a node, and waits for its end. */
 import { sleep } from '../../../base/clock.ts';
-import { escapeValue } from '../../../base/control-characters.ts';
 import type { NodeView } from '../../../model/api.ts';
-import { lacksRuntime } from '../../../model/slots/slot-state.ts';
 import { drainHoldsOf, type TaskView } from '../../../model/status/conditions.ts';
 import { isTerminalState, isDesired } from '../../../model/task-state.ts';
 import { KEPT_DATA_NOTE } from '../../../model/volumes/kept.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printError } from '../../output/format.ts';
+import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { DrainedGroup } from '../../../model/api/views.ts';
 
@@ -21,18 +19,10 @@ async function tasksLeft(api: ApiConnection, node: NodeView): Promise<readonly T
   return tasks.filter(({ status }) => !isTerminalState(status.state));
 }
 
-function engineHolds(node: NodeView, tasks: readonly TaskView[]): string[] {
-  if (!tasks.some((task) => lacksRuntime(node, task))) return [];
-  const { hostname } = node.description;
-  return [
-    `the tasks on ${hostname} cannot be stopped while its engine does not respond; restart that engine`,
-  ];
-}
-
 /** One message for each budget that holds the node's drain, and one if its engine does. */
 export async function drainHolds(api: ApiConnection, node: NodeView): Promise<string[]> {
   const tasks = await tasksLeft(api, node);
-  return [...drainHoldsOf(tasks), ...engineHolds(node, tasks)];
+  return [...drainHoldsOf(tasks), ...engineHolds([node], tasks)];
 }
 
 function groupText(group: DrainedGroup): string {
@@ -52,7 +42,7 @@ export async function followDrain(
   drained: NodeView,
   waits: boolean,
 ): Promise<void> {
-  const printed = new Set<string>();
+  const printOnce = oncePrinter(cli);
   for (let node = drained; ; ) {
     const tasks = await tasksLeft(api, node);
     const hint = `To ignore budgets: swarmd node update --availability drain --force ${node.description.hostname}`;
@@ -61,14 +51,11 @@ export async function followDrain(
     const lines = [
       ...holds,
       ...(holds.length === 0 ? [] : [hint]),
-      ...engineHolds(node, tasks),
+      ...engineHolds([node], tasks),
       ...groups.map(groupText),
     ];
     if (groups.some(({ state }) => state !== 'stuck')) lines.push(KEPT_DATA_NOTE);
-    for (const line of lines) {
-      if (!printed.has(line)) printError(cli, escapeValue(line));
-      printed.add(line);
-    }
+    printOnce(lines);
     if (!waits || tasks.length + groups.length === 0) return;
     if (groups.length > 0 && groups.every(({ state }) => state === 'stuck') && tasks.every(isDesired))
       throw failedPrecondition(

@@ -37,6 +37,12 @@ export function nameOf(stack: string, names: readonly string[], key: string): st
   throw new SwarmdError('NOT_FOUND', `no such service in project ${stack}: ${key}.${didYouMean(key, keys)}`);
 }
 
+/** Leaves out the removed tasks that the managers keep only to locate anonymous volumes. */
+export async function projectTasks(api: ApiConnection, stack: string): Promise<Task[]> {
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  return tasks.filter((task) => task.desiredState !== 'remove' || !hasEnded(task));
+}
+
 export async function findDeployed(
   cli: CliEnv,
   api: ApiConnection,
@@ -44,20 +50,14 @@ export async function findDeployed(
   keys: readonly string[],
 ): Promise<DeployedProject> {
   const stack = await projectName(cli, command.opts<ProjectFlags>());
-  const [all, tasks] = await Promise.all([
-    api.call('service.list', { stack }),
-    api.call('task.list', { service: null, node: null, stack }),
-  ]);
+  const [all, tasks] = await Promise.all([api.call('service.list', { stack }), projectTasks(api, stack)]);
   const names = all.map(({ spec }) => spec.name);
   const wanted = keys.length === 0 ? names : keys.map((key) => nameOf(stack, names, key));
   const services = all
     .filter(({ spec }) => wanted.includes(spec.name))
     .sort((a, b) => naturalCompare(a.spec.name, b.spec.name));
   const ids = new Set(services.map(({ id }) => id));
-  // The managers may keep a removed task for a while, because it locates its slot's anonymous volumes.
-  const own = tasks.filter(
-    (task) => ids.has(task.serviceId) && !(task.desiredState === 'remove' && hasEnded(task)),
-  );
+  const own = tasks.filter(({ serviceId }) => ids.has(serviceId));
   return {
     stack,
     all,

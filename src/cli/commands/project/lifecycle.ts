@@ -13,11 +13,18 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { plainDeployOptions } from '../stack/deploy-options.ts';
 import { waitForStack } from '../stack/wait.ts';
-import { type DeployedProject, findDeployed, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
+import {
+  type DeployedProject,
+  findDeployed,
+  isStartable,
+  projectTasks,
+  SERVICES_ARGUMENT,
+} from './deployed.ts';
 import { INTERRUPTED, removeOneOff } from './one-off.ts';
 import { changeService, restarted, stopped, withLabels } from './change.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
@@ -159,12 +166,14 @@ async function stop(
 }
 
 async function awaitStop(cli: CliEnv, api: ApiConnection, { id, spec }: ServiceView): Promise<void> {
+  const printOnce = oncePrinter(cli);
   for (;;) {
     const left = (await api.call('task.list', { service: id, node: null, stack: null })).filter(
       (task) => !isStopped(task),
     );
     if (left.length === 0) return printLine(cli, `Stopped ${spec.name}`);
     const reachable = (await api.call('node.list', {})).filter(({ status }) => status.state !== 'down');
+    printOnce(engineHolds(reachable, left));
     if (left.every(({ nodeId }) => nodeId !== '' && !reachable.some((node) => node.id === nodeId)))
       return printError(
         cli,
@@ -192,7 +201,7 @@ async function start(
   const wait =
     waitTimeout === undefined ? {} : { waitMs: unwrap('wait-timeout', parseDurationMs(`${waitTimeout}s`)) };
   if (project.all.length === 0) throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
-  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  const tasks = await projectTasks(api, stack);
   const services = inStartOrder(project).filter((service) => isStartable(service, tasks));
   await announceLoss(cli, api, { ...project, services, tasks }, { force: true, stops: false });
   return await startAgain(cli, api, stack, services, wait);

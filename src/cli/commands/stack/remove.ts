@@ -6,6 +6,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printFailure } from '../../output/errors.ts';
+import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { appliedLines } from '../../../presentation/stack-changes.ts';
 import { POLL_MS } from '../../wait.ts';
@@ -80,13 +81,14 @@ async function removeAtOnce(
 /** Waits until the stack's tasks are gone, except those of nodes that are down, which may never report. */
 async function waitUntilStopped(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {
   const signal = cli.interrupt;
+  const printOnce = oncePrinter(cli);
   for (;;) {
     const tasks = await api.call('task.list', { service: null, node: null, stack });
     if (tasks.length === 0) return;
     const used = new Set<string>(tasks.map(({ nodeId }) => nodeId));
-    const down = (await api.call('node.list', {})).filter(
-      ({ id, status }) => status.state === 'down' && used.has(id),
-    );
+    const nodes = await api.call('node.list', {});
+    printOnce(engineHolds(nodes, tasks));
+    const down = nodes.filter(({ id, status }) => status.state === 'down' && used.has(id));
     if (down.length === used.size) {
       const names = down.map(({ description }) => escapeValue(description.hostname)).join(', ');
       printError(cli, `warning: these nodes are down, and stop the stack's tasks when they return: ${names}`);

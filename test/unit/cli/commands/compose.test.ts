@@ -9,7 +9,7 @@ import type { ServiceView } from '../../../../src/model/api.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import { stopTimeoutMs, stopTimeoutOf } from '../../../../src/model/stack/stop-timeout.ts';
-import { makeService, makeTask } from '../../../support/fixtures/planner.ts';
+import { makeNode, makeService, makeTask } from '../../../support/fixtures/planner.ts';
 import { publishedPortName } from '../../../../src/model/validation/names.ts';
 import { restartedWith } from '../../../../src/cli/commands/stack/wait.ts';
 import { wasCutShort } from '../../../../src/cli/commands/project/one-off.ts';
@@ -151,6 +151,29 @@ test('stop and restart refuse a service whose anonymous volumes would not last',
   for (const verb of ['stop', 'restart'])
     assert.match(await compose(`${verb} db`, 1), /app_db could lose its anonymous volumes/);
   assert.equal(await services(), 'cache=1 db=1 web=2');
+});
+
+test('stop and down say once that a lost engine holds them', async (t) => {
+  for (const verb of ['stop', 'down']) {
+    const { cli, compose } = await project(t);
+    await compose('up --no-wait db');
+    const node = makeNode('n1', { description: { runtimes: [] } });
+    const task = makeTask('t', { nodeId: 'n1', state: 'running' });
+    const always = (method, answer) =>
+      cli.interceptors.set(method, () => {
+        always(method, answer);
+        return Promise.resolve(answer());
+      });
+    let polls = 0;
+    always('node.list', () => [node]);
+    always('task.list', () => (polls++ < 5 ? [task] : []));
+    const { stderr } = await cli.run('compose', '-f', 'app.yml', '-p', 'app', verb);
+    assert.equal(
+      stderr.match(/host-n1 cannot be stopped while its engine does not respond/g)?.length,
+      1,
+      stderr,
+    );
+  }
 });
 
 test("run makes a job from the service's present files, and removes it after a failure", async (t) => {
