@@ -138,8 +138,10 @@ export function drainBlocker(state: State, task: Task): string | null {
   if (isHeldByBudget(state, task)) return isMoving ? 'BudgetAndMove' : 'DisruptionBudget';
   if (awaitsRemoval(state, task)) return 'RemovalOrder';
   if (isMoving) return 'VolumeMove';
-  const isStarting = (next: Task): boolean =>
-    isWanted(next) && next.nodeId !== task.nodeId && !isReady(state, next);
+  // A successor with a new spec may start on the drained node too, if its volumes have yet to move.
+  const mayStay = (next: Task): boolean =>
+    next.nodeId !== task.nodeId || (node !== undefined && awaitsMove(state, next, node));
+  const isStarting = (next: Task): boolean => isWanted(next) && mayStay(next) && !isReady(state, next);
   if (!mayOverlap(state, task) || !slotMates(state, task).some(isStarting)) return null;
   const service = serviceOf(state, task) as Service;
   const group = [...companions(state, task), ...groupOf(state, task)];

@@ -38,10 +38,12 @@ export function blockerOf(state: Healed, task: Task, path: readonly Task[] = [])
   if (task.status.state === 'new') return firstBlocker(state, task);
   if (task.status.state === 'pending') return placementBlocker(state, task, isStuck);
   if (graceEnd(state, task) !== null && state.nowMs < graceLimit(state, task)) return 'NodeDown';
+  const program = programBlocker(state, task);
+  // A sharer meets its volumes only once its provider runs.
+  if (program === 'ProviderRestarts') return program;
   const node = nodeOf(state, task);
   if (node !== undefined && mountsOf(task).some(({ name }) => state.wasDeleted(node, name)))
     return 'VolumeDeleted';
-  const program = programBlocker(state, task);
   if (program !== null) return program;
   if (task.providers?.some(({ taskId }) => isStuck(state.tasks.find(({ id }) => id === taskId))))
     return 'AwaitingProvider';

@@ -14,7 +14,7 @@ interface Loss {
   readonly hadLastingFiles: boolean;
   /** It was captured while no policy protected it. */
   wasUnprotected?: boolean;
-  /** A person has removed the nodes of its last copies, or their policy. */
+  /** A person has removed the nodes of its last copies, or their policy. Or a recovered state knows none. */
   hasNothingLeft?: boolean;
 }
 
@@ -93,6 +93,12 @@ export function goodCopies(ledger: Ledger, steps: VolumeSteps): PromiseCheck {
       });
       ledger.count(`check.wipe.${wipe.kind}`);
       if (ledger.hasLostEntries) ledger.count('check.wipe.afterRecovery');
+    },
+    rewound(store) {
+      for (const [id, loss] of open) {
+        const volume = store.get('managedVolume', id);
+        loss.hasNothingLeft ||= volume !== undefined && savedOf(store, volume).length === 0;
+      }
     },
     committed(store, changes) {
       if (open.size > 0) countMeetings(ledger, changes, 'wipe');

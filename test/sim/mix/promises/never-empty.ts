@@ -116,6 +116,18 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     }
   }
 
+  /** Whether `next` mounts a named volume again that `last` did not, and finds its slot's earlier data in it. */
+  function returnsToNamed(last: Run, next: Run): boolean {
+    const isOfSlot = (taskId: string): boolean => {
+      const record = ledger.records.get(taskId);
+      return record !== undefined && slotOf(record) === slotOf(next.record);
+    };
+    return namedVolumes(next.container)
+      .filter(({ source }) => !namedVolumes(last.container).some((one) => one.source === source))
+      .map(({ source }) => next.machine.engine.volumes.get(source))
+      .some((volume) => volume?.isLocal === true && [...volume.writers].some(isOfSlot));
+  }
+
   function exemptionsOf(
     { source, run: last, lapse: earlier }: Written,
     next: Run,
@@ -139,6 +151,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           ledger.abandoned.has(one.source),
         ),
         anonymousOnExcludedNode: wasSentAway(next.container.taskId),
+        anonymousApartFromNamed: engineId !== last.machine.engineId && returnsToNamed(last, next),
         anonymousStartInDoubt: starting.some(wasSentAway),
         // A spec without the volume may run anywhere, and the slot then stays with the copy there.
         anonymousSlotHasMoved:

@@ -97,10 +97,13 @@ export function stops(ledger: Ledger): PromiseCheck {
     const slot = [...store.tasksOfService(service.id)].filter(
       (one) => one.slot === task.slot && one.id !== task.id,
     );
-    if (cause === 'engine' && isBoundToNode(task.spec))
-      return { breach: 'cannot start: its volume is on the failed engine', exemptions: {} };
     // The plan may be older than the entry before its own.
     const plannedBeforeStart = runningAt.get(task.id) === task.meta.version - 1;
+    if (cause === 'engine' && isBoundToNode(task.spec))
+      return {
+        breach: 'cannot start: its volume is on the failed engine',
+        exemptions: { plannedBeforeStart },
+      };
     if (cause === 'update') {
       ledger.count('check.updateStop');
       const problem = successorProblem(store, service, task, slot);
