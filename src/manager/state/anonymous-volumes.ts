@@ -1,6 +1,7 @@
 /** Finds the anonymous volumes of a project's task. Images declare some, so only the nodes can tell of them. */
-import type { ClusterNode, Task } from '../../model/objects.ts';
+import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isPod } from '../../model/pod.ts';
+import { byCreation } from '../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
 import { hasRun, holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
@@ -9,7 +10,7 @@ import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
-import { currentHolder, volumeIndex } from './volume-index.ts';
+import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
 import { lastMovedFirst, liveVolumes } from './managed-volumes.ts';
 
 /** The nodes that have anonymous volumes of the task's slot. */
@@ -93,12 +94,13 @@ export function lastUser(view: StateView, task: Task): Task | undefined {
 }
 
 export function lastUserOf(view: StateView, prefix: string, exceptId?: string): Task | undefined {
-  let last: Task | undefined;
-  for (const other of tasksOfSlot(view, prefix)) {
-    if (other.id === exceptId || !hasUsedVolumes(other)) continue;
-    if (last === undefined || other.meta.createdAt > last.meta.createdAt) last = other;
-  }
-  return last;
+  const users = tasksOfSlot(view, prefix).filter((one) => one.id !== exceptId && hasUsedVolumes(one));
+  // After a leader's clock went back, a successor looks older than the task that it has waited for.
+  const replaced = new Set(users.map(({ delayedStart }) => delayedStart?.afterTask));
+  return users
+    .filter(({ id }) => !replaced.has(id))
+    .sort(byCreation)
+    .at(-1);
 }
 
 /** Whether the task is the last of its slot that has used anonymous volumes, and so tells which are current. */
@@ -108,15 +110,32 @@ export function locatesAnonymous(view: StateView, task: Task): boolean {
   return hasAny && lastUserOf(view, anonymousPrefix(task))?.id === task.id;
 }
 
-/** Whether the task's node has yet to report the anonymous volumes that the task has used there. */
-export function hasUnreportedAnonymous(view: StateView, task: Task): boolean {
+/**
+ * Whether the nodes' reports would not lead to the slot's anonymous volumes without this task: its node has yet
+ * to report them, or several nodes have a copy.
+ */
+export function aloneLocatesAnonymous(view: StateView, task: Task): boolean {
   if (task.status.container?.hasLastingVolumes !== true || !locatesAnonymous(view, task)) return false;
-  // After a move or a rejoin the node is no holder any more, and will never report them.
-  const node = anonymousHolders(view, task).find(({ id }) => id === task.nodeId);
-  return (
-    node !== undefined &&
-    view.derived(volumeIndex).reporters.find(anonymousPrefix(task), node.id) === undefined
-  );
+  const reporters = view.derived(volumeIndex).reporters.get(anonymousPrefix(task));
+  const isOwn = ({ id }: ClusterNode): boolean => id === task.nodeId;
+  // After a move or a rejoin its node is no holder any more, and will never report them.
+  return reporters.length > 1 || (!reporters.some(isOwn) && anonymousHolders(view, task).some(isOwn));
+}
+
+/** The anonymous volumes that the node reports, of the services that still exist. */
+export function anonymousOn(view: StateView, node: ClusterNode): { name: string; service: Service }[] {
+  return (node.description.volumes?.local ?? []).flatMap((name) => {
+    const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
+    return service === undefined ? [] : { name, service };
+  });
+}
+
+/** Whether the node has an anonymous volume of this name that may be its slot's current data. */
+export function mayHaveCurrentCopy(view: StateView, node: ClusterNode, name: string): boolean {
+  const prefix = parseAnonymous(name)?.prefix;
+  if (prefix === undefined || !reportsVolume(node, name)) return false;
+  const ranOn = view.get('node', lastUserOf(view, prefix)?.nodeId ?? '');
+  return ranOn === undefined || currentHolder(view, ranOn, name).id === node.id;
 }
 
 /** Whether it is an anonymous volume whose slot has since run on another machine, with other data. */

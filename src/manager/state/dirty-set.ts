@@ -9,6 +9,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
+import { parseAnonymous } from '../../model/stack/project.ts';
 import { localVolumeSources } from '../../model/placement/local-volumes.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { hasEnded, isTerminalState } from '../../model/task-state.ts';
@@ -271,6 +272,7 @@ export class DirtySet implements Follower, Scope {
         this.allocation = this.attachments = true;
         if (!changesOnlyAttachments(change.before, change.after))
           this.#nodeChanged(change.after ?? (change.before as ClusterNode));
+        this.#volumesChanged(change.before, change.after);
         break;
       case 'network':
       case 'grant':
@@ -325,6 +327,15 @@ export class DirtySet implements Follower, Scope {
     else this.#global.delete(id);
     if (service?.spec.rebalance === undefined) this.#rebalanced.delete(id);
     else this.#rebalanced.add(id);
+  }
+
+  /** A removed task on another node may have been kept only because of this node's copy of its volumes. */
+  #volumesChanged(before: ClusterNode | null, after: ClusterNode | null): void {
+    const [had, has] = [before, after].map((node) => node?.description.volumes?.local);
+    for (const name of new Set(had).difference(new Set(has))) {
+      const service = this.#view.get('service', parseAnonymous(name)?.serviceId ?? '');
+      if (service !== undefined) this.services.add(service.id);
+    }
   }
 
   #nodeChanged(node: ClusterNode): void {

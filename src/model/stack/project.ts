@@ -55,6 +55,10 @@ export function returnAdvice(hostnames: readonly string[], replicas: number): st
   );
 }
 
+/** Anonymous volumes have no record, so `volume abandon` cannot give them up. */
+export const LEAVE_ANONYMOUS_ADVICE =
+  'to start without its anonymous volumes, set the volume affinity to preferred';
+
 const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;
 
 /** How the names of a slot's anonymous volumes start. A digest of the target follows. */

@@ -5,6 +5,7 @@ import { inScope } from '../../access/visibility.ts';
 import { stackInventory } from '../../controllers/stacks/inventory.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
+import { LEAVE_ANONYMOUS_ADVICE, parseAnonymous } from '../../../model/stack/project.ts';
 import { giveUp } from '../../planning/orchestrator/unreachable.ts';
 import { releaseClaims } from '../../planning/replacement/claims.ts';
 import { planAbandonment } from '../../planning/volumes/abandon.ts';
@@ -39,9 +40,14 @@ async function abandonVolume(
     if (plan.value.length > 0) return [...plan.value, ...released, ...giveUp(view, users)];
     const [holder] = released.flatMap((one) => (one.kind === 'patch-task' && view.get('task', one.id)) || []);
     if (holder !== undefined) return [recordReleasedClaim(view, name, holder), ...released];
+    const owner = view.get('service', parseAnonymous(name)?.serviceId ?? '');
+    const advice =
+      owner === undefined
+        ? '"swarmd service ps" names the volume that a task waits for'
+        : `it is an anonymous volume of ${owner.spec.name}: ${LEAVE_ANONYMOUS_ADVICE}`;
     throw new SwarmdError(
       'NOT_FOUND',
-      `no data of volume ${name} is recorded${node === null ? '' : ` on node ${node}`}; "swarmd service ps" names the volume that a task waits for`,
+      `no data of volume ${name} is recorded${node === null ? '' : ` on node ${node}`}; ${advice}`,
     );
   };
   await commitLatest(context, build, signal);

@@ -2,7 +2,7 @@
 import type { RemovedNode } from '../../../model/api.ts';
 import { isRequiredData, localVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../../model/objects.ts';
-import { parseAnonymous } from '../../../model/stack/project.ts';
+import { anonymousOn } from '../../state/anonymous-volumes.ts';
 import { warningNote } from '../../../model/status/texts.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
 import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
@@ -40,10 +40,8 @@ export function dataLeftOn(
         add(name, task.serviceAnnotations.name);
     }
   }
-  for (const name of node.description.volumes?.local ?? []) {
-    const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
-    if (service !== undefined && currentHolder(view, node, name) === node) add(name, service.spec.name);
-  }
+  for (const { name, service } of anonymousOn(view, node))
+    if (currentHolder(view, node, name) === node) add(name, service.spec.name);
   // These go on elsewhere, after a move, a restore or a failover.
   for (const { name, formerNodes } of view.all('managedVolume'))
     if (formerNodes.includes(node.id)) users.delete(name);

@@ -21,7 +21,8 @@ import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { holdsPlace, isDesired } from '../../../model/task-state.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../../model/status/dependency-conditions.ts';
-import { awaitsDependency } from '../../../model/status/texts.ts';
+import { LEAVE_ANONYMOUS_ADVICE } from '../../../model/stack/project.ts';
+import { awaitsDependency, isExitUnconfirmed } from '../../../model/status/texts.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
 import { canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
 import { type Filter, volumeNames } from '../scheduler/filters.ts';
@@ -30,7 +31,7 @@ import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
-import { volumeBinding } from '../volumes/binding.ts';
+import { hasHome, volumeBinding } from '../volumes/binding.ts';
 import { hasLostData } from '../../state/volume-locations.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -67,7 +68,8 @@ export function explainService(view: StateView, service: Service, nowMs: number)
     mode: service.spec.mode.kind,
     tasks: tasks.map((task) => {
       // A slot's volumes and group constrain this task, but not the hypothetical next one.
-      const isBound = task.status.state === 'pending' && (localVolumes(task).length > 0 || isShared);
+      const isBound =
+        task.status.state === 'pending' && (localVolumes(task).length > 0 || isShared || hasHome(view, task));
       return explainState(view, waits, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
     }),
     nodes: waiting === undefined ? nodes : explainNodes(view, waiting, waiting, nowMs),
@@ -274,7 +276,10 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
     case 'volumes':
       return {
         reason: `has no data of volume ${volumeNames(task)}`,
-        help: 'let the task run on the node that has it, or give the data up with "swarmd volume abandon"',
+        help:
+          localVolumes(task).length === 0
+            ? LEAVE_ANONYMOUS_ADVICE
+            : 'let the task run on the node that has it, or give the data up with "swarmd volume abandon"',
       };
     case 'max-replicas':
       return {
@@ -379,6 +384,7 @@ function reasonOfState(view: StateView, task: Task, nodes: readonly NodeExplanat
     case 'starting':
       return { reason: `its node is starting it: ${statusText}`, help: [] };
     case 'running': {
+      if (isExitUnconfirmed(task.status)) return { reason: statusText, help: [] };
       const held = findCondition(withHeldUpdate(task, service), 'Waiting');
       return held === undefined
         ? placed(task, nodes)

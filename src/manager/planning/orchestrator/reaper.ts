@@ -6,8 +6,8 @@
  * - a task that holds a claim;
  * - a task that an update in progress or the run of a job counts;
  * - the task that records that its slot is finished;
- * - the task that tells where its slot's anonymous volumes are. After scaling down, it stays until its node
- *   has reported them.
+ * - the task that tells where its slot's anonymous volumes are. After scaling down, it stays until the nodes'
+ *   reports tell the same.
  */
 import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ServiceId } from '../../../model/ids.ts';
@@ -22,7 +22,7 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
-import { hasUnreportedAnonymous, locatesAnonymous } from '../../state/anonymous-volumes.ts';
+import { aloneLocatesAnonymous, locatesAnonymous } from '../../state/anonymous-volumes.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -122,7 +122,7 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
   if (leaves && isStopped(task)) {
     // A slot that is added again must still find its data.
     const mayComeBack = service !== undefined && !service.pendingDelete && !isGlobal(service);
-    return !mayComeBack || !hasUnreportedAnonymous(view, task);
+    return !mayComeBack || view.get('node', task.nodeId) === undefined || !aloneLocatesAnonymous(view, task);
   }
   // One that failed an update shows why.
   if (!leaves && isStopped(task) && !hasEnded(task))

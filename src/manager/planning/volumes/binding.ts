@@ -25,7 +25,7 @@ import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { anonymousPrefix } from '../../../model/stack/project.ts';
+import { anonymousPrefix, LEAVE_ANONYMOUS_ADVICE } from '../../../model/stack/project.ts';
 import { hasKnownPast, lastUser } from '../../state/anonymous-volumes.ts';
 import { constraintsOf } from '../scheduler/filters.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
@@ -178,6 +178,17 @@ function managedTie({ name, place, isUnused }: TaskData): ManagedTie | null {
   }
 }
 
+/**
+ * Whether the operation may concern anonymous volumes that the slot has left behind, and so must not draw the
+ * task to them. A restore or a failover makes its result the current data.
+ */
+function mayHoldOutdatedCopy({ kind, place }: TaskData, data: readonly TaskData[]): boolean {
+  if (kind !== 'anonymous' || place.kind !== 'moving') return false;
+  if (place.operation === 'restore' || place.operation === 'failover') return false;
+  const homes = data.flatMap((one) => (one.kind === 'anonymous' && homeOf(one)) || []);
+  return homes.some(({ id }) => id !== place.volume.nodeId);
+}
+
 function bindToManaged(
   view: StateView,
   data: readonly TaskData[],
@@ -185,7 +196,7 @@ function bindToManaged(
 ): VolumeBinding | null {
   for (const one of data) {
     const tie = managedTie(one);
-    if (tie === null) continue;
+    if (tie === null || mayHoldOutdatedCopy(one, data)) continue;
     // Required data on another node decides instead. Only an unused volume has no record that would show the
     // split.
     const apart = required.filter(({ record }) => record.nodeId !== tie.nodeId);
@@ -362,7 +373,7 @@ function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBindi
       return binding;
     return {
       ...binding,
-      reason: `${describeWait(binding)}; to start without its anonymous volumes, set the volume affinity to preferred`,
+      reason: `${describeWait(binding)}; ${LEAVE_ANONYMOUS_ADVICE}`,
     };
   }
   // A report takes seconds, and omits the volumes of a task from before the project's label or the node's upgrade.
@@ -376,7 +387,7 @@ function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBindi
 
 /** A slot that has changed nodes has anonymous volumes on each, and only its earlier tasks tell which are current. */
 function unlessAmbiguous({ view, task }: Search, binding: VolumeBinding): VolumeBinding {
-  if (task.nodeId !== '' || hasKnownPast(view, task)) return binding;
+  if (task.nodeId !== '' || (binding.holders.length === 1 && hasKnownPast(view, task))) return binding;
   const prefix = anonymousPrefix(task);
   const others = view
     .derived(volumeIndex)
@@ -387,7 +398,7 @@ function unlessAmbiguous({ view, task }: Search, binding: VolumeBinding): Volume
   const holders = [...new Set([...binding.holders, ...others])];
   if (holders.length === 1) return binding;
   const hosts = holders.map(({ node }) => node.description.hostname).toSorted();
-  const reason = `nodes ${hosts.join(' and ')} each have a version of volume ${prefix}-*; ${CHOICE}, or remove the outdated version`;
+  const reason = `nodes ${hosts.join(' and ')} each have a version of volume ${prefix}-*; ${CHOICE}`;
   return { ...binding, holders, nodes: new Set(), reason };
 }
 

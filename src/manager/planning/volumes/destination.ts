@@ -9,10 +9,11 @@ import { withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { mayHaveCurrentCopy } from '../../state/anonymous-volumes.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
-import { managedFor, mountKey, mountKeysOn } from '../../state/volume-holds.ts';
+import { isOutdatedOn, managedFor, mountKey, mountKeysOn } from '../../state/volume-holds.ts';
 import { isRejoined } from '../../state/volume-index.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { eligibilityFilters } from '../scheduler/filters.ts';
@@ -90,6 +91,20 @@ function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: Cluste
   );
 }
 
+/** A stopped slot has neither a record nor a running task that would protect its anonymous volumes. */
+function newerCopyOn(view: StateView, { names, nodeId }: VolumeGroup, node: ClusterNode): string | null {
+  // The data of a lost node is restored only on request, or by the volume's policy.
+  if (isLost(view.get('node', nodeId))) return null;
+  const name = names.find(
+    (one) =>
+      mayHaveCurrentCopy(view, node, one) &&
+      !liveVolumes(view, one).some((volume) => isOutdatedOn(view, volume, node.id)),
+  );
+  return name === undefined
+    ? null
+    : `node ${node.description.hostname} may have newer data in its own volume ${name}`;
+}
+
 /** The volumes of a lost node can be restored one by one, and must meet again. */
 function splitOf(view: StateView, { names, users, nodeId }: VolumeGroup, to: NodeId): string | null {
   if (!isLost(view.get('node', nodeId))) return null;
@@ -161,7 +176,10 @@ export function destinationRefusal(
   if (reportedLevel(node) < LEVEL_0_3) return tooOld(node);
   const taken = takenName(view, group, node);
   if (taken !== undefined) return `${subject} has a volume ${taken} of another replica or service`;
-  return splitOf(view, group, nodeId) ?? (isInPlace ? null : misfit(view, group, info));
+  return (
+    splitOf(view, group, nodeId) ??
+    (isInPlace ? null : (newerCopyOn(view, group, node) ?? misfit(view, group, info)))
+  );
 }
 
 /** The first of `among` that can take the group. By default, holders of copies come first, then the least busy nodes. */

@@ -7,6 +7,7 @@ import type { ClusterNode } from '../../../../model/objects.ts';
 import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
 import { VOLUME_CONDITIONS } from '../../../../model/status/conditions.ts';
 import { mayHaveStarted } from '../../../../model/task-state.ts';
+import { anonymousOn, mayHaveCurrentCopy } from '../../../state/anonymous-volumes.ts';
 import { lastGoodBackup, managedVolumesOn, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import {
@@ -63,17 +64,24 @@ export function dataChecks(view: StateView, nowMs: number): Check[] {
   return [{ id, status: 'ok', message: 'no scheduled backup or standby copy is overdue', remedy: '' }];
 }
 
-/** The named volumes whose data would go with these nodes, and what would be left of each. */
+/** The volumes whose data would go with these nodes, and what would be left of each. */
 export function volumesAtRisk(view: StateView, lost: readonly ClusterNode[], nowMs: number): VolumeAtRisk[] {
   const records = [...view.all('volume')].filter(
     ({ unused, abandoned }) => unused !== true && abandoned !== true,
   );
   const ageOf = (one?: { readonly at: number }): number | undefined => one && Math.max(0, nowMs - one.at);
-  return lost.flatMap(({ id, description: { hostname } }) => {
+  return lost.flatMap((lostNode) => {
+    const {
+      id,
+      description: { hostname },
+    } = lostNode;
+    const anonymous = anonymousOn(view, lostNode).filter(({ name }) =>
+      mayHaveCurrentCopy(view, lostNode, name),
+    );
     const managed = managedVolumesOn(view, id).filter(({ removed }) => removed !== true);
     const mounted = [...view.tasksOfNode(id)].filter(mayHaveStarted).flatMap(localVolumes);
     const names = new Set([
-      ...[...managed, ...mounted].map(({ name }) => name),
+      ...[...managed, ...mounted, ...anonymous].map(({ name }) => name),
       ...records.filter(({ nodeId }) => nodeId === id).map(volumeName),
     ]);
     return [...names].sort().map((name): VolumeAtRisk => {

@@ -1,6 +1,11 @@
 /** A project's task returns to the anonymous volumes of its slot. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
+import { volumesAtRisk } from '../../../../../src/manager/controllers/volumes/core/reports.ts';
+import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
+import { destinationRefusal } from '../../../../../src/manager/planning/volumes/destination.ts';
+import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.ts';
 import { hasHome } from '../../../../../src/manager/planning/volumes/binding.ts';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { taskState } from '../../../../../src/worker/runtime/docker/state.ts';
@@ -109,6 +114,76 @@ test('a task that may have started unreported still binds its slot after it was 
       ['orphaned', 'pending'],
     );
   }
+});
+
+test("the last task counts, even if the leader's clock went back before it", () => {
+  const cluster = database(options);
+  const first = current(cluster);
+  cluster.jump(-DAY_MS);
+  place(cluster, { constraints: ['node.id==n1'] });
+  cluster.advance(60_000);
+  reportContainer(cluster, first, 'failed', { exitCode: 1 });
+  for (const id of ['n1', 'n3']) report(cluster, id, listing([`${anonymousPrefix(first)}-ab`]));
+  place(cluster, { constraints: [] });
+  cluster.updateImage('app:2');
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n1']);
+});
+
+test('it does not guess between two copies if its last task ran on a third node', () => {
+  const cluster = database(options);
+  for (const id of ['n1', 'n2']) report(cluster, id, listing([`${anonymousPrefix(current(cluster))}-ab`]));
+  reportContainer(cluster, current(cluster), 'failed', { exitCode: 1, hasLastingVolumes: undefined });
+  cluster.advance(60_000);
+  assert.match(current(cluster).status.error, /host-n1 and host-n2 each have a version/);
+});
+
+/** A stopped slot whose data is on n3, with an outdated copy on n1. */
+function stoppedWithTwoCopies() {
+  const cluster = database(options);
+  const task = current(cluster);
+  const name = `${anonymousPrefix(task)}-ab`;
+  for (const id of ['n1', 'n3']) report(cluster, id, listing([name]));
+  cluster.scale(0);
+  cluster.turn();
+  reportContainer(cluster, task, 'shutdown', { exitCode: 0 });
+  cluster.advance(DAY_MS);
+  return { cluster, name };
+}
+
+test('after a stop, although another node has an outdated copy', () => {
+  const { cluster } = stoppedWithTwoCopies();
+  cluster.scale(1);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});
+
+test("a move may replace a stopped slot's outdated copy, but not its current one", () => {
+  const { cluster, name } = stoppedWithTwoCopies();
+  for (const node of [...cluster.store.all('node')]) {
+    const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 } };
+    cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  }
+  const refusal = (from, to) =>
+    destinationRefusal(cluster.store, volumeGroup(cluster.store, [name], from), to);
+  assert.match(refusal('n1', 'n3'), /host-n3 may have newer data/);
+  assert.deepEqual([refusal('n1', 'n2'), refusal('n3', 'n1')], [null, null]);
+});
+
+test('whatif names the current copy as lost with its node', () => {
+  const { cluster, name } = stoppedWithTwoCopies();
+  const lost = ['n1', 'n3'].map((id) => cluster.node(id));
+  assert.deepEqual(volumesAtRisk(cluster.store, lost, cluster.nowMs), [{ name, hostname: 'host-n3' }]);
+});
+
+test('explain names them, with a remedy that applies to them', () => {
+  const { cluster } = stoppedWithTwoCopies();
+  cluster.setNode('n3', 'down');
+  cluster.scale(1);
+  cluster.advance(60_000);
+  const [{ reason, help }] = explainService(cluster.store, cluster.service(), cluster.nowMs).tasks;
+  assert.match(reason, /waiting for node host-n3/);
+  assert.match(help.join(), /set the volume affinity to preferred/);
 });
 
 test('after an update and a stop, and it waits out a drain unless its affinity is preferred', () => {

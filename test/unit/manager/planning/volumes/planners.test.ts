@@ -422,6 +422,16 @@ test('moving an anonymous volume that its slot has left does not make it the cur
   assert.deepEqual(places(site), [N3]);
 });
 
+test('a task does not start on an outdated anonymous volume because that is being moved', () => {
+  const site = new Site({ svc: { labels } });
+  for (const id of [N1, N3]) report(site, id, listing([ANONYMOUS]));
+  site.manage(ANONYMOUS, { nodeId: N1 });
+  site.hold({ fromNode: N1, phase: 'working' }, [ANONYMOUS]);
+  site.updateImage('new');
+  site.advance(60_000);
+  assert.deepEqual([places(site), current(site).spec.container.image], [[N3], 'new']);
+});
+
 for (const [wasMoved, by] of [
   [false, 'name'],
   [true, 'name'],
