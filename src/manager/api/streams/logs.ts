@@ -52,7 +52,7 @@ export async function* serviceLogs(
   const open = (task: Task): void => {
     if (seen.has(task.id) || !selects(task) || task.nodeId === '') return;
     // A task has no output before it starts, and a rejected one never starts.
-    if (compareTaskStates(task.status.state, 'starting') < 0 || task.status.state === 'rejected') return;
+    if (!mayHaveLogs(task)) return;
     seen.add(task.id);
     let node = nodes.get(task.nodeId);
     if (node === undefined) {
@@ -79,6 +79,12 @@ export async function* serviceLogs(
     signal.removeEventListener('abort', onAbort);
     onAbort();
   }
+}
+
+/** A task that is stopped while it pulls its image ends as `shutdown`, and has never had a container. */
+function mayHaveLogs({ status: { state, container } }: Task): boolean {
+  if (state === 'shutdown') return container !== undefined;
+  return compareTaskStates(state, 'starting') >= 0 && state !== 'rejected';
 }
 
 /** Narrows the selection to tasks that have the requested container; during an update some may not. */

@@ -82,6 +82,7 @@ describe('service logs', () => {
     for (const id of ['t1', 't2']) it.addTask(id);
     it.addTask('t3', 'n2');
     it.addTask('waiting', 'n2', 'assigned');
+    it.addTask('stopped-while-pulling', 'n1', 'shutdown');
     it.addTask('placed-nowhere', '', 'failed');
     const all = it.collect(it.read());
     const [one, two] = [await it.stream('n1'), await it.stream('n2')];
