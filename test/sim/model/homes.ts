@@ -195,8 +195,11 @@ function anonymousHomes(state: State, task: Task): Home[] {
     old.spec.container.mounts.some(({ type, source }) => type === 'volume' && !source);
   const own = task.status.container === undefined ? [] : [task];
   const users = [...own, ...slotMates(state, task)].filter(mayHaveCreated);
+  const managed = state.volumes.filter(({ name, removed }) => name.startsWith(`${volume}-`) && !removed);
   return state.nodes
-    .filter((node) => hasVolume(node, volume) || users.some(({ nodeId }) => nodeId === node.id))
+    .filter(
+      (node) => hasVolume(node, volume) || [...users, ...managed].some(({ nodeId }) => nodeId === node.id),
+    )
     .map((node) => holderOf(state, node.id, volume) ?? node)
     .filter((node) => meetsConstraints(task.spec, node))
     .map((node) => ({ volume, node, isOwn: false, hasData: false, isRequired, isAwaited }));

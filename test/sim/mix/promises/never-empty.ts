@@ -61,7 +61,7 @@ function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record
 export function neverEmpty(ledger: Ledger): PromiseCheck {
   const written = new Map<string, Written>();
   const placements = new Map<string, Placement>();
-  /** By slot, the engine on which its last container started. */
+  /** By slot, the engine on which its last container started, if that had no anonymous volume. */
   const lastEngines = new Map<string, string>();
   /** By volume, the last entry that gave up a record of it after the operator had asked for that. */
   const abandonedAt = new Map<string, number>();
@@ -136,7 +136,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
     const wasSentAway = (taskId: string): boolean =>
       placements.get(taskId)?.excluded.has(last.machine.engineId) === true;
-    const { starting = [] } = placements.get(next.container.taskId) ?? {};
+    const { index, starting = [] } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
     return {
       ...(earlier !== undefined && { [earlier]: true }),
@@ -152,6 +152,9 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         ),
         anonymousOnExcludedNode: wasSentAway(next.container.taskId),
         anonymousApartFromNamed: engineId !== last.machine.engineId && returnsToNamed(last, next),
+        // A canary and its original that leave their node in one plan each get new volumes.
+        anonymousPlacedTogether:
+          index === writtenAt && next.record.specs.some(({ canary }) => canary !== undefined),
         anonymousStartInDoubt: starting.some(wasSentAway),
         // A spec without the volume may run anywhere, and the slot then stays with the copy there.
         anonymousSlotHasMoved:
@@ -208,7 +211,9 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
             exemptionsOf(last, run, isAnonymous),
           );
       }
-      lastEngines.set(slotOf(run.record), run.machine.engineId);
+      if (namedVolumes(run.container).some(({ target }) => target === ANONYMOUS_PATH))
+        lastEngines.delete(slotOf(run.record));
+      else lastEngines.set(slotOf(run.record), run.machine.engineId);
     },
   };
 }
