@@ -1,5 +1,5 @@
 /** Finds the anonymous volumes of a project's task. Images declare some, so only the nodes can tell of them. */
-import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { type ClusterNode, isNodeUp, type Service, type Task } from '../../model/objects.ts';
 import { isPod } from '../../model/pod.ts';
 import { byCreation } from '../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -10,7 +10,8 @@ import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
-import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
+import { currentHolder, volumeIndex } from './volume-index.ts';
+import { reportDueAt } from './volume-locations.ts';
 import { lastMovedFirst, liveVolumes } from './managed-volumes.ts';
 
 /** The nodes that have anonymous volumes of the task's slot. */
@@ -94,7 +95,10 @@ export function lastUser(view: StateView, task: Task): Task | undefined {
 }
 
 export function lastUserOf(view: StateView, prefix: string, exceptId?: string): Task | undefined {
-  const users = tasksOfSlot(view, prefix).filter((one) => one.id !== exceptId && hasUsedVolumes(one));
+  return lastOf(tasksOfSlot(view, prefix).filter((one) => one.id !== exceptId && hasUsedVolumes(one)));
+}
+
+function lastOf(users: readonly Task[]): Task | undefined {
   // After a leader's clock went back, a successor looks older than the task that it has waited for.
   const replaced = new Set(users.map(({ delayedStart }) => delayedStart?.afterTask));
   return users
@@ -107,19 +111,28 @@ export function lastUserOf(view: StateView, prefix: string, exceptId?: string): 
 export function locatesAnonymous(view: StateView, task: Task): boolean {
   if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return false;
   const hasAny = task.status.container?.hasLastingVolumes ?? declaresLasting(task);
-  return hasAny && lastUserOf(view, anonymousPrefix(task))?.id === task.id;
+  if (!hasAny) return false;
+  // A task that is starting may yet end without having run. The last task that did run then counts again.
+  const tasks = tasksOfSlot(view, anonymousPrefix(task));
+  return [hasUsedVolumes, hasRun].some((counts) => lastOf(tasks.filter(counts))?.id === task.id);
 }
 
 /**
- * Whether the nodes' reports would not lead to the slot's anonymous volumes without this task: its node has yet
- * to report them, or several nodes have a copy.
+ * Until when a removed task is needed to find its slot's anonymous volumes. The nodes' reports are not enough
+ * while its node has yet to report them, or while several nodes have a copy.
  */
-export function aloneLocatesAnonymous(view: StateView, task: Task): boolean {
-  if (task.status.container?.hasLastingVolumes !== true || !locatesAnonymous(view, task)) return false;
+export function locatorNeededUntil(view: StateView, task: Task): number {
+  const node = view.get('node', task.nodeId);
+  if (!node || !task.status.container?.hasLastingVolumes || !locatesAnonymous(view, task)) return -Infinity;
   const reporters = view.derived(volumeIndex).reporters.get(anonymousPrefix(task));
-  const isOwn = ({ id }: ClusterNode): boolean => id === task.nodeId;
+  if (reporters.length > 1) return Infinity;
+  const isOwn = ({ id }: ClusterNode): boolean => id === node.id;
   // After a move or a rejoin its node is no holder any more, and will never report them.
-  return reporters.length > 1 || (!reporters.some(isOwn) && anonymousHolders(view, task).some(isOwn));
+  if (reporters.some(isOwn) || !anonymousHolders(view, task).some(isOwn)) return -Infinity;
+  // If a node with a working engine does not report them in time, they were deleted.
+  return isNodeUp(node) && !node.description.volumes?.stale
+    ? reportDueAt(node, task.meta.updatedAt)
+    : Infinity;
 }
 
 /** The anonymous volumes that the node reports, of the services that still exist. */
@@ -130,18 +143,15 @@ export function anonymousOn(view: StateView, node: ClusterNode): { name: string;
   });
 }
 
-/** Whether the node has an anonymous volume of this name that may be its slot's current data. */
-export function mayHaveCurrentCopy(view: StateView, node: ClusterNode, name: string): boolean {
-  const prefix = parseAnonymous(name)?.prefix;
-  if (prefix === undefined || !reportsVolume(node, name)) return false;
-  const ranOn = view.get('node', lastUserOf(view, prefix)?.nodeId ?? '');
-  return ranOn === undefined || currentHolder(view, ranOn, name).id === node.id;
+/** The node on which the slot of this anonymous volume ran last, or as which that machine has rejoined. */
+export function lastNodeOf(view: StateView, name: string): ClusterNode | undefined {
+  const node = view.get('node', lastUserOf(view, parseAnonymous(name)?.prefix ?? '')?.nodeId ?? '');
+  return node && currentHolder(view, node, name);
 }
 
 /** Whether it is an anonymous volume whose slot has since run on another machine, with other data. */
 export function hasSlotLeft(view: StateView, { name, nodeId, left }: ManagedVolume): boolean {
   const last = lastUserOf(view, parseAnonymous(name)?.prefix ?? '');
   if (last === undefined || last.meta.createdAt <= (left?.lastTaskAt ?? 0)) return false;
-  const node = view.get('node', last.nodeId);
-  return node !== undefined && currentHolder(view, node, name).id !== nodeId;
+  return (lastNodeOf(view, name)?.id ?? nodeId) !== nodeId;
 }

@@ -270,8 +270,8 @@ export class DirtySet implements Follower, Scope {
         break;
       case 'node':
         this.allocation = this.attachments = true;
-        if (!changesOnlyAttachments(change.before, change.after))
-          this.#nodeChanged(change.after ?? (change.before as ClusterNode));
+        if (changesOnlyAttachments(change.before, change.after)) break;
+        this.#nodeChanged(change.after ?? (change.before as ClusterNode));
         this.#volumesChanged(change.before, change.after);
         break;
       case 'network':

@@ -13,10 +13,11 @@ import { isTemplate } from '../../model/task-template.ts';
 import type { ManagedVolume, VolumeOperation } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
+import { lastNodeOf } from './anonymous-volumes.ts';
 import { liveVolumes, openOperationOf, volumesByKey } from './managed-volumes.ts';
 import { sharerIndex } from './sharer-index.ts';
 import type { StateView } from './view.ts';
-import { currentHolder, volumeIndex } from './volume-index.ts';
+import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
 import { isInForce } from './volume-locations.ts';
 import { doubtOf, doubtText, pendingDoubt, seemsMoved } from './volume-doubts.ts';
 import { hostnameOf } from './hostname.ts';
@@ -54,6 +55,13 @@ export function isOutdatedOn(view: StateView, { name, formerNodes }: ManagedVolu
     const former = view.get('node', id);
     return id === nodeId || (former !== undefined && currentHolder(view, former, name).id === nodeId);
   });
+}
+
+/** Whether the node has an anonymous volume of this name that may be its slot's current data. */
+export function mayHaveCurrentCopy(view: StateView, node: ClusterNode, name: string): boolean {
+  if (parseAnonymous(name) === null || !reportsVolume(node, name)) return false;
+  if (liveVolumes(view, name).some((one) => isOutdatedOn(view, one, node.id))) return false;
+  return (lastNodeOf(view, name) ?? node).id === node.id;
 }
 
 /** Whether it is from before a recovery of the cluster, so that the nodes may be anywhere beyond it. */

@@ -94,8 +94,13 @@ export function placedAt(record: VolumeLocation): number {
 /** Whether the node's report shows that the record's volume was deleted there. */
 export function isDeleted(record: VolumeLocation, node: ClusterNode, nowMs: number): boolean {
   if (record.unused === true || reportsVolume(node, volumeName(record))) return false;
+  return nowMs > reportDueAt(node, record.meta.updatedAt);
+}
+
+/** By when the node reports a volume that existed at `sinceMs`. Infinity if its report is missing or cut off. */
+export function reportDueAt(node: ClusterNode, sinceMs: number): number {
   const isReportWhole = (node.description.volumes?.local.length ?? Infinity) < REPORTED_VOLUMES_MAX;
-  return isReportWhole && nowMs - record.meta.updatedAt > REPORTED_MS;
+  return isReportWhole ? sinceMs + REPORTED_MS : Infinity;
 }
 
 /** Whether the node has lost required data that the task would mount there. */

@@ -58,7 +58,8 @@ async function checkRoom(run: Run): Promise<void> {
   let neededBytes = 0;
   for (const { name, hostname } of run.volumes) {
     const found = volumes.find((one) => one.name === name);
-    if (found === undefined) throw failedPrecondition(`node ${hostname} has no volume ${name}`);
+    if (found === undefined)
+      throw failedPrecondition(`node ${hostname} has no volume ${name}, or its engine does not respond`);
     if (found.unmovable !== undefined)
       throw failedPrecondition(`volume ${name} cannot move: ${found.unmovable}`);
     neededBytes += found.sizeBytes ?? 0;

@@ -22,7 +22,7 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
-import { aloneLocatesAnonymous, locatesAnonymous } from '../../state/anonymous-volumes.ts';
+import { locatesAnonymous, locatorNeededUntil } from '../../state/anonymous-volumes.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -58,7 +58,11 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   const ended: Task[] = [];
   let left = 0;
   for (const task of view.tasksOfService(id)) {
-    if (isDisposable(view, task, service) && !outlastsNode(builder, view, task)) {
+    if (
+      isDisposable(view, task, service) &&
+      !outlastsNode(builder, view, task) &&
+      !outlastsSlot(builder, view, task, service)
+    ) {
       drop(builder, task);
       continue;
     }
@@ -91,6 +95,20 @@ function outlastsNode(builder: PlanBuilder, view: StateView, task: Task): boolea
   return true;
 }
 
+/** Whether a removed task stays, so that its slot finds its anonymous volumes when scaling adds it again. */
+function outlastsSlot(
+  builder: PlanBuilder,
+  view: StateView,
+  task: Task,
+  service: Service | undefined,
+): boolean {
+  if (service === undefined || service.pendingDelete || isGlobal(service)) return false;
+  const untilMs = locatorNeededUntil(view, task);
+  if (untilMs <= builder.context.nowMs) return false;
+  if (untilMs < Infinity) wakeBy(builder, untilMs);
+  return true;
+}
+
 /** Whether a removed task waits for a lost node. It outlives its service, whose ports would otherwise stay taken for a day. */
 function isStranded(view: StateView, task: Task): boolean {
   return task.desiredState === 'remove' && isLost(view.get('node', task.nodeId));
@@ -119,11 +137,7 @@ function drop(builder: PlanBuilder, task: Task): void {
 function isDisposable(view: StateView, task: Task, service: Service | undefined): boolean {
   const leaves = service === undefined || task.desiredState === 'remove';
   if (!leaves && isDesired(task)) return false;
-  if (leaves && isStopped(task)) {
-    // A slot that is added again must still find its data.
-    const mayComeBack = service !== undefined && !service.pendingDelete && !isGlobal(service);
-    return !mayComeBack || view.get('node', task.nodeId) === undefined || !aloneLocatesAnonymous(view, task);
-  }
+  if (leaves && isStopped(task)) return true;
   // One that failed an update shows why.
   if (!leaves && isStopped(task) && !hasEnded(task))
     return task.update?.failedAt === undefined && !isCounted(service, task);

@@ -9,11 +9,10 @@ import { withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { mayHaveCurrentCopy } from '../../state/anonymous-volumes.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
-import { isOutdatedOn, managedFor, mountKey, mountKeysOn } from '../../state/volume-holds.ts';
+import { managedFor, mayHaveCurrentCopy, mountKey, mountKeysOn } from '../../state/volume-holds.ts';
 import { isRejoined } from '../../state/volume-index.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { eligibilityFilters } from '../scheduler/filters.ts';
@@ -95,14 +94,10 @@ function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: Cluste
 function newerCopyOn(view: StateView, { names, nodeId }: VolumeGroup, node: ClusterNode): string | null {
   // The data of a lost node is restored only on request, or by the volume's policy.
   if (isLost(view.get('node', nodeId))) return null;
-  const name = names.find(
-    (one) =>
-      mayHaveCurrentCopy(view, node, one) &&
-      !liveVolumes(view, one).some((volume) => isOutdatedOn(view, volume, node.id)),
-  );
+  const name = names.find((one) => mayHaveCurrentCopy(view, node, one));
   return name === undefined
     ? null
-    : `node ${node.description.hostname} may have newer data in its own volume ${name}`;
+    : `node ${node.description.hostname} may have newer data in its own volume ${name}: start the service, then remove the outdated copy`;
 }
 
 /** The volumes of a lost node can be restored one by one, and must meet again. */

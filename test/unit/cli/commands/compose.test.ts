@@ -158,7 +158,7 @@ test('stop and down say once that a lost engine holds them', async (t) => {
     const { cli, compose } = await project(t);
     await compose('up --no-wait db');
     const node = makeNode('n1', { description: { runtimes: [] } });
-    const task = makeTask('t', { nodeId: 'n1', state: 'running' });
+    const task = makeTask('t', { node: 'n1', status: { state: 'running' } });
     const always = (method, answer) =>
       cli.interceptors.set(method, () => {
         always(method, answer);

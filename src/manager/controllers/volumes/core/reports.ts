@@ -7,7 +7,8 @@ import type { ClusterNode } from '../../../../model/objects.ts';
 import { localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
 import { VOLUME_CONDITIONS } from '../../../../model/status/conditions.ts';
 import { mayHaveStarted } from '../../../../model/task-state.ts';
-import { anonymousOn, mayHaveCurrentCopy } from '../../../state/anonymous-volumes.ts';
+import { anonymousOn } from '../../../state/anonymous-volumes.ts';
+import { mayHaveCurrentCopy } from '../../../state/volume-holds.ts';
 import { lastGoodBackup, managedVolumesOn, policyOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import {

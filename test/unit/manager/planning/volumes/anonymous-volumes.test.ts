@@ -138,6 +138,22 @@ test('it does not guess between two copies if its last task ran on a third node'
   assert.match(current(cluster).status.error, /host-n1 and host-n2 each have a version/);
 });
 
+test('after a stop that calls off the start of the next task, before their node has reported them', () => {
+  const cluster = database(options);
+  cluster.fate = () => 'hang';
+  reportContainer(cluster, current(cluster), 'failed', { exitCode: 1 });
+  cluster.advance(60_000);
+  reportContainer(cluster, current(cluster), 'starting');
+  cluster.scale(0);
+  cluster.turn();
+  cluster.turn();
+  cluster.advance(60_000);
+  cluster.fate = () => 'run';
+  cluster.scale(1);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});
+
 /** A stopped slot whose data is on n3, with an outdated copy on n1. */
 function stoppedWithTwoCopies() {
   const cluster = database(options);
@@ -156,6 +172,14 @@ test('after a stop, although another node has an outdated copy', () => {
   cluster.scale(1);
   cluster.advance(60_000);
   assert.deepEqual(places(cluster), ['n3']);
+});
+
+test("deleting a stopped slot's current copy chooses the other", () => {
+  const { cluster } = stoppedWithTwoCopies();
+  report(cluster, 'n3', listing([]));
+  cluster.scale(1);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n1']);
 });
 
 test("a move may replace a stopped slot's outdated copy, but not its current one", () => {
