@@ -116,16 +116,14 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     }
   }
 
-  /** Whether `next` mounts a named volume again that `last` did not, and finds its slot's earlier data in it. */
+  /** Whether `next` mounts a named volume that `last` did not, and finds its service's data in it. */
   function returnsToNamed(last: Run, next: Run): boolean {
-    const isOfSlot = (taskId: string): boolean => {
-      const record = ledger.records.get(taskId);
-      return record !== undefined && slotOf(record) === slotOf(next.record);
-    };
+    const isOfService = (taskId: string): boolean =>
+      ledger.records.get(taskId)?.task.serviceId === next.record.task.serviceId;
     return namedVolumes(next.container)
       .filter(({ source }) => !namedVolumes(last.container).some((one) => one.source === source))
       .map(({ source }) => next.machine.engine.volumes.get(source))
-      .some((volume) => volume?.isLocal === true && [...volume.writers].some(isOfSlot));
+      .some((volume) => volume?.isLocal === true && [...volume.writers].some(isOfService));
   }
 
   function exemptionsOf(
@@ -146,6 +144,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       // overrides it.
       ...(isAnonymous && {
         anonymousOnLostNode: last.record.isGivenUp === true,
+        anonymousLateOnRemovedNode: next.record.isGivenUp === true,
         anonymousPruned: last.machine.engine.pruned.has(source),
         anonymousBesideAbandoned: namedVolumes(next.container).some((one) =>
           ledger.abandoned.has(one.source),
