@@ -125,7 +125,9 @@ export function locatorNeededUntil(view: StateView, task: Task): number {
   const node = view.get('node', task.nodeId);
   if (!node || !task.status.container?.hasLastingVolumes || !locatesAnonymous(view, task)) return -Infinity;
   const reporters = view.derived(volumeIndex).reporters.get(anonymousPrefix(task));
-  if (reporters.length > 1) return Infinity;
+  // An earlier task that has yet to stop elsewhere would count as the last one.
+  const isElsewhere = (one: Task): boolean => one.nodeId !== node.id && holdsPlace(one);
+  if (reporters.length > 1 || tasksOfSlot(view, anonymousPrefix(task)).some(isElsewhere)) return Infinity;
   const isOwn = ({ id }: ClusterNode): boolean => id === node.id;
   // After a move or a rejoin its node is no holder any more, and will never report them.
   if (reporters.some(isOwn) || !anonymousHolders(view, task).some(isOwn)) return -Infinity;

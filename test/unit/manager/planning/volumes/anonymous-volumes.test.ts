@@ -154,6 +154,25 @@ test('after a stop that calls off the start of the next task, before their node 
   assert.deepEqual(places(cluster), ['n3']);
 });
 
+test('after a stop, although an earlier task on a lost node outlasts the last task', () => {
+  const cluster = database(options);
+  const first = current(cluster);
+  reportContainer(cluster, first, 'running', { pid: 1 });
+  cluster.setNode('n3', 'down');
+  place(cluster, { constraints: ['node.id==n2'] });
+  cluster.advance(60_000);
+  const last = current(cluster);
+  report(cluster, 'n2', listing([`${anonymousPrefix(first)}-ab`]));
+  cluster.scale(0);
+  cluster.turn();
+  reportContainer(cluster, last, 'shutdown', { exitCode: 0 });
+  cluster.advance(60_000);
+  place(cluster, { constraints: [] });
+  cluster.scale(1);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n2']);
+});
+
 /** A stopped slot whose data is on n3, with an outdated copy on n1. */
 function stoppedWithTwoCopies() {
   const cluster = database(options);
