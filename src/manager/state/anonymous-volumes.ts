@@ -4,7 +4,7 @@ import { isPod } from '../../model/pod.ts';
 import { byCreation } from '../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
-import { hasRun, holdsPlace, mayHaveStarted } from '../../model/task-state.ts';
+import { hasRun, holdsPlace, isDesired, mayHaveStarted } from '../../model/task-state.ts';
 import { classifyMount, isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
@@ -149,6 +149,13 @@ export function anonymousOn(view: StateView, node: ClusterNode): { name: string;
 export function lastNodeOf(view: StateView, name: string): ClusterNode | undefined {
   const node = view.get('node', lastUserOf(view, parseAnonymous(name)?.prefix ?? '')?.nodeId ?? '');
   return node && currentHolder(view, node, name);
+}
+
+/** Whether the slot of this anonymous volume has a task that runs on a node, or is about to. */
+export function isSlotPlaced(view: StateView, name: string): boolean {
+  return tasksOfSlot(view, parseAnonymous(name)?.prefix ?? '').some(
+    (one) => holdsPlace(one) && isDesired(one),
+  );
 }
 
 /** Whether it is an anonymous volume whose slot has since run on another machine, with other data. */

@@ -97,7 +97,7 @@ function newerCopyOn(view: StateView, { names, nodeId }: VolumeGroup, node: Clus
   const name = names.find((one) => mayHaveCurrentCopy(view, node, one));
   return name === undefined
     ? null
-    : `node ${node.description.hostname} may have newer data in its own volume ${name}: start the service, then remove the outdated copy`;
+    : `node ${node.description.hostname} may have newer data in its own volume ${name}: remove the outdated copy while the service runs`;
 }
 
 /** The volumes of a lost node can be restored one by one, and must meet again. */
@@ -169,12 +169,11 @@ export function destinationRefusal(
   if (node.status.state !== 'ready') return `${subject} is ${node.status.state}`;
   if (!info.takesTasks && !isInPlace) return `${subject} has the availability ${node.spec.availability}`;
   if (reportedLevel(node) < LEVEL_0_3) return tooOld(node);
+  const newer = isInPlace ? null : newerCopyOn(view, group, node);
+  if (newer !== null) return newer;
   const taken = takenName(view, group, node);
   if (taken !== undefined) return `${subject} has a volume ${taken} of another replica or service`;
-  return (
-    splitOf(view, group, nodeId) ??
-    (isInPlace ? null : (newerCopyOn(view, group, node) ?? misfit(view, group, info)))
-  );
+  return splitOf(view, group, nodeId) ?? (isInPlace ? null : misfit(view, group, info));
 }
 
 /** The first of `among` that can take the group. By default, holders of copies come first, then the least busy nodes. */

@@ -10,7 +10,7 @@ import type { ManagedVolume, VolumeOperation } from '../../../model/volumes/obje
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
-import { hasSlotLeft } from '../../state/anonymous-volumes.ts';
+import { hasSlotLeft, isSlotPlaced } from '../../state/anonymous-volumes.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { locatesData, ownerOf } from '../../state/volume-locations.ts';
 import { writeRecord } from './records.ts';
@@ -34,7 +34,9 @@ export function switchOwner(view: StateView, operation: VolumeOperation): Action
   const actions = operation.volumes
     .flatMap(({ id }) => view.get('managedVolume', id) ?? [])
     .map((volume): Action => {
-      const isStale = operation.kind === 'move' && hasSlotLeft(view, volume);
+      // A restore gives a stopped slot its data. A slot that runs on other data keeps that, also after a restart.
+      const isStale =
+        hasSlotLeft(view, volume) && (operation.kind === 'move' || isSlotPlaced(view, volume.name));
       const object = switched(view, operation, volume, isStale ? (volume.left?.lastTaskAt ?? 0) : lastTaskAt);
       return { kind: 'update', table: 'managedVolume', object, expect: volume.meta.version };
     });

@@ -409,18 +409,22 @@ for (const [names, constraints, lastTaskAt] of [
     assert.deepEqual(places(site), [N2]);
   });
 
-test('moving an anonymous volume that its slot has left does not make it the current one', () => {
-  const site = new Site({ svc: { labels } });
-  for (const id of [N1, N3]) report(site, id, listing([ANONYMOUS]));
-  site.manage(ANONYMOUS, { nodeId: N1 });
-  site.hold({ fromNode: N1 }, [ANONYMOUS]);
-  site.finish();
-  const { id, status } = site.up()[0];
-  const container = { containerId: 'c', pid: 0, exitCode: 1 };
-  site.apply([{ kind: 'report-task', id, nodeId: N3, status: { ...status, state: 'failed', container } }]);
-  site.advance(60_000);
-  assert.deepEqual(places(site), [N3]);
-});
+for (const [kind, toNode] of [
+  ['move', N2],
+  ['restore', N1],
+])
+  test(`a ${kind} of an anonymous volume that its slot has left does not make it the current one`, () => {
+    const site = new Site({ svc: { labels } });
+    for (const id of [N1, N3]) report(site, id, listing([ANONYMOUS]));
+    site.manage(ANONYMOUS, { nodeId: N1 });
+    site.hold({ kind, fromNode: N1, toNode }, [ANONYMOUS]);
+    site.finish();
+    const { id, status } = site.up()[0];
+    const container = { containerId: 'c', pid: 0, exitCode: 1 };
+    site.apply([{ kind: 'report-task', id, nodeId: N3, status: { ...status, state: 'failed', container } }]);
+    site.advance(60_000);
+    assert.deepEqual(places(site), [N3]);
+  });
 
 test('a task does not start on an outdated anonymous volume because that is being moved', () => {
   const site = new Site({ svc: { labels } });
