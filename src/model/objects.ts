@@ -112,7 +112,9 @@ export interface NodeVolumes {
   readonly local: readonly string[];
   /** Volumes of other drivers, network file systems and tmpfs. */
   readonly other: readonly string[];
-  /** The names in `local` that the leader has kept from the last list of an engine that does not respond now. */
+  /**
+   * The names in `local` that the leader has kept from the last list of an engine that does not respond now.
+   */
   readonly stale?: readonly string[];
 }
 

@@ -22,7 +22,10 @@ export interface PoolOptions {
 /** Whether this run was started under `nice`. */
 export const hasLowPriority: boolean = getPriority() > 0;
 
-/** The time that all processors together have been idle since the boot, or busy at a lower priority than this run's. */
+/**
+ * The time that all processors together have been idle since the boot, or busy at a lower priority than this
+ * run's.
+ */
 export function idleMs(): number {
   return cpus().reduce((sum, { times }) => sum + times.idle + (hasLowPriority ? 0 : times.nice), 0);
 }

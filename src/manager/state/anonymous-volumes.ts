@@ -38,8 +38,9 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
 }
 
 /**
- * A container that was only prepared, or could not start, leaves empty volumes. Those are not the slot's data.
- * A container that is starting, or was given up with its node, may have run without a report, and so counts.
+ * A container that was only prepared, or could not start, leaves empty volumes. Those are not the slot's
+ * data. A container that is starting, or was given up with its node, may have run without a report, and so
+ * counts.
  */
 function hasUsedVolumes(task: Task): boolean {
   return hasRun(task) || (['starting', 'orphaned'].includes(task.status.state) && hadContainer(task));
@@ -73,7 +74,9 @@ function tasksOfSlot(view: StateView, prefix: string): Task[] {
   return [...view.derived(slotIndex).ids.get(prefix)].flatMap((id) => view.get('task', id) ?? []);
 }
 
-/** The slot's last user, and then the other tasks that their nodes may have started without a report so far. */
+/**
+ * The slot's last user, and then the other tasks that their nodes may have started without a report so far.
+ */
 function possibleUsers(view: StateView, task: Task): Task[] {
   const last = lastUser(view, task);
   const unreported = tasksOfSlot(view, anonymousPrefix(task)).filter(
@@ -107,7 +110,9 @@ function lastOf(users: readonly Task[]): Task | undefined {
     .at(-1);
 }
 
-/** Whether the task is the last of its slot that has used anonymous volumes, and so tells which are current. */
+/**
+ * Whether the task is the last of its slot that has used anonymous volumes, and so tells which are current.
+ */
 export function locatesAnonymous(view: StateView, task: Task): boolean {
   if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return false;
   const hasAny = task.status.container?.hasLastingVolumes ?? declaresLasting(task);

@@ -97,7 +97,9 @@ export function isDeleted(record: VolumeLocation, node: ClusterNode, nowMs: numb
   return nowMs > reportDueAt(node, record.meta.updatedAt);
 }
 
-/** By when the node reports a volume that existed at `sinceMs`. Infinity if its report is missing or cut off. */
+/**
+ * By when the node reports a volume that existed at `sinceMs`. Infinity if its report is missing or cut off.
+ */
 export function reportDueAt(node: ClusterNode, sinceMs: number): number {
   const isReportWhole = (node.description.volumes?.local.length ?? Infinity) < REPORTED_VOLUMES_MAX;
   return isReportWhole ? sinceMs + REPORTED_MS : Infinity;

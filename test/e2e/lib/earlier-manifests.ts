@@ -64,8 +64,9 @@ const waiting = workload(
 );
 
 /**
- * It keeps both nodes with an engine on the stack's network. A leader of 0.3.0 does not send the Job's ended task
- * to a node that has left the network, so that node would remove the Job's containers when it is upgraded.
+ * It keeps both nodes with an engine on the stack's network. A leader of 0.3.0 does not send the Job's ended
+ * task to a node that has left the network, so that node would remove the Job's containers when it is
+ * upgraded.
  */
 const everywhere = workload('Deployment', 'everywhere', { replicas: 2 }, podSpec(idle));
 

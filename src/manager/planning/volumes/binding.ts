@@ -180,7 +180,7 @@ function managedTie({ name, place, isUnused }: TaskData): ManagedTie | null {
 
 /**
  * Whether the operation may concern anonymous volumes that the slot has left behind, and so must not draw the
- * task to them. A restore or a failover makes its result the current data.
+ * task to them. A task does wait for a restore or a failover, which are meant to give it data.
  */
 function mayHoldOutdatedCopy({ kind, place }: TaskData, data: readonly TaskData[]): boolean {
   if (kind !== 'anonymous' || place.kind !== 'moving') return false;

@@ -34,7 +34,8 @@ export function switchOwner(view: StateView, operation: VolumeOperation): Action
   const actions = operation.volumes
     .flatMap(({ id }) => view.get('managedVolume', id) ?? [])
     .map((volume): Action => {
-      // A restore gives a stopped slot its data. A slot that runs on other data keeps that, also after a restart.
+      // A restore gives a stopped slot its data. A slot that runs on other data keeps that, also after a
+      // restart.
       const isStale =
         hasSlotLeft(view, volume) && (operation.kind === 'move' || isSlotPlaced(view, volume.name));
       const object = switched(view, operation, volume, isStale ? (volume.left?.lastTaskAt ?? 0) : lastTaskAt);

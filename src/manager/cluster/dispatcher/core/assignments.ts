@@ -59,8 +59,9 @@ import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 import { traitsOf } from '../../../../model/workload/traits.ts';
 
 /**
- * Whether the task is sent to its node. A task that may still run waits until the node is attached to all its networks.
- * An ended task needs no network, and must be sent: the node removes the container and logs of a task that it does not get.
+ * Whether the task is sent to its node. A task that may still run waits until the node is attached to all its
+ * networks. An ended task needs no network, and must be sent: the node removes the container and logs of a
+ * task that it does not get.
  */
 export function isDispatchable(view: StateView, task: Task): boolean {
   if (task.nodeId === '' || compareTaskStates(task.status.state, 'assigned') < 0) return false;
