@@ -5,26 +5,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { waitFor } from '../../support/wait.ts';
-import { Daemon } from '../lib/daemon.ts';
-import { Engine } from '../lib/engine.ts';
-import { type Host, makeTestBed } from '../lib/hosts.ts';
-import { BUSYBOX_IMAGE, makeBusyboxImage } from '../lib/images.ts';
+import { BUSYBOX_IMAGE } from '../lib/images.ts';
+import { startOneHost } from '../lib/one-host.ts';
 import { restartWith } from '../lib/rich-state.ts';
 
 test('the logs of an ended task last as long as its record, although its node has left the network', async (t) => {
-  const bed = await makeTestBed({ hosts: 1 });
+  const { bed, host, engine, daemon } = await startOneHost();
   t.after(() => bed.remove());
-  const [host] = bed.hosts as [Host];
-  const [engine, daemon] = [new Engine(host), new Daemon(host, 'node')];
-  await engine.start();
-  await makeBusyboxImage(engine);
-  await daemon.start(
-    'init',
-    '--advertise-addr',
-    host.address,
-    '--engine-host',
-    `unix://${engine.socketPath}`,
-  );
   await daemon.run('network', 'create', '--subnet', '10.9.0.0/24', 'back');
   const hasBridge = async (): Promise<boolean> => (await host.run(['ip', 'addr'])).includes('inet 10.9.0.');
   const containers = async (): Promise<number> =>
