@@ -458,7 +458,7 @@ export interface VolumeLocation {
   readonly nodeId: NodeId;
   /** The volume's name. Absent: the id. */
   readonly name?: string;
-  /** The task that first used the volume on this node. */
+  /** The task that first used the volume on this node. For anonymous volumes, the last one. */
   readonly user?: {
     readonly taskId: TaskId;
     readonly service: string;

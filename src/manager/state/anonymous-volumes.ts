@@ -1,5 +1,8 @@
-/** Finds the anonymous volumes of a project's task. Images declare some, so only the nodes can tell of them. */
-import { type ClusterNode, isNodeUp, type Service, type Task } from '../../model/objects.ts';
+/**
+ * Finds the anonymous volumes of a project's task. Images declare some, so only the nodes can tell of them.
+ * Where no record applies, the slot's tasks and the nodes' reports tell which copy is current.
+ */
+import { type ClusterNode, type Service, type Task, type VolumeLocation } from '../../model/objects.ts';
 import { isPod } from '../../model/pod.ts';
 import { byCreation } from '../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -8,10 +11,11 @@ import { hasRun, holdsPlace, isDesired, mayHaveStarted } from '../../model/task-
 import { classifyMount, isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
+import { anonymousRecord, isMoveUndone } from './anonymous-records.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
-import { reportDueAt } from './volume-locations.ts';
+import { holderOf, placedAt } from './volume-locations.ts';
 import { lastMovedFirst, liveVolumes } from './managed-volumes.ts';
 
 /** The nodes that have anonymous volumes of the task's slot. */
@@ -44,6 +48,15 @@ export function anonymousHolders(view: StateView, task: Task): readonly ClusterN
  */
 function hasUsedVolumes(task: Task): boolean {
   return hasRun(task) || (['starting', 'orphaned'].includes(task.status.state) && hadContainer(task));
+}
+
+/** Leaves out a task that is starting, and so may yet end without having run. */
+export function hasSurelyUsedVolumes(task: Task): boolean {
+  return task.status.state === 'starting' ? hasRun(task) : hasUsedVolumes(task);
+}
+
+export function hasLastingVolumes(task: Task): boolean {
+  return task.status.container?.hasLastingVolumes ?? declaresLasting(task);
 }
 
 function hadContainer({ status }: Task): boolean {
@@ -85,6 +98,21 @@ function possibleUsers(view: StateView, task: Task): Task[] {
   return last === undefined ? unreported : [last, ...unreported];
 }
 
+/** Whether a task of the slot may have started on the node after the record's data was abandoned. */
+export function mayHaveStartedAnew(
+  view: StateView,
+  task: Task,
+  record: VolumeLocation,
+  nodeId: string,
+): boolean {
+  return (
+    nodeId !== record.nodeId &&
+    [task, ...possibleUsers(view, task)].some(
+      (one) => one.nodeId === nodeId && one.meta.createdAt > placedAt(record),
+    )
+  );
+}
+
 /** Whether the slot's tasks reach back to the last use or the last move of its volumes. */
 export function hasKnownPast(view: StateView, task: Task): boolean {
   const prefix = anonymousPrefix(task);
@@ -101,7 +129,7 @@ export function lastUserOf(view: StateView, prefix: string, exceptId?: string): 
   return lastOf(tasksOfSlot(view, prefix).filter((one) => one.id !== exceptId && hasUsedVolumes(one)));
 }
 
-function lastOf(users: readonly Task[]): Task | undefined {
+export function lastOf(users: readonly Task[]): Task | undefined {
   // After a leader's clock went back, a successor looks older than the task that it has waited for.
   const replaced = new Set(users.map(({ delayedStart }) => delayedStart?.afterTask));
   return users
@@ -115,31 +143,10 @@ function lastOf(users: readonly Task[]): Task | undefined {
  */
 export function locatesAnonymous(view: StateView, task: Task): boolean {
   if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return false;
-  const hasAny = task.status.container?.hasLastingVolumes ?? declaresLasting(task);
-  if (!hasAny) return false;
+  if (!hasLastingVolumes(task)) return false;
   // A task that is starting may yet end without having run. The last task that did run then counts again.
   const tasks = tasksOfSlot(view, anonymousPrefix(task));
   return [hasUsedVolumes, hasRun].some((counts) => lastOf(tasks.filter(counts))?.id === task.id);
-}
-
-/**
- * Until when a removed task is needed to find its slot's anonymous volumes. The nodes' reports are not enough
- * while its node has yet to report them, or while several nodes have a copy.
- */
-export function locatorNeededUntil(view: StateView, task: Task): number {
-  const node = view.get('node', task.nodeId);
-  if (!node || !task.status.container?.hasLastingVolumes || !locatesAnonymous(view, task)) return -Infinity;
-  const reporters = view.derived(volumeIndex).reporters.get(anonymousPrefix(task));
-  // An earlier task that has yet to stop elsewhere would count as the last one.
-  const isElsewhere = (one: Task): boolean => one.nodeId !== node.id && holdsPlace(one);
-  if (reporters.length > 1 || tasksOfSlot(view, anonymousPrefix(task)).some(isElsewhere)) return Infinity;
-  const isOwn = ({ id }: ClusterNode): boolean => id === node.id;
-  // After a move or a rejoin its node is no holder any more, and will never report them.
-  if (reporters.some(isOwn) || !anonymousHolders(view, task).some(isOwn)) return -Infinity;
-  // If a node with a working engine does not report them in time, they were deleted.
-  return isNodeUp(node) && !node.description.volumes?.stale
-    ? reportDueAt(node, task.meta.updatedAt)
-    : Infinity;
 }
 
 /** The anonymous volumes that the node reports, of the services that still exist. */
@@ -150,8 +157,22 @@ export function anonymousOn(view: StateView, node: ClusterNode): { name: string;
   });
 }
 
+/** The record of this anonymous volume's slot, unless it has yet to follow the slot to another node. */
+export function settledRecord(view: StateView, name: string): VolumeLocation | undefined {
+  const { prefix = '', serviceId = '' } = parseAnonymous(name) ?? {};
+  const record = anonymousRecord(view, prefix);
+  const service = view.get('service', serviceId);
+  if (record === undefined || record.abandoned === true || service === undefined) return undefined;
+  const last = lastUserOf(view, prefix);
+  const hasLeft =
+    last !== undefined && last.nodeId !== record.nodeId && last.meta.createdAt > placedAt(record);
+  return hasLeft && !isMoveUndone(view, service, last) ? undefined : record;
+}
+
 /** The node on which the slot of this anonymous volume ran last, or as which that machine has rejoined. */
 export function lastNodeOf(view: StateView, name: string): ClusterNode | undefined {
+  const record = settledRecord(view, name);
+  if (record !== undefined) return holderOf(view, record);
   const node = view.get('node', lastUserOf(view, parseAnonymous(name)?.prefix ?? '')?.nodeId ?? '');
   return node && currentHolder(view, node, name);
 }
@@ -165,6 +186,8 @@ export function isSlotPlaced(view: StateView, name: string): boolean {
 
 /** Whether it is an anonymous volume whose slot has since run on another machine, with other data. */
 export function hasSlotLeft(view: StateView, { name, nodeId, left }: ManagedVolume): boolean {
+  const record = settledRecord(view, name);
+  if (record !== undefined) return record.nodeId !== nodeId && holderOf(view, record)?.id !== nodeId;
   const last = lastUserOf(view, parseAnonymous(name)?.prefix ?? '');
   if (last === undefined || last.meta.createdAt <= (left?.lastTaskAt ?? 0)) return false;
   return (lastNodeOf(view, name)?.id ?? nodeId) !== nodeId;

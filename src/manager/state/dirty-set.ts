@@ -8,11 +8,16 @@
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
-import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
-import { parseAnonymous } from '../../model/stack/project.ts';
+import {
+  type ClusterNode,
+  type Service,
+  STACK_LABEL,
+  type TableName,
+  type Task,
+} from '../../model/objects.ts';
 import { localVolumeSources } from '../../model/placement/local-volumes.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
-import { hasEnded, isTerminalState } from '../../model/task-state.ts';
+import { hasEnded, hasRun, isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
 import { taskPhase } from '../../model/slots/task-phase.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
@@ -34,6 +39,7 @@ function isRelevant(before: Task, after: Task): boolean {
     // Restarts in place count against the failure limit of a job.
     (after.desiredState === 'complete' && !deepEqual(was.members, is.members)) ||
     was.healthy !== is.healthy ||
+    (is.container?.hasLastingVolumes === true && hasRun(before) !== hasRun(after)) ||
     was.error !== is.error ||
     // An old task stops once its successor is prepared, or turns out to need its place.
     (after.delayedStart !== undefined && is.state === 'pending' && was.message !== is.message) ||
@@ -270,9 +276,8 @@ export class DirtySet implements Follower, Scope {
         break;
       case 'node':
         this.allocation = this.attachments = true;
-        if (changesOnlyAttachments(change.before, change.after)) break;
-        this.#nodeChanged(change.after ?? (change.before as ClusterNode));
-        this.#volumesChanged(change.before, change.after);
+        if (!changesOnlyAttachments(change.before, change.after))
+          this.#nodeChanged(change.after ?? (change.before as ClusterNode));
         break;
       case 'network':
       case 'grant':
@@ -285,6 +290,12 @@ export class DirtySet implements Follower, Scope {
         if (change.after !== null) break;
         for (const { id, launch } of this.#view.all('service'))
           if (launch?.frameworkId === change.id) this.services.add(id);
+        break;
+      case 'stack':
+        // The records of anonymous volumes wait for the end of an atomic deployment.
+        if (change.before?.atomic === undefined || change.after?.atomic !== undefined) break;
+        for (const { id, spec } of this.#view.all('service'))
+          if (spec.labels[STACK_LABEL] === change.id) this.services.add(id);
         break;
       case 'managedVolume':
         if (change.before !== null && change.before.nodeId !== change.after?.nodeId) this.markAll();
@@ -327,15 +338,6 @@ export class DirtySet implements Follower, Scope {
     else this.#global.delete(id);
     if (service?.spec.rebalance === undefined) this.#rebalanced.delete(id);
     else this.#rebalanced.add(id);
-  }
-
-  /** A removed task on another node may have been kept only because of this node's copy of its volumes. */
-  #volumesChanged(before: ClusterNode | null, after: ClusterNode | null): void {
-    const [had, has] = [before, after].map((node) => node?.description.volumes?.local);
-    for (const name of new Set(had).difference(new Set(has))) {
-      const service = this.#view.get('service', parseAnonymous(name)?.serviceId ?? '');
-      if (service !== undefined) this.services.add(service.id);
-    }
   }
 
   #nodeChanged(node: ClusterNode): void {

@@ -22,7 +22,8 @@ import { anonymousPrefix } from '../../model/stack/project.ts';
 import { holdsTasks, type ManagedVolume, type OperationKind } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
-import { anonymousHolders } from './anonymous-volumes.ts';
+import { bindingRecord } from './anonymous-records.ts';
+import { anonymousHolders, mayHaveStartedAnew } from './anonymous-volumes.ts';
 import { liveVolumes, liveVolumesOn, openOperationOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { type Doubt, doubtOf } from './volume-doubts.ts';
@@ -97,7 +98,7 @@ export function dataOf(view: StateView, task: Task, nowMs = -Infinity): readonly
   const { volumeAffinity } = (service?.spec.task ?? task.spec).placement;
   // Once a named volume is abandoned or its node removed, the anonymous ones must not keep the slot waiting.
   const isRequired = volumeAffinity !== 'preferred' && !hasRetiredRecord(view, volumes);
-  return [...named, ...anonymousData(view, task, isRequired, isPerNode)];
+  return [...named, ...anonymousData(view, task, isRequired, isPerNode, nowMs)];
 }
 
 /** The place without any operation or doubt. */
@@ -189,18 +190,32 @@ function namedData(view: StateView, task: Task, volume: LocalVolume, nowMs: numb
 }
 
 /** An image may declare anonymous volumes, so a slot has an entry even if its spec has none. */
-function anonymousData(view: StateView, task: Task, isRequired: boolean, isPerNode: boolean): TaskData[] {
+function anonymousData(
+  view: StateView,
+  task: Task,
+  isRequired: boolean,
+  isPerNode: boolean,
+  nowMs: number,
+): TaskData[] {
   const name = anonymousPrefix(task);
   // The tasks of a global service all have slot 0, and so the same prefix.
   const isOwn = (nodeId: string): boolean => !isPerNode || task.nodeId === '' || nodeId === task.nodeId;
   const managed = liveVolumes(view, name).filter((one) => isOwn(one.nodeId) && mayRunOn(view, task, one));
+  const record = bindingRecord(view, task);
+  const isAbandoned = record?.abandoned === true;
+  if (record !== undefined && !isAbandoned) {
+    const place = locate(view, task, record, nowMs);
+    // As under Compose, whoever deletes an anonymous volume gets a new one.
+    if (place.kind !== 'lost' || place.cause !== 'deleted')
+      return [{ kind: 'anonymous', name, place: withHold(view, place, managed), isRequired, record }];
+  }
   const places = anonymousHolders(view, task)
-    .filter(({ id }) => isOwn(id))
+    .filter(({ id }) => isOwn(id) && (!isAbandoned || mayHaveStartedAnew(view, task, record, id)))
     .map((node): RecordedPlace => ({ kind: 'at', node }));
   return (places.length > 0 ? places : [NOWHERE]).map((recorded) => ({
     kind: 'anonymous',
     name,
-    place: withHold(view, recorded, managed),
+    place: withHold(view, recorded, managed, isAbandoned),
     isRequired,
   }));
 }

@@ -5,13 +5,14 @@
  */
 import type { NodeId } from '../../model/ids.ts';
 import {
+  isAnonymousRecord,
   isPerNodeRecord,
   isRequiredData,
   localVolumes,
   volumeName,
 } from '../../model/placement/local-volumes.ts';
 import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
-import { parseAnonymous } from '../../model/stack/project.ts';
+import { parseAnonymous, serviceOfPrefix } from '../../model/stack/project.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 import { compareJoins, joinedSince, type Loss, nodeLoss } from './join-order.ts';
@@ -88,7 +89,7 @@ export class VolumeIndex implements Follower {
       this.ofService.delete(before.user?.service ?? '', before.id);
       if (group?.size === 0) this.#groups.delete(volumeName(before), groupOf(before));
     }
-    if (after === null) return;
+    if (after === null || isAnonymousRecord(after)) return;
     if (isRequiredData(after)) this.#required.set(`${volumeName(after)} ${after.nodeId}`, after.id, after);
     this.ofService.set(after.user?.service ?? '', after.id, after);
     if (isPerNodeRecord(after)) return;
@@ -126,9 +127,10 @@ function indexedNames(node: ClusterNode): readonly string[] {
   return [...localNames(node), ...localNames(node).flatMap((name) => parseAnonymous(name)?.prefix ?? [])];
 }
 
-/** Whether the node last reported a local volume of this name. */
+/** Whether the node last reported a local volume of this name, or anonymous ones of this prefix. */
 export function reportsVolume(node: ClusterNode, name: string): boolean {
-  return localNames(node).includes(name);
+  if (serviceOfPrefix(name) === null) return localNames(node).includes(name);
+  return localNames(node).some((one) => one.startsWith(`${name}-`) && parseAnonymous(one) !== null);
 }
 
 /** Like {@link reportsVolume}, but false for a volume whose engine does not respond. */

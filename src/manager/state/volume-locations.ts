@@ -7,6 +7,7 @@
 import { constraintsHold } from '../../model/placement/constraint.ts';
 import {
   abandonAdvice,
+  isAnonymousRecord,
   isPerSlotRecord,
   isRequiredData,
   type LocalVolume,
@@ -36,6 +37,11 @@ import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from './vol
 
 /** After this long, a node has certainly reported a volume that a task created. */
 const REPORTED_MS = 30_000;
+
+/** All records but those of anonymous volumes. */
+export function namedRecords(view: StateView): VolumeLocation[] {
+  return [...view.all('volume')].filter((record) => !isAnonymousRecord(record));
+}
 
 /** The task's local volumes with the ids of their records, which a global service has for each node. */
 export function recordedVolumes(view: StateView, task: Task): readonly LocalVolume[] {

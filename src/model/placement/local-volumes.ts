@@ -9,6 +9,7 @@ import type { VolumeId } from '../ids.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../objects.ts';
 import { containersOf, isPod } from '../pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
+import { serviceOfPrefix } from '../stack/project.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
 import { classifyMount, followsSlot, type MountClass } from '../volumes/mounts.ts';
 
@@ -137,6 +138,11 @@ export function perNodeId(name: string, service: string, nodeId: string): Volume
 /** Whether the record is a global service's. It protects the data on its node, and draws no task there. */
 export function isPerNodeRecord({ id }: VolumeLocation): boolean {
   return id.includes('/@');
+}
+
+/** Whether the record is for all anonymous volumes of a slot. Its name is then their prefix, and no volume's. */
+export function isAnonymousRecord(record: VolumeLocation): boolean {
+  return serviceOfPrefix(volumeName(record)) !== null;
 }
 
 /** The name of the volume that a record locates. */

@@ -42,8 +42,8 @@ export function withPins(spec: ServiceSpec['task'], nodeFor: (id: string) => str
 }
 
 /**
- * How a service gets back to the data that a change leaves on `hostnames`. Undoing the change is not enough:
- * a task stays on the node where its slot ran last, since it may have written newer data there.
+ * How a service gets back to the data that a change leaves on `hostnames`. Once the change has succeeded,
+ * undoing it is not enough: the task stays where it is, since it may have written newer data there.
  */
 export function returnAdvice(hostnames: readonly string[], replicas: number): string {
   const isOne = hostnames.length === 1;
@@ -55,7 +55,7 @@ export function returnAdvice(hostnames: readonly string[], replicas: number): st
   );
 }
 
-/** Anonymous volumes have no record, so `volume abandon` cannot give them up. */
+/** Unlike `volume abandon`, this also works for anonymous volumes that have no record. */
 export const LEAVE_ANONYMOUS_ADVICE =
   'to start without its anonymous volumes, set the volume affinity to preferred';
 
@@ -64,6 +64,11 @@ const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;
 /** How the names of a slot's anonymous volumes start. A digest of the target follows. */
 export function anonymousPrefix({ serviceId, slot }: Pick<Task, 'serviceId' | 'slot'>): string {
   return `swarmd-anonymous-${serviceId}-${slot}`;
+}
+
+/** The service of an {@link anonymousPrefix}; null for any other name. */
+export function serviceOfPrefix(name: string): string | null {
+  return /^swarmd-anonymous-([^-]+)-\d+$/.exec(name)?.[1] ?? null;
 }
 
 /** Matches the anonymous volumes of one service, or of all. */

@@ -196,11 +196,15 @@ function anonymousHomes(state: State, task: Task): Home[] {
   const own = task.status.container === undefined ? [] : [task];
   const users = [...own, ...slotMates(state, task)].filter(mayHaveCreated);
   const managed = state.volumes.filter(({ name, removed }) => name.startsWith(`${volume}-`) && !removed);
-  return state.nodes
+  const recorded = state.records
+    .filter(({ name, abandoned }) => name === volume && !abandoned)
+    .map(({ nodeId, machine }) => holderOf(state, nodeId, volume, machine));
+  const copies = state.nodes
     .filter(
       (node) => hasVolume(node, volume) || [...users, ...managed].some(({ nodeId }) => nodeId === node.id),
     )
-    .map((node) => holderOf(state, node.id, volume) ?? node)
-    .filter((node) => meetsConstraints(task.spec, node))
+    .map((node) => holderOf(state, node.id, volume) ?? node);
+  return [...recorded, ...copies]
+    .filter((node) => (node === undefined ? isRequired : meetsConstraints(task.spec, node)))
     .map((node) => ({ volume, node, isOwn: false, hasData: false, isRequired, isAwaited }));
 }

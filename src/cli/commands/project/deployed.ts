@@ -3,7 +3,7 @@ import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { didYouMean } from '../../../base/nearest-name.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
-import { hasEnded, isLive } from '../../../model/task-state.ts';
+import { isLive } from '../../../model/task-state.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -37,12 +37,6 @@ export function nameOf(stack: string, names: readonly string[], key: string): st
   throw new SwarmdError('NOT_FOUND', `no such service in project ${stack}: ${key}.${didYouMean(key, keys)}`);
 }
 
-/** Leaves out the removed tasks that the managers keep only to locate anonymous volumes. */
-export async function projectTasks(api: ApiConnection, stack: string): Promise<Task[]> {
-  const tasks = await api.call('task.list', { service: null, node: null, stack });
-  return tasks.filter((task) => task.desiredState !== 'remove' || !hasEnded(task));
-}
-
 export async function findDeployed(
   cli: CliEnv,
   api: ApiConnection,
@@ -50,7 +44,10 @@ export async function findDeployed(
   keys: readonly string[],
 ): Promise<DeployedProject> {
   const stack = await projectName(cli, command.opts<ProjectFlags>());
-  const [all, tasks] = await Promise.all([api.call('service.list', { stack }), projectTasks(api, stack)]);
+  const [all, tasks] = await Promise.all([
+    api.call('service.list', { stack }),
+    api.call('task.list', { service: null, node: null, stack }),
+  ]);
   const names = all.map(({ spec }) => spec.name);
   const wanted = keys.length === 0 ? names : keys.map((key) => nameOf(stack, names, key));
   const services = all

@@ -18,13 +18,7 @@ import { printError, printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { plainDeployOptions } from '../stack/deploy-options.ts';
 import { waitForStack } from '../stack/wait.ts';
-import {
-  type DeployedProject,
-  findDeployed,
-  isStartable,
-  projectTasks,
-  SERVICES_ARGUMENT,
-} from './deployed.ts';
+import { type DeployedProject, findDeployed, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
 import { INTERRUPTED, removeOneOff } from './one-off.ts';
 import { changeService, restarted, stopped, withLabels } from './change.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
@@ -201,7 +195,7 @@ async function start(
   const wait =
     waitTimeout === undefined ? {} : { waitMs: unwrap('wait-timeout', parseDurationMs(`${waitTimeout}s`)) };
   if (project.all.length === 0) throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
-  const tasks = await projectTasks(api, stack);
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
   const services = inStartOrder(project).filter((service) => isStartable(service, tasks));
   await announceLoss(cli, api, { ...project, services, tasks }, { force: true, stops: false });
   return await startAgain(cli, api, stack, services, wait);

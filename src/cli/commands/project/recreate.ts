@@ -9,7 +9,7 @@ import type { DeployOptions } from '../stack/deploy-options.ts';
 import { applyStack } from '../stack/deployment.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { changeService, restarted, withLabels } from './change.ts';
-import { isStartable, projectTasks } from './deployed.ts';
+import { isStartable } from './deployed.ts';
 import { partOf } from './selection.ts';
 
 /** Adds the labels of a timeout to the services whose tasks the deployment replaces. */
@@ -77,7 +77,7 @@ export async function deployMissing(
     options,
   );
   if (deployed === null) return 0;
-  const tasks = await projectTasks(api, plan.name);
+  const tasks = await api.call('task.list', { service: null, node: null, stack: plan.name });
   const changed = new Set(deployed.changed);
   for (const service of names.flatMap((name) => byName.get(name) ?? [])) {
     const mode = plan.services.find(({ name }) => name === service.spec.name)?.mode;

@@ -17,8 +17,7 @@ export async function reportTaskWarnings(
     (a, b) => a.meta.createdAt - b.meta.createdAt,
   );
   const tasks = all.filter(
-    ({ desiredState, serviceAnnotations: { name } }) =>
-      desiredState !== 'remove' && services.includes(name) && !pending.has(name),
+    ({ serviceAnnotations: { name } }) => services.includes(name) && !pending.has(name),
   );
   const latest = new Map(tasks.map((task) => [`${task.serviceId}/${task.slot || task.nodeId}`, task]));
   const running = tasks.filter((task) => task.desiredState === 'running' && task.status.state === 'running');

@@ -4,7 +4,6 @@ import type { ApiParams } from '../../../model/api.ts';
 import { inScope } from '../../access/visibility.ts';
 import { stackInventory } from '../../controllers/stacks/inventory.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { LEAVE_ANONYMOUS_ADVICE, parseAnonymous } from '../../../model/stack/project.ts';
 import { giveUp } from '../../planning/orchestrator/unreachable.ts';
 import { releaseClaims } from '../../planning/replacement/claims.ts';
@@ -19,6 +18,7 @@ import { measureVolumes } from './measure.ts';
 import { operationHandlers } from './operations.ts';
 import { removeVolume } from './remove.ts';
 import { redactedVolume } from './views.ts';
+import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 
 async function abandonVolume(
   context: ApiContext,
@@ -27,7 +27,7 @@ async function abandonVolume(
 ): Promise<null> {
   const { view } = context;
   const build = (): readonly Action[] => {
-    const plan = planAbandonment(view, name, node);
+    const plan = planAbandonment(view, mountKey(name), node);
     if (!plan.ok) throw failedPrecondition(plan.reason);
     // Only the volume's record still knows the host name of a removed node.
     const [chosen = node] = plan.value.flatMap((one) =>
@@ -35,7 +35,7 @@ async function abandonVolume(
     );
     const released = releaseClaims(view, name, chosen, context.nowMs());
     const users = [...view.tasksOfNode(chosen as NodeId)].filter((task) =>
-      localVolumes(task).some((one) => one.name === name),
+      mountKeys(task).includes(mountKey(name)),
     );
     if (plan.value.length > 0) return [...plan.value, ...released, ...giveUp(view, users)];
     const [holder] = released.flatMap((one) => (one.kind === 'patch-task' && view.get('task', one.id)) || []);

@@ -19,8 +19,9 @@ import { ProposedState } from '../../admission/proposed-state.ts';
 import { reachesName } from '../../admission/volume-access.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedViews } from './views.ts';
-import { keepsRunning } from '../../../model/task-state.ts';
 import { isLocalStorage, isNamedVolume } from '../../../model/volumes/mounts.ts';
+import { namedRecords } from '../../state/volume-locations.ts';
+import { lastNodeOf } from '../../state/anonymous-volumes.ts';
 
 interface Found {
   isLocal: boolean;
@@ -87,14 +88,11 @@ function addKeptData(
   }
 }
 
-/** Those that have the anonymous volume of a slot which runs elsewhere. */
+/** Those that have the anonymous volume of a slot which has gone on elsewhere. */
 function nodesLeft(view: StateView, service: Service, name: string, { nodes }: Found): string[] {
   if (service.spec.mode.kind !== 'replicated') return [];
-  const slot = Number(parseAnonymous(name)?.prefix.split('-').at(-1));
-  const users = [...view.tasksOfService(service.id)].filter(
-    (task) => task.slot === slot && keepsRunning(task),
-  );
-  return users.length === 0 ? [] : [...nodes].filter((id) => users.every(({ nodeId }) => nodeId !== id));
+  const current = lastNodeOf(view, name);
+  return current === undefined ? [] : [...nodes].filter((id) => id !== current.id);
 }
 
 export function listVolumes(
@@ -113,7 +111,7 @@ export function listVolumes(
     service?.pendingDelete === false && isInScope(caller, service.spec.labels[STACK_LABEL]);
   for (const service of view.all('service')) if (isOwn(service)) addMounts(view, service, entry);
   // The records also know the data of slots that have no running task.
-  for (const record of view.all('volume')) {
+  for (const record of namedRecords(view)) {
     const [name, service] = [volumeName(record), view.byName('service', record.user?.service ?? '')];
     if (!isOwn(service) || record.unused === true || view.get('node', record.nodeId) === undefined) continue;
     if (record.abandoned === true) continue;

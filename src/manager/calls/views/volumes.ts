@@ -1,6 +1,11 @@
 /** The API's view of volume location records. */
 import type { RemovedNode } from '../../../model/api.ts';
-import { isRequiredData, localVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
+import {
+  isRequiredData,
+  localVolumes,
+  volumeName,
+  isAnonymousRecord,
+} from '../../../model/placement/local-volumes.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../../model/objects.ts';
 import { anonymousOn } from '../../state/anonymous-volumes.ts';
 import { warningNote } from '../../../model/status/texts.ts';
@@ -8,6 +13,8 @@ import { recoveryOf } from '../../state/volume-conditions.ts';
 import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
 import { volumeWarnings } from '../../planning/volumes/records.ts';
 import type { StateView } from '../../state/view.ts';
+import { mountKey } from '../../state/volume-holds.ts';
+import { ownerOf } from '../../state/volume-locations.ts';
 
 /**
  * Adds a warning for each volume whose data the task was placed away from. This is done on read, because workers
@@ -33,7 +40,10 @@ export function dataLeftOn(
     const services = users.get(name) ?? new Set();
     users.set(name, service === undefined ? services : services.add(service));
   };
-  for (const record of records) add(volumeName(record), record.user?.service);
+  // A node that has reported anonymous volumes tells their full names.
+  for (const record of records)
+    if (!isAnonymousRecord(record) || !reportsVolume(node, volumeName(record)))
+      add(volumeName(record), record.user?.service);
   for (const task of view.tasksOfNode(node.id)) {
     for (const { name } of localVolumes(task)) {
       if (reportsVolume(node, name) && currentHolder(view, node, name) === node)
@@ -45,11 +55,15 @@ export function dataLeftOn(
   // These go on elsewhere, after a move, a restore or a failover.
   for (const { name, formerNodes } of view.all('managedVolume'))
     if (formerNodes.includes(node.id)) users.delete(name);
-  const required = new Set(records.filter(isRequiredData).map(volumeName));
+  const isAwaited = (record: VolumeLocation): boolean =>
+    isAnonymousRecord(record)
+      ? ownerOf(view, record)?.spec.task.placement.volumeAffinity !== 'preferred'
+      : isRequiredData(record);
+  const required = new Set(records.filter(isAwaited).map(volumeName));
   const volumes = [...users.keys()].toSorted().map((name) => ({
     name,
     services: [...(users.get(name) ?? [])].toSorted(),
-    ...(required.has(name) && { required: true as const }),
+    ...(required.has(mountKey(name)) && { required: true as const }),
     ...recoveryOf(view, name, node.id),
   }));
   return volumes.length === 0 ? null : { volumes };

@@ -31,7 +31,7 @@ import { ownerOf } from '../../state/volume-locations.ts';
 import { volumeGroup, volumesOn } from '../../planning/volumes/group.ts';
 import { nodeRemoval } from '../../cluster/membership/removal.ts';
 import type { Action } from '../../state/actions.ts';
-import { backupsOf, managedVolume } from '../../state/managed-volumes.ts';
+import { backupsOf, managedName, managedVolume } from '../../state/managed-volumes.ts';
 import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
@@ -216,7 +216,8 @@ function dataNotes(view: StateView): string[] {
   const volumes = [...view.all('volume')]
     .filter(
       (one) =>
-        one.abandoned !== true && managedVolume(view, volumeName(one), one.nodeId)?.awaitsRecovery !== true,
+        one.abandoned !== true &&
+        managedVolume(view, managedName(view, one), one.nodeId)?.awaitsRecovery !== true,
     )
     .map(
       (one) =>

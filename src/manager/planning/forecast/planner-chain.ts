@@ -28,6 +28,7 @@ import { planCanaries, planCanaryEnds } from '../update/canaries.ts';
 import { preemptor } from '../preemption/preempt.ts';
 import { planVolumeHolds } from '../volumes/hold.ts';
 import { planLiveFiles } from '../update/live-files.ts';
+import { planAnonymousRecords } from '../volumes/anonymous-records.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -57,6 +58,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'rejoined', plan: planRejoined },
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },
+  { name: 'anonymous-volumes', plan: planAnonymousRecords },
   { name: 'origins', plan: planVolumeOrigins },
   { name: 'recovery', plan: planRecovery },
   { name: 'launches', plan: planLaunches },

@@ -6,8 +6,7 @@
  * - a task that holds a claim;
  * - a task that an update in progress or the run of a job counts;
  * - the task that records that its slot is finished;
- * - the task that tells where its slot's anonymous volumes are. After scaling down, it stays until the nodes'
- *   reports tell the same.
+ * - the task that tells where its slot's anonymous volumes are.
  */
 import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ServiceId } from '../../../model/ids.ts';
@@ -22,7 +21,7 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
-import { locatesAnonymous, locatorNeededUntil } from '../../state/anonymous-volumes.ts';
+import { locatesAnonymous } from '../../state/anonymous-volumes.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
@@ -37,6 +36,8 @@ import { isCreatedByUpdate } from './slots.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
+import { anonymousRecordsOf } from '../../state/anonymous-records.ts';
+import { deleteRecord } from '../volumes/records.ts';
 
 export function planReaping(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -58,11 +59,7 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   const ended: Task[] = [];
   let left = 0;
   for (const task of view.tasksOfService(id)) {
-    if (
-      isDisposable(view, task, service) &&
-      !outlastsNode(builder, view, task) &&
-      !outlastsSlot(builder, view, task, service)
-    ) {
+    if (isDisposable(view, task, service) && !outlastsNode(builder, view, task)) {
       drop(builder, task);
       continue;
     }
@@ -75,6 +72,7 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   reapOneOff(builder, view, service);
   if (!service.pendingDelete || left > 0 || awaitsDependants(builder, view, service)) return;
   if (awaitsAcknowledgement(view, service)) return;
+  builder.actions.push(...anonymousRecordsOf(view, id).map(deleteRecord));
   builder.actions.push({ kind: 'delete', table: 'service', id, expect: service.meta.version });
   if (view.get('credential', id) !== undefined) {
     builder.actions.push({ kind: 'delete', table: 'credential', id, expect: null });
@@ -92,20 +90,6 @@ function outlastsNode(builder: PlanBuilder, view: StateView, task: Task): boolea
   }
   const endMs = goneAt(view, { ...task, status }, builder.context);
   if (endMs < Infinity) wakeBy(builder, endMs);
-  return true;
-}
-
-/** Whether a removed task stays, so that its slot finds its anonymous volumes when scaling adds it again. */
-function outlastsSlot(
-  builder: PlanBuilder,
-  view: StateView,
-  task: Task,
-  service: Service | undefined,
-): boolean {
-  if (service === undefined || service.pendingDelete || isGlobal(service)) return false;
-  const untilMs = locatorNeededUntil(view, task);
-  if (untilMs <= builder.context.nowMs) return false;
-  if (untilMs < Infinity) wakeBy(builder, untilMs);
   return true;
 }
 

@@ -18,7 +18,7 @@ import { finishPlan, newPlanBuilder, type PlanBuilder, updateService } from './p
 import { lastMovedFirst, liveVolumes } from '../../state/managed-volumes.ts';
 import { immovablePath } from '../../../model/placement/host-paths.ts';
 import type { ManagedVolume } from '../../../model/volumes/objects.ts';
-import { hasSlotLeft, lastUserOf } from '../../state/anonymous-volumes.ts';
+import { hasSlotLeft, lastUserOf, settledRecord } from '../../state/anonymous-volumes.ts';
 import { isOutdatedOn } from '../../state/volume-holds.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isPerSlotRecord, localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
@@ -85,11 +85,11 @@ export function ownerAfter(view: StateView, service: Service, id: string): strin
   )?.nodeId;
 }
 
-/** Whether an anonymous volume that came from node `id` may have a later version. A stopped slot has no task to tell. */
+/** Whether an anonymous volume that came from node `id` may have a later version. */
 function mayBeSuperseded(view: StateView, volume: ManagedVolume, id: string): boolean {
   const prefix = parseAnonymous(volume.name)?.prefix;
   if (prefix === undefined) return false;
-  if (lastUserOf(view, prefix) !== undefined) return hasSlotLeft(view, volume);
+  if (settledRecord(view, volume.name) ?? lastUserOf(view, prefix)) return hasSlotLeft(view, volume);
   const node = view.get('node', id);
   return node !== undefined && reportsVolume(node, volume.name) && !isOutdatedOn(view, volume, id);
 }

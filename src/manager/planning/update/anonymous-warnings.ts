@@ -7,11 +7,12 @@ import { returnAdvice, withPins } from '../../../model/stack/project.ts';
 import { isDesired } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { anonymousHolders, lastUser } from '../../state/anonymous-volumes.ts';
+import { lastUser } from '../../state/anonymous-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { engineSuccessor } from '../../state/volume-index.ts';
 import { ownerAfter } from '../orchestrator/rejoined.ts';
 import { newTask } from '../replacement/task-factory.ts';
+import { dataOf, homeOf } from '../../state/task-data.ts';
 
 /** For a service that is about to be stored. */
 export function leftAnonymousWarnings(view: StateView, next: Service): string[] {
@@ -36,7 +37,7 @@ function holdersLeft(view: StateView, next: Service, slot: number): readonly Clu
     ...newTask(view, next, { slot, nodeId: '' }, { nowMs: 0, random: { uint32: () => 0 } }),
     spec,
   };
-  const all = anonymousHolders(view, task);
+  const all = dataOf(view, task).flatMap((one) => (one.kind === 'anonymous' && homeOf(one)) || []);
   const used = all.filter(({ id }) => id === lastUser(view, task)?.nodeId);
   const holders = used.length > 0 ? used : all;
   const records = localVolumes(task)

@@ -21,6 +21,7 @@ import { placementCheck } from '../../../model/placement/requirements.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
 import { isSpared, updatePolicy } from '../../../model/workload/update-policy.ts';
 import { missesNewFiles } from './live-files.ts';
+import { isMoveUndone } from '../../state/anonymous-records.ts';
 
 type SpecDifference = 'none' | 'placement' | 'more';
 
@@ -71,7 +72,7 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
     const difference = specDifference(task.spec, taskSpecOf(service.spec));
     if (difference !== 'placement') return difference === 'more';
     const node = task.nodeId === '' ? undefined : view.get('node', task.nodeId);
-    if (node !== undefined) return !fits(node);
+    if (node !== undefined) return !fits(node) || isMoveUndone(view, service, task);
     return task.finished !== true || !isPinnedTo(service.spec.task, task.nodeId);
   };
 }

@@ -4,13 +4,14 @@
  */
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
-import { localVolumes, removedId, volumeName } from '../../../model/placement/local-volumes.ts';
+import { removedId, volumeName } from '../../../model/placement/local-volumes.ts';
 import { compareTaskStates, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { holderOf, locatesData, recordedVolumes } from '../../state/volume-locations.ts';
 import { offersVolume } from '../../state/volume-index.ts';
 import { recordEmptyStart, retireRecord } from './records.ts';
+import { mountKeys } from '../../state/volume-holds.ts';
 
 /** The volume on one machine. */
 interface Copy {
@@ -29,7 +30,7 @@ function copiesOf(view: StateView, name: string): Copy[] {
     const node = view.get('node', nodeId);
     const reachable = node !== undefined && isNodeUp(node) ? node : undefined;
     const tasks = reachable === undefined ? [] : [...view.tasksOfNode(nodeId)];
-    const users = tasks.filter((task) => localVolumes(task).some((one) => one.name === name));
+    const users = tasks.filter((task) => mountKeys(task).includes(name));
     return {
       nodeId,
       hostname: node?.description.hostname ?? records[0]?.removedFrom ?? nodeId,

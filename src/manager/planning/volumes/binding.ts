@@ -34,7 +34,7 @@ import { clusterUsage } from '../scheduler/usage.ts';
 import { hasRetiredRecord, holderOf, placedAt } from '../../state/volume-locations.ts';
 import { currentHolder, volumeIndex } from '../../state/volume-index.ts';
 import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
-import { liveVolumes } from '../../state/managed-volumes.ts';
+import { liveVolumes, managedName } from '../../state/managed-volumes.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from '../../state/task-data.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
@@ -63,6 +63,10 @@ type RecordedData = TaskData & { readonly record: VolumeLocation };
 
 function isRecorded(data: TaskData): data is RecordedData {
   return data.record !== undefined;
+}
+
+function recordedNamed(data: readonly TaskData[]): RecordedData[] {
+  return data.filter(isRecorded).filter(({ kind }) => kind === 'named');
 }
 
 function homeInfo(view: StateView, data: TaskData): NodeInfo | undefined {
@@ -102,7 +106,7 @@ export function volumeBinding(
   if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
   const search = { view, task, time, isWaitOnly, isRequired: spec.placement.volumeAffinity === 'required' };
   const data = dataOf(view, task, time.nowMs);
-  const required = data.filter(isRecorded).filter(({ isRequired }) => isRequired);
+  const required = recordedNamed(data).filter(({ isRequired }) => isRequired);
   const managed = bindToManaged(view, data, required);
   if (managed !== null) return managed;
   const volumes = localVolumes(task);
@@ -114,7 +118,7 @@ export function volumeBinding(
     required.every(({ record }) => record.user?.service !== task.serviceAnnotations.name)
   )
     return required.length === 0
-      ? unlessAmbiguous(search, anonymous)
+      ? unlessAmbiguous(search, data, anonymous)
       : bindBoth(bindRequired(search, required), anonymous);
   if (required.length > 0) return bindRequired(search, required);
   // A job, such as a backup, follows the data of the service it works on.
@@ -143,8 +147,7 @@ function bindToOptional(
   anonymous: VolumeBinding | null,
 ): VolumeBinding | null {
   // The machine of a removed node may have rejoined. The slot finds that data through the node's report.
-  const homes = data
-    .filter(isRecorded)
+  const homes = recordedNamed(data)
     .filter((one) => one.record.removedFrom === undefined && homeOf(one) !== undefined)
     .sort((a, b) => placedAt(b.record) - placedAt(a.record));
   if (homes.length > 0) return bindPreferred(search, homes) ?? bindToOtherServices(search, false);
@@ -185,8 +188,10 @@ function managedTie({ name, place, isUnused }: TaskData): ManagedTie | null {
 function mayHoldOutdatedCopy({ kind, place }: TaskData, data: readonly TaskData[]): boolean {
   if (kind !== 'anonymous' || place.kind !== 'moving') return false;
   if (place.operation === 'restore' || place.operation === 'failover') return false;
-  const homes = data.flatMap((one) => (one.kind === 'anonymous' && homeOf(one)) || []);
-  return homes.some(({ id }) => id !== place.volume.nodeId);
+  const homes = data.flatMap(
+    (one) => (one.kind === 'anonymous' && (homeOf(one)?.id ?? one.record?.nodeId)) || [],
+  );
+  return homes.some((id) => id !== place.volume.nodeId);
 }
 
 function bindToManaged(
@@ -228,7 +233,8 @@ function bindRequired(search: Search, required: readonly RecordedData[]): Volume
 /** Giving the data up comes last. */
 function adviceFor(view: StateView, records: readonly VolumeLocation[]): string {
   const [better = ''] = records.flatMap((record) => {
-    const [name, node] = [volumeName(record), holderOf(view, record)];
+    const name = managedName(view, record);
+    const node = holderOf(view, record);
     const { recovery } = recoveryOf(view, name, record.nodeId);
     if (recovery === undefined) return [];
     return node !== undefined && isNodeUp(node)
@@ -240,6 +246,7 @@ function adviceFor(view: StateView, records: readonly VolumeLocation[]): string 
 
 function bindBoth(named: VolumeBinding, anonymous: VolumeBinding): VolumeBinding {
   if (named.nodes.isSubsetOf(anonymous.nodes)) return named;
+  if (anonymous.holders.length === 0) return anonymous;
   const binding = {
     names: [...named.names, ...anonymous.names],
     holders: [...named.holders, ...anonymous.holders],
@@ -353,8 +360,10 @@ function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null
 function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBinding | null {
   const { view, task } = search;
   const copies = data.filter(({ kind }) => kind === 'anonymous');
-  if (copies[0] === undefined) return null;
-  const { isRequired } = copies[0];
+  const [first] = copies;
+  if (first === undefined) return null;
+  const { isRequired } = first;
+  if (isRequired && isRecorded(first)) return bindRequired(search, [first]);
   const copiesOn = (nodeId: string): { name: string; info: NodeInfo }[] => {
     const info = view.derived(clusterUsage).get(nodeId);
     return info !== undefined && constraintsHold(requiredOf(task), info.node)
@@ -385,8 +394,13 @@ function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBindi
   return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(lastId), false) : null;
 }
 
-/** A slot that has changed nodes has anonymous volumes on each, and only its earlier tasks tell which are current. */
-function unlessAmbiguous({ view, task }: Search, binding: VolumeBinding): VolumeBinding {
+/** A slot that has changed nodes has anonymous volumes on each. Its record or its tasks tell which are current. */
+function unlessAmbiguous(
+  { view, task }: Search,
+  data: readonly TaskData[],
+  binding: VolumeBinding,
+): VolumeBinding {
+  if (data.some((one) => one.kind === 'anonymous' && isRecorded(one))) return binding;
   if (task.nodeId !== '' || (binding.holders.length === 1 && hasKnownPast(view, task))) return binding;
   const prefix = anonymousPrefix(task);
   const others = view

@@ -90,7 +90,7 @@ function takenName(view: StateView, { names, nodeId }: VolumeGroup, node: Cluste
   );
 }
 
-/** A stopped slot has neither a record nor a running task that would protect its anonymous volumes. */
+/** A stopped slot has no running task that would protect its anonymous volumes. */
 function newerCopyOn(view: StateView, { names, nodeId }: VolumeGroup, node: ClusterNode): string | null {
   // The data of a lost node is restored only on request, or by the volume's policy.
   if (isLost(view.get('node', nodeId))) return null;

@@ -14,7 +14,7 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { isOutdatedOn, mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { newTask } from '../replacement/task-factory.ts';
-import { holderOf, locatesData, ownerOf } from '../../state/volume-locations.ts';
+import { holderOf, locatesData, ownerOf, namedRecords } from '../../state/volume-locations.ts';
 import { Groups } from '../replacement/groups.ts';
 import { nodesOfMachine, reportsVolume } from '../../state/volume-index.ts';
 
@@ -41,7 +41,7 @@ interface LinkedUser extends VolumeUser {
 export function recordsOn(view: StateView, nodeId: NodeId): VolumeLocation[] {
   const node = view.get('node', nodeId);
   const hasIt = (one: VolumeLocation): boolean => node !== undefined && reportsVolume(node, volumeName(one));
-  return [...view.all('volume')].filter(
+  return namedRecords(view).filter(
     (one) =>
       one.nodeId === nodeId ||
       (holderOf(view, one) !== undefined && nodesOfMachine(view, one).includes(nodeId) && hasIt(one)),

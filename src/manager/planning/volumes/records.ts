@@ -66,7 +66,11 @@ export function writeRecord(before: VolumeLocation | undefined, object: VolumeLo
     : { kind: 'update', table: 'volume', object, expect: before.meta.version };
 }
 
-function userOf(task: Task): NonNullable<VolumeLocation['user']> {
+export function deleteRecord({ id, meta }: VolumeLocation): Action {
+  return { kind: 'delete', table: 'volume', id, expect: meta.version };
+}
+
+export function userOf(task: Task): NonNullable<VolumeLocation['user']> {
   return {
     taskId: task.id,
     service: task.serviceAnnotations.name,
@@ -278,7 +282,7 @@ function recordStart(view: StateView, volume: LocalVolume, task: Task): Action |
   return writeRecord(before, displaced === undefined ? record : { ...record, displaced });
 }
 
-function runsNow(view: StateView, task: Task): boolean {
+export function runsNow(view: StateView, task: Task): boolean {
   const node = view.get('node', task.nodeId);
   return isLive(task) && node !== undefined && isNodeUp(node);
 }
@@ -324,7 +328,7 @@ export function retireRecord(
   const { displaced: _last, unused: _unknown, ...rest } = record;
   const id = removedId(record.id);
   return [
-    { kind: 'delete', table: 'volume', id: record.id, expect: record.meta.version },
+    deleteRecord(record),
     writeRecord(view.get('volume', id), { ...rest, id, name: volumeName(record), ...end }),
   ];
 }

@@ -13,7 +13,11 @@ import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { hasSlotLeft, isSlotPlaced } from '../../state/anonymous-volumes.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { locatesData, ownerOf } from '../../state/volume-locations.ts';
-import { writeRecord } from './records.ts';
+import { parseAnonymous } from '../../../model/stack/project.ts';
+import { anonymousRecord } from '../../state/anonymous-records.ts';
+import { nodesOfMachine } from '../../state/volume-index.ts';
+import { recordAnonymous } from './anonymous-records.ts';
+import { deleteRecord, writeRecord } from './records.ts';
 import { recordsOn } from './group.ts';
 
 /** Former owners that a volume remembers, for the specs that a rollback may bring back. */
@@ -51,7 +55,7 @@ export function switchOwner(view: StateView, operation: VolumeOperation): Action
     const { user } = record;
     const isPreferred = ownerOf(view, record)?.spec.task.placement.volumeAffinity === 'preferred';
     actions.push(
-      ...ofSlot.filter((one) => one !== current).map(deletion),
+      ...ofSlot.filter((one) => one !== current).map(deleteRecord),
       writeRecord(current, {
         id,
         meta: NEW_META,
@@ -63,11 +67,23 @@ export function switchOwner(view: StateView, operation: VolumeOperation): Action
       }),
     );
   }
-  return actions;
+  return [...actions, ...switchAnonymous(view, operation, lastTaskAt)];
 }
 
-function deletion({ id, meta }: VolumeLocation): Action {
-  return { kind: 'delete', table: 'volume', id, expect: meta.version };
+/** A slot follows its current anonymous volumes. A stopped one also follows a restore of any other copy. */
+function switchAnonymous(
+  view: StateView,
+  { kind, fromNode, toNode, volumes }: VolumeOperation,
+  lastTaskAt: number,
+): Action[] {
+  const byPrefix = new Map(volumes.map(({ name }) => [parseAnonymous(name)?.prefix ?? '', name]));
+  return [...byPrefix].flatMap(([prefix, name]) => {
+    const record = anonymousRecord(view, prefix);
+    if (record?.user === undefined) return [];
+    const isCurrent = record.abandoned !== true && nodesOfMachine(view, record).includes(fromNode);
+    if (!isCurrent && (kind === 'move' || isSlotPlaced(view, name))) return [];
+    return recordAnonymous(view, prefix, toNode, { ...record.user, createdAt: lastTaskAt });
+  });
 }
 
 /** The id that the record has while its data is on a node of the cluster. */

@@ -3,6 +3,7 @@ import { managedVolumesNamed } from '../../../../src/manager/state/managed-volum
 import { volumeIndex } from '../../../../src/manager/state/volume-index.ts';
 import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
+import type { Task } from '../../../../src/model/objects.ts';
 import { localVolumes, volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
@@ -20,6 +21,8 @@ interface Written {
   readonly run: Run;
   /** The exemption that has applied to this data since. */
   lapse?: string;
+  /** The anonymous volume from which a constraint has sent the slot here, until that change has succeeded. */
+  origin?: Written | undefined;
 }
 
 /** The circumstances in which a task got its node. */
@@ -27,8 +30,6 @@ interface Placement {
   readonly index: number;
   /** The engines of the nodes that its constraints excluded. */
   readonly excluded: ReadonlySet<string | undefined>;
-  /** The tasks of its slot that the same node had reported as starting, and so might have been running. */
-  readonly starting: readonly string[];
 }
 
 /**
@@ -58,11 +59,35 @@ function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record
   );
 }
 
+function placeOf({ serviceId, slot }: Task, machine: Machine | undefined): string {
+  return `${serviceId} ${slot} ${machine?.engineId}`;
+}
+
+function hasDataOf({ machine }: Run, { source, run }: Written): boolean {
+  return machine.engine.volumes.get(source)?.writers.has(run.container.taskId) === true;
+}
+
+/** Whether the update that created the run's task has succeeded, and no deployment can take it back. */
+function hasSucceeded(store: Store, { container }: Run): boolean {
+  const task = store.get('task', container.taskId);
+  const { updateStatus, spec } = store.get('service', task?.serviceId ?? '') ?? {};
+  return (
+    task?.status.state === 'running' &&
+    task.status.healthy !== false &&
+    task.desiredState === 'running' &&
+    updateStatus?.state === 'completed' &&
+    updateStatus.startedAt === task.update?.startedAt &&
+    store.get('stack', spec?.labels['com.docker.stack.namespace'] ?? '')?.atomic === undefined
+  );
+}
+
 export function neverEmpty(ledger: Ledger): PromiseCheck {
   const written = new Map<string, Written>();
   const placements = new Map<string, Placement>();
   /** By slot, the engine on which its last container started, if that had no anonymous volume. */
   const lastEngines = new Map<string, string>();
+  /** The slots and machines, by {@link placeOf}, for which the state has shown a running task. */
+  const reported = new Set<string>();
   /** By volume, the last entry that gave up a record of it after the operator had asked for that. */
   const abandonedAt = new Map<string, number>();
 
@@ -100,17 +125,17 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   }
 
   function note(store: Store, { table, id, before, after }: Change): void {
+    if (table === 'task' && after?.status.state === 'running' && after.status.container?.hasLastingVolumes)
+      reported.add(placeOf(after, ledger.machineOf(after.nodeId)));
     if (table === 'task' && after?.nodeId && before?.nodeId !== after.nodeId) {
       const nodes = store.all('node').filter((node) => ledger.machineOf(node.id)?.nodeId === node.id);
       const unsuitable = nodes.filter((node) => !meetsConstraints(after.spec, node));
       const excluded = new Set(unsuitable.map((node) => ledger.machineOf(node.id)?.engineId));
-      const starting = [...store.tasksOfService(after.serviceId)]
-        .filter(({ slot, status }) => slot === after.slot && status.state === 'starting')
-        .filter(({ nodeId }) => ledger.machineOf(nodeId) === ledger.machineOf(after.nodeId))
-        .map((one) => one.id);
-      placements.set(id, { index: store.index, excluded, starting });
+      placements.set(id, { index: store.index, excluded });
     } else if (table === 'volume' && before && (after === null || after.abandoned)) {
-      if (ledger.abandoned.has(volumeName(before))) abandonedAt.set(volumeName(before), store.index);
+      const name = volumeName(before);
+      if (ledger.abandoned.values().some((one) => (parseAnonymous(one)?.prefix ?? one) === name))
+        abandonedAt.set(name, store.index);
     } else if (table === 'volumeOperation' && after?.isInPlace) {
       if (after.phase === 'done' && before?.phase !== 'done') chooseOwner(store, after);
     }
@@ -126,35 +151,44 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       .some((volume) => volume?.isLocal === true && [...volume.writers].some(isOfService));
   }
 
+  function wasSentFrom(next: Run, last: Run): boolean {
+    return placements.get(next.container.taskId)?.excluded.has(last.machine.engineId) === true;
+  }
+
+  /** The `origin` of what `next` is about to write. */
+  function originAfter(last: Written, next: Run): Written | undefined {
+    const origin = last.origin ?? last;
+    return !hasDataOf(next, origin) && (last.origin || wasSentFrom(next, last.run)) ? origin : undefined;
+  }
+
   function exemptionsOf(
-    { source, run: last, lapse: earlier }: Written,
+    { source, run: last, lapse: earlier, origin }: Written,
     next: Run,
     isAnonymous: boolean,
   ): Conditions {
     const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
-    const wasSentAway = (taskId: string): boolean =>
-      placements.get(taskId)?.excluded.has(last.machine.engineId) === true;
-    const { index, starting = [] } = placements.get(next.container.taskId) ?? {};
+    const { index } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
     return {
       ...(earlier !== undefined && { [earlier]: true }),
-      volumeAbandoned: (abandonedAt.get(source) ?? -1) >= writtenAt,
+      volumeAbandoned: (abandonedAt.get(parseAnonymous(source)?.prefix ?? source) ?? -1) >= writtenAt,
       volumeForgotten: ledger.hasLostTrackOf(source),
-      // Only its node's reports tell of an anonymous volume, and a constraint or an abandoned volume
-      // overrides it.
+      // Only its node tells of an anonymous volume, and a constraint or an abandoned volume overrides it.
       ...(isAnonymous && {
-        anonymousOnLostNode: last.record.isGivenUp === true,
+        anonymousNeverReported:
+          last.record.isGivenUp === true && !reported.has(placeOf(last.record.task, last.machine)),
         anonymousLateOnRemovedNode: next.record.isGivenUp === true,
         anonymousPruned: last.machine.engine.pruned.has(source),
         anonymousBesideAbandoned: namedVolumes(next.container).some((one) =>
           ledger.abandoned.has(one.source),
         ),
-        anonymousOnExcludedNode: wasSentAway(next.container.taskId),
+        anonymousOnExcludedNode: wasSentFrom(next, last),
         anonymousApartFromNamed: engineId !== last.machine.engineId && returnsToNamed(last, next),
         // A canary and its original that leave their node in one plan each get new volumes.
         anonymousPlacedTogether:
           index === writtenAt && next.record.specs.some(({ canary }) => canary !== undefined),
-        anonymousStartInDoubt: starting.some(wasSentAway),
+        anonymousMoveUnsettled:
+          origin !== undefined && (hasDataOf(next, origin) || wasSentFrom(next, origin.run)),
         // A spec without the volume may run anywhere, and the slot then stays with the copy there.
         anonymousSlotHasMoved:
           engineId !== last.machine.engineId && engineId === lastEngines.get(slotOf(next.record)),
@@ -182,6 +216,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     committed(store, changes) {
       for (const change of changes) note(store, change);
       endedOperations(changes).forEach(follow);
+      for (const one of written.values()) if (one.origin && hasSucceeded(store, one.run)) delete one.origin;
     },
     removed: (machine, volume) => lapse(machine, volume, 'volumeRemoved'),
     wiped: (machine, volume) => lapse(machine, volume, 'volumeWiped'),
@@ -195,7 +230,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           written.delete(key);
           continue;
         }
-        if (!readOnly) written.set(key, { source, run });
+        if (!readOnly) written.set(key, { source, run, origin: last && originAfter(last, run) });
         if (last === undefined) continue;
         const { machine, container } = last.run;
         const writer = describeRun(last.run);

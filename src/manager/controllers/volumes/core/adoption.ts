@@ -10,7 +10,7 @@ import { volumeName } from '../../../../model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { protectsData } from '../../../../model/volumes/policy.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { holderOf, locatesData, ownerOf } from '../../../state/volume-locations.ts';
+import { holderOf, locatesData, ownerOf, namedRecords } from '../../../state/volume-locations.ts';
 import type { Action } from '../../../state/actions.ts';
 import { joinedSince } from '../../../state/join-order.ts';
 import {
@@ -128,7 +128,7 @@ export function newVolume(
 /** Manages the volumes that have a policy and data, or that may have moved before a recovery. */
 export function planAdoptions(view: StateView, nowMs: number, random: Random): Action[] {
   const actions = new Map<string, Action>();
-  for (const record of isRecovering(view) ? view.all('volume') : []) {
+  for (const record of isRecovering(view) ? namedRecords(view) : []) {
     const node = view.get('node', record.nodeId);
     if (node === undefined || actions.size >= ADOPTIONS_MAX || !seemsMoved(view, record)) continue;
     const volume = newVolume(view, volumeName(record), node, nowMs, random);

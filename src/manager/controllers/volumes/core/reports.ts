@@ -19,6 +19,7 @@ import {
   volumeConditions,
   volumeRisks,
 } from '../../../state/volume-conditions.ts';
+import { namedRecords } from '../../../state/volume-locations.ts';
 
 export function volumeMetrics(view: StateView, nowMs: number): MetricValues {
   const backups: Sample[] = [];
@@ -67,9 +68,7 @@ export function dataChecks(view: StateView, nowMs: number): Check[] {
 
 /** The volumes whose data would go with these nodes, and what would be left of each. */
 export function volumesAtRisk(view: StateView, lost: readonly ClusterNode[], nowMs: number): VolumeAtRisk[] {
-  const records = [...view.all('volume')].filter(
-    ({ unused, abandoned }) => unused !== true && abandoned !== true,
-  );
+  const records = namedRecords(view).filter(({ unused, abandoned }) => unused !== true && abandoned !== true);
   const ageOf = (one?: { readonly at: number }): number | undefined => one && Math.max(0, nowMs - one.at);
   return lost.flatMap((lostNode) => {
     const {

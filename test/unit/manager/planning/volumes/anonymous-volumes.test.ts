@@ -1,11 +1,6 @@
-/** A project's task returns to the anonymous volumes of its slot. */
+/** A project's task returns to the anonymous volumes of its slot, even where they have no record. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
-import { volumesAtRisk } from '../../../../../src/manager/controllers/volumes/core/reports.ts';
-import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
-import { destinationRefusal } from '../../../../../src/manager/planning/volumes/destination.ts';
-import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.ts';
 import { hasHome } from '../../../../../src/manager/planning/volumes/binding.ts';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { taskState } from '../../../../../src/worker/runtime/docker/state.ts';
@@ -20,6 +15,7 @@ import {
   places,
   removeNode,
   report,
+  reportContainer,
   specWith,
 } from '../../../../support/fixtures/volumes.ts';
 
@@ -57,30 +53,6 @@ test('while their node reports none, however many later tasks have ended without
   cluster.setNode('n3', 'ready', 'active');
   cluster.advance(120_000);
   assert.deepEqual(places(cluster), ['n3']);
-});
-
-/** Reports the task's state, with a container that has anonymous volumes. */
-function reportContainer(cluster, { id, nodeId, status }, state, facts = {}) {
-  const container = { containerId: id, pid: 0, hasLastingVolumes: true, ...facts };
-  cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state, container } }]);
-}
-
-test('after a stop that ends before their node has reported them', () => {
-  for (const isReportedMeanwhile of [false, true]) {
-    const cluster = database(options);
-    const task = current(cluster);
-    cluster.scale(0);
-    cluster.turn();
-    reportContainer(cluster, task, 'shutdown', { exitCode: 0 });
-    cluster.advance(60_000);
-    if (isReportedMeanwhile) report(cluster, 'n3', listing([`${anonymousPrefix(task)}-ab`]));
-    cluster.advance(60_000);
-    assert.equal(cluster.tasks().length, isReportedMeanwhile ? 0 : 1);
-    cluster.scale(1);
-    cluster.advance(60_000);
-    assert.deepEqual(places(cluster), ['n3']);
-    assert.equal(cluster.tasks().length, 1);
-  }
 });
 
 for (const state of ['ready', 'shutdown', 'failed'])
@@ -136,97 +108,6 @@ test('it does not guess between two copies if its last task ran on a third node'
   reportContainer(cluster, current(cluster), 'failed', { exitCode: 1, hasLastingVolumes: undefined });
   cluster.advance(60_000);
   assert.match(current(cluster).status.error, /host-n1 and host-n2 each have a version/);
-});
-
-test('after a stop that calls off the start of the next task, before their node has reported them', () => {
-  const cluster = database(options);
-  cluster.fate = () => 'hang';
-  reportContainer(cluster, current(cluster), 'failed', { exitCode: 1 });
-  cluster.advance(60_000);
-  reportContainer(cluster, current(cluster), 'starting');
-  cluster.scale(0);
-  cluster.turn();
-  cluster.turn();
-  cluster.advance(60_000);
-  cluster.fate = () => 'run';
-  cluster.scale(1);
-  cluster.advance(60_000);
-  assert.deepEqual(places(cluster), ['n3']);
-});
-
-test('after a stop, although an earlier task on a lost node outlasts the last task', () => {
-  const cluster = database(options);
-  const first = current(cluster);
-  reportContainer(cluster, first, 'running', { pid: 1 });
-  cluster.setNode('n3', 'down');
-  place(cluster, { constraints: ['node.id==n2'] });
-  cluster.advance(60_000);
-  const last = current(cluster);
-  report(cluster, 'n2', listing([`${anonymousPrefix(first)}-ab`]));
-  cluster.scale(0);
-  cluster.turn();
-  reportContainer(cluster, last, 'shutdown', { exitCode: 0 });
-  cluster.advance(60_000);
-  place(cluster, { constraints: [] });
-  cluster.scale(1);
-  cluster.advance(60_000);
-  assert.deepEqual(places(cluster), ['n2']);
-});
-
-/** A stopped slot whose data is on n3, with an outdated copy on n1. */
-function stoppedWithTwoCopies() {
-  const cluster = database(options);
-  const task = current(cluster);
-  const name = `${anonymousPrefix(task)}-ab`;
-  for (const id of ['n1', 'n3']) report(cluster, id, listing([name]));
-  cluster.scale(0);
-  cluster.turn();
-  reportContainer(cluster, task, 'shutdown', { exitCode: 0 });
-  cluster.advance(DAY_MS);
-  return { cluster, name };
-}
-
-test('after a stop, although another node has an outdated copy', () => {
-  const { cluster } = stoppedWithTwoCopies();
-  cluster.scale(1);
-  cluster.advance(60_000);
-  assert.deepEqual(places(cluster), ['n3']);
-});
-
-test("deleting a stopped slot's current copy chooses the other", () => {
-  const { cluster } = stoppedWithTwoCopies();
-  report(cluster, 'n3', listing([]));
-  cluster.scale(1);
-  cluster.advance(60_000);
-  assert.deepEqual(places(cluster), ['n1']);
-});
-
-test("a move may replace a stopped slot's outdated copy, but not its current one", () => {
-  const { cluster, name } = stoppedWithTwoCopies();
-  for (const node of [...cluster.store.all('node')]) {
-    const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 } };
-    cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
-  }
-  const refusal = (from, to) =>
-    destinationRefusal(cluster.store, volumeGroup(cluster.store, [name], from), to);
-  assert.match(refusal('n1', 'n3'), /host-n3 may have newer data/);
-  assert.deepEqual([refusal('n1', 'n2'), refusal('n3', 'n1')], [null, null]);
-});
-
-test('whatif names the current copy as lost with its node', () => {
-  const { cluster, name } = stoppedWithTwoCopies();
-  const lost = ['n1', 'n3'].map((id) => cluster.node(id));
-  assert.deepEqual(volumesAtRisk(cluster.store, lost, cluster.nowMs), [{ name, hostname: 'host-n3' }]);
-});
-
-test('explain names them, with a remedy that applies to them', () => {
-  const { cluster } = stoppedWithTwoCopies();
-  cluster.setNode('n3', 'down');
-  cluster.scale(1);
-  cluster.advance(60_000);
-  const [{ reason, help }] = explainService(cluster.store, cluster.service(), cluster.nowMs).tasks;
-  assert.match(reason, /waiting for node host-n3/);
-  assert.match(help.join(), /set the volume affinity to preferred/);
 });
 
 test('after an update and a stop, and it waits out a drain unless its affinity is preferred', () => {

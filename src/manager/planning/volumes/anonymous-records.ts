@@ -1,0 +1,103 @@
+/**
+ * Keeps the record of each slot's anonymous volumes on the node where the slot ran last.
+ *
+ * If a new constraint sends the slot away, the record follows only once that change has succeeded. Until
+ * then, undoing the change brings the slot back to its data.
+ */
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import type { NodeId, VolumeId } from '../../../model/ids.ts';
+import { NEW_META } from '../../../model/meta.ts';
+import { type Service, STACK_LABEL, type Task, type VolumeLocation } from '../../../model/objects.ts';
+import { anonymousPrefix } from '../../../model/stack/project.ts';
+import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
+import { isDesired, isUp } from '../../../model/task-state.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
+import { policyFor } from '../../../model/workload/update-policy.ts';
+import type { Action } from '../../state/actions.ts';
+import { anonymousRecord, homeLeftBy, isMoveUndone } from '../../state/anonymous-records.ts';
+import { hasLastingVolumes, hasSurelyUsedVolumes, lastOf } from '../../state/anonymous-volumes.ts';
+import { surelyDueAt } from '../../state/deadline.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import { type Plan, type PlanContext, type PlanTime, servicesOf } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { placedAt } from '../../state/volume-locations.ts';
+import { finishPlan, newPlanBuilder, type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
+import { deleteRecord, runsNow, userOf, writeRecord } from './records.ts';
+
+/** An update may stay paused for weeks. A task that has been up this long has data worth keeping. */
+const OPEN_UPDATE_MS = 10 * 60_000;
+
+export function planAnonymousRecords(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  for (const service of clusterLevel(view) >= LEVEL_0_4 ? servicesOf(view, context) : []) {
+    const { id, spec, pendingDelete } = service;
+    if (pendingDelete || spec.mode.kind !== 'replicated' || !traitsOf(spec).keepsAnonymousVolumes) continue;
+    builder.subject = id;
+    const users = [...view.tasksOfService(id)].filter(
+      (task) => hasSurelyUsedVolumes(task) && view.get('node', task.nodeId) !== undefined,
+    );
+    for (const tasks of Map.groupBy(users, ({ slot }) => slot).values()) {
+      const last = lastOf(tasks.filter((task) => isCurrent(view, task))) ?? lastOf(tasks);
+      if (last !== undefined) follow(builder, view, service, last);
+    }
+  }
+  return finishPlan(builder);
+}
+
+function follow(builder: PlanBuilder, view: StateView, service: Service, task: Task): void {
+  const prefix = anonymousPrefix(task);
+  const record = anonymousRecord(view, prefix);
+  if (record !== undefined && !isNews(view, task, record)) return;
+  const dueMs = followsAt(view, service, task, builder.context);
+  if (dueMs > builder.context.nowMs) {
+    if (dueMs < Infinity) wakeBy(builder, dueMs);
+  } else if (hasLastingVolumes(task))
+    builder.actions.push(...recordAnonymous(view, prefix, task.nodeId as NodeId, userOf(task)));
+  else if (record !== undefined && isCurrent(view, task)) builder.actions.push(deleteRecord(record));
+}
+
+/** Replaces the slot's record. Its time never goes back, so that earlier tasks stay earlier. */
+export function recordAnonymous(
+  view: StateView,
+  prefix: string,
+  nodeId: NodeId,
+  user: NonNullable<VolumeLocation['user']>,
+): Action[] {
+  const before = anonymousRecord(view, prefix);
+  const createdAt = Math.max(user.createdAt, before?.user?.createdAt ?? 0);
+  const record = {
+    id: prefix as VolumeId,
+    meta: NEW_META,
+    nodeId,
+    name: prefix,
+    user: { ...user, createdAt },
+  };
+  return before === undefined || before.id === prefix
+    ? [writeRecord(before, record)]
+    : [deleteRecord(before), writeRecord(undefined, record)];
+}
+
+function isCurrent(view: StateView, task: Task): boolean {
+  return isDesired(task) && runsNow(view, task);
+}
+
+/** A task that runs counts whatever its age, because a leader's clock may have gone back. */
+function isNews(view: StateView, task: Task, record: VolumeLocation): boolean {
+  if (isCurrent(view, task)) return record.user?.taskId !== task.id || record.abandoned === true;
+  const isOnAbandoned = record.abandoned === true && record.nodeId === task.nodeId;
+  return task.meta.createdAt > (isOnAbandoned ? record.meta.updatedAt : placedAt(record));
+}
+
+/** When the record follows the task; Infinity if the state must change first. */
+function followsAt(view: StateView, service: Service, task: Task, time: PlanTime): number {
+  if (homeLeftBy(view, service, task) === undefined) return -Infinity;
+  const { spec, updateStatus } = service;
+  const isAtomic = view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic !== undefined;
+  const works = isUp(task) || (task.status.state === 'complete' && task.finished === true);
+  if (isAtomic || !works || isMoveUndone(view, service, task)) return Infinity;
+  if (isUpdating(updateStatus) || isPaused(updateStatus))
+    return surelyDueAt(task.meta.updatedAt, OPEN_UPDATE_MS, time);
+  // No update has watched a task that scaling or a restart has created.
+  if (updateStatus !== undefined && task.update?.startedAt === updateStatus.startedAt) return -Infinity;
+  return surelyDueAt(task.meta.updatedAt, policyFor(spec, 'update').monitorMs, time);
+}

@@ -1,0 +1,278 @@
+/** The record of a slot's anonymous volumes outlasts its tasks, its node and a failed move. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { volumesAtRisk } from '../../../../../src/manager/controllers/volumes/core/reports.ts';
+import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
+import { destinationRefusal } from '../../../../../src/manager/planning/volumes/destination.ts';
+import { planAbandonment } from '../../../../../src/manager/planning/volumes/abandon.ts';
+import { NEW_META } from '../../../../../src/model/meta.ts';
+import { STACK_LABEL } from '../../../../../src/model/objects.ts';
+import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.ts';
+import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import {
+  current,
+  DAY_MS,
+  database,
+  listing,
+  place,
+  places,
+  removeNode,
+  report,
+  reportContainer,
+} from '../../../../support/fixtures/volumes.ts';
+
+const PREFIX = 'swarmd-anonymous-svc-1';
+
+/** A project's service with an anonymous volume on n3. */
+function project() {
+  const cluster = database({ source: '', labels: { [PROJECT_LABEL]: 'true', [STACK_LABEL]: 'app' } });
+  assert.equal(cluster.store.count('volume'), 0, 'earlier managers would take a record for a volume');
+  cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  cluster.settle();
+  return cluster;
+}
+
+test('after a stop that ends before their node has reported them', () => {
+  for (const isReportedMeanwhile of [false, true]) {
+    const cluster = project();
+    const task = current(cluster);
+    cluster.scale(0);
+    cluster.turn();
+    reportContainer(cluster, task, 'shutdown', { exitCode: 0 });
+    cluster.advance(60_000);
+    if (isReportedMeanwhile) report(cluster, 'n3', listing([`${anonymousPrefix(task)}-ab`]));
+    cluster.advance(60_000);
+    assert.equal(cluster.tasks().length, 0);
+    cluster.scale(1);
+    cluster.advance(60_000);
+    assert.deepEqual(places(cluster), ['n3']);
+    assert.equal(cluster.tasks().length, 1);
+  }
+});
+
+test('after a stop that calls off the start of the next task, before their node has reported them', () => {
+  const cluster = project();
+  cluster.fate = () => 'hang';
+  reportContainer(cluster, current(cluster), 'failed', { exitCode: 1 });
+  cluster.advance(60_000);
+  reportContainer(cluster, current(cluster), 'starting');
+  cluster.scale(0);
+  cluster.turn();
+  cluster.turn();
+  cluster.advance(60_000);
+  cluster.fate = () => 'run';
+  cluster.scale(1);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});
+
+test('after a stop, although an earlier task on a lost node outlasts the last task', () => {
+  const cluster = project();
+  const first = current(cluster);
+  reportContainer(cluster, first, 'running', { pid: 1 });
+  cluster.setNode('n3', 'down');
+  place(cluster, { constraints: ['node.id==n2'] });
+  cluster.advance(60_000);
+  const last = current(cluster);
+  report(cluster, 'n2', listing([`${anonymousPrefix(first)}-ab`]));
+  cluster.scale(0);
+  cluster.turn();
+  reportContainer(cluster, last, 'shutdown', { exitCode: 0 });
+  cluster.advance(60_000);
+  place(cluster, { constraints: [] });
+  cluster.scale(1);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n2']);
+});
+
+/** A stopped slot whose data is on n3, with an outdated copy on n1. */
+function stoppedWithTwoCopies() {
+  const cluster = project();
+  const task = current(cluster);
+  const name = `${anonymousPrefix(task)}-ab`;
+  for (const id of ['n1', 'n3']) report(cluster, id, listing([name]));
+  cluster.scale(0);
+  cluster.turn();
+  reportContainer(cluster, task, 'shutdown', { exitCode: 0 });
+  cluster.advance(DAY_MS);
+  return { cluster, name };
+}
+
+test('after a stop, although another node has an outdated copy', () => {
+  const { cluster } = stoppedWithTwoCopies();
+  cluster.scale(1);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n3']);
+});
+
+test("deleting a stopped slot's current copy chooses the other", () => {
+  const { cluster } = stoppedWithTwoCopies();
+  report(cluster, 'n3', listing([]));
+  cluster.scale(1);
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ['n1']);
+});
+
+test("a move may replace a stopped slot's outdated copy, but not its current one", () => {
+  const { cluster, name } = stoppedWithTwoCopies();
+  for (const node of [...cluster.store.all('node')]) {
+    const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_3 } };
+    cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  }
+  const refusal = (from, to) =>
+    destinationRefusal(cluster.store, volumeGroup(cluster.store, [name], from), to);
+  assert.match(refusal('n1', 'n3'), /host-n3 may have newer data/);
+  assert.deepEqual([refusal('n1', 'n2'), refusal('n3', 'n1')], [null, null]);
+});
+
+test('whatif names the current copy as lost with its node', () => {
+  const { cluster, name } = stoppedWithTwoCopies();
+  const lost = ['n1', 'n3'].map((id) => cluster.node(id));
+  assert.deepEqual(volumesAtRisk(cluster.store, lost, cluster.nowMs), [{ name, hostname: 'host-n3' }]);
+});
+
+test('explain names them, with a remedy that applies to them', () => {
+  const { cluster } = stoppedWithTwoCopies();
+  cluster.setNode('n3', 'down');
+  cluster.scale(1);
+  cluster.advance(60_000);
+  const [{ reason, help }] = explainService(cluster.store, cluster.service(), cluster.nowMs).tasks;
+  assert.match(reason, /waiting for node host-n3/);
+  assert.match(help.join(), /set the volume affinity to preferred/);
+});
+
+function assertEndsOn(cluster, expected) {
+  cluster.fate = () => 'run';
+  cluster.advance(60_000);
+  assert.deepEqual(places(cluster), expected);
+}
+
+/** Sends the slot to n1, where its tasks have the given fate. */
+function sendAway(cluster, fate, ms, failureAction = 'pause') {
+  cluster.fate = ({ nodeId }) => (nodeId === 'n1' ? fate : 'run');
+  cluster.update((spec) => ({ ...spec, update: { ...spec.update, failureAction } }));
+  for (const id of ['n1', 'n3']) report(cluster, id, listing([`${PREFIX}-ab`]));
+  place(cluster, { constraints: ['node.id==n1'] });
+  cluster.advance(ms);
+  assert.ok(cluster.tasks().some(({ nodeId }) => nodeId === 'n1'));
+}
+
+test('an automatic rollback returns to the data, although the new task has run', () => {
+  const cluster = project();
+  sendAway(cluster, 'run', 1_000, 'rollback');
+  reportContainer(cluster, current(cluster), 'failed', { exitCode: 1 });
+  assertEndsOn(cluster, ['n3']);
+});
+
+test('so does undoing a move that has crashed for an hour', () => {
+  const cluster = project();
+  sendAway(cluster, 'complete', 3_600_000);
+  place(cluster, { constraints: [] });
+  assertEndsOn(cluster, ['n3']);
+});
+
+test('so does undoing a move whose task is starting', () => {
+  const cluster = project();
+  sendAway(cluster, 'run', 0);
+  cluster.fate = () => 'hang';
+  reportContainer(cluster, current(cluster), 'failed');
+  cluster.advance(60_000);
+  reportContainer(cluster, current(cluster), 'starting');
+  cluster.rollback();
+  cluster.settle();
+  assertEndsOn(cluster, ['n3']);
+});
+
+test('a move that has succeeded is undone only by its atomic deployment', () => {
+  for (const atomic of [undefined, { revision: 2, previous: 1, deadline: Number.MAX_SAFE_INTEGER }]) {
+    const cluster = project();
+    cluster.apply([
+      { kind: 'create', table: 'stack', object: { id: 'app', meta: NEW_META, revision: 2, atomic } },
+    ]);
+    sendAway(cluster, 'run', 60_000);
+    place(cluster, { constraints: [] });
+    assertEndsOn(cluster, [atomic ? 'n3' : 'n1']);
+    cluster.updateImage('app:2');
+    assertEndsOn(cluster, [atomic ? 'n3' : 'n1']);
+  }
+});
+
+test('a task that has long been up under a paused update keeps its new data', () => {
+  for (const [minutes, expected] of [
+    [9, 'n3'],
+    [11, 'n1'],
+  ]) {
+    const cluster = project();
+    sendAway(cluster, 'failed', 1_000);
+    cluster.fate = () => 'run';
+    cluster.advance(minutes * 60_000);
+    assert.equal(cluster.service().updateStatus.state, 'paused');
+    cluster.rollback();
+    assertEndsOn(cluster, [expected]);
+  }
+});
+
+/** The slot's node is removed, and n1 has an outdated copy. */
+function withoutNode() {
+  const cluster = project();
+  report(cluster, 'n1', listing([`${PREFIX}-ab`], 'other'));
+  report(cluster, 'n3', listing([`${PREFIX}-ab`], 'engine'));
+  const former = cluster.node('n3');
+  assert.deepEqual(removeNode(cluster, 'n3').volumes, [
+    { name: `${PREFIX}-ab`, services: [cluster.service().spec.name], required: true },
+  ]);
+  cluster.advance(DAY_MS);
+  assert.deepEqual(places(cluster), []);
+  assert.match(
+    current(cluster).status.error,
+    /was removed: join it again or, .* abandon swarmd-anonymous-svc-1"/,
+  );
+  return { cluster, former };
+}
+
+test('after the removal of its node, a slot waits until the machine rejoins', () => {
+  const { cluster, former } = withoutNode();
+  cluster.apply([
+    { kind: 'create', table: 'node', object: { ...former, id: 'n4', joinIndex: cluster.store.index + 1 } },
+  ]);
+  assertEndsOn(cluster, ['n4']);
+});
+
+test('or until its affinity is preferred', () => {
+  const { cluster } = withoutNode();
+  place(cluster, { volumeAffinity: 'preferred' });
+  assertEndsOn(cluster, ['n1']);
+});
+
+test('or until the data is abandoned, and then its new data is protected', () => {
+  const { cluster } = withoutNode();
+  cluster.apply(planAbandonment(cluster.store, PREFIX, null).value);
+  assertEndsOn(cluster, ['n1']);
+  assert.match(planAbandonment(cluster.store, PREFIX, null).reason, /is in use/);
+  removeNode(cluster, 'n1');
+  assertEndsOn(cluster, []);
+});
+
+test('the data of a node that is down can be abandoned too', () => {
+  const cluster = project();
+  report(cluster, 'n3', listing([`${PREFIX}-ab`]));
+  cluster.setNode('n3', 'down');
+  assertEndsOn(cluster, []);
+  cluster.apply(planAbandonment(cluster.store, PREFIX, null).value);
+  assertEndsOn(cluster, ['n1']);
+});
+
+test('the record ends with its service, or with the last anonymous mount', () => {
+  for (const end of [
+    (one) => one.remove(),
+    (one) => one.update((spec) => ({ ...spec, task: makeTaskSpec({}) })),
+  ]) {
+    const cluster = project();
+    assert.equal(cluster.store.count('volume'), 1);
+    end(cluster);
+    cluster.advance(60_000);
+    assert.equal(cluster.store.count('volume'), 0);
+  }
+});
