@@ -1,6 +1,4 @@
 /** Lookups of managed volumes, their backups, operations and policies. Each index is built on its first use. */
-import type { VolumeLocation } from '../../model/objects.ts';
-import { volumeName } from '../../model/placement/local-volumes.ts';
 import type { Service, Tables } from '../../model/objects.ts';
 import { isTemplate } from '../../model/task-template.ts';
 import {
@@ -75,11 +73,6 @@ export function liveVolumesOn(view: StateView, key: string, nodeId: string): rea
   return (
     liveByNode(view, key, () => Map.groupBy(liveVolumes(view, key), (one) => one.nodeId)).get(nodeId) ?? []
   );
-}
-
-/** A name by which commands find the record's data. For anonymous volumes, that of a managed one among them. */
-export function managedName(view: StateView, record: VolumeLocation): string {
-  return liveVolumesOn(view, volumeName(record), record.nodeId)[0]?.name ?? volumeName(record);
 }
 
 export function lastMovedFirst(volumes: readonly ManagedVolume[]): ManagedVolume[] {

@@ -30,7 +30,7 @@ import { type Doubt, doubtOf } from './volume-doubts.ts';
 import { isRejoined, volumeIndex } from './volume-index.ts';
 import {
   dataRecord,
-  hasRetiredRecord,
+  hasAbandonedRecord,
   holderOf,
   isDeleted,
   recordedVolumes,
@@ -96,8 +96,8 @@ export function dataOf(view: StateView, task: Task, nowMs = -Infinity): readonly
     : volumes.flatMap((volume) => namedData(view, task, volume, nowMs));
   if (!keepsAnonymousVolumes) return named;
   const { volumeAffinity } = (service?.spec.task ?? task.spec).placement;
-  // Once a named volume is abandoned or its node removed, the anonymous ones must not keep the slot waiting.
-  const isRequired = volumeAffinity !== 'preferred' && !hasRetiredRecord(view, volumes);
+  // Once a named volume is abandoned, the anonymous ones must not keep the slot waiting.
+  const isRequired = volumeAffinity !== 'preferred' && !hasAbandonedRecord(view, volumes);
   return [...named, ...anonymousData(view, task, isRequired, isPerNode, nowMs)];
 }
 

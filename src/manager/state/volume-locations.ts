@@ -100,15 +100,8 @@ export function placedAt(record: VolumeLocation): number {
 /** Whether the node's report shows that the record's volume was deleted there. */
 export function isDeleted(record: VolumeLocation, node: ClusterNode, nowMs: number): boolean {
   if (record.unused === true || reportsVolume(node, volumeName(record))) return false;
-  return nowMs > reportDueAt(node, record.meta.updatedAt);
-}
-
-/**
- * By when the node reports a volume that existed at `sinceMs`. Infinity if its report is missing or cut off.
- */
-export function reportDueAt(node: ClusterNode, sinceMs: number): number {
   const isReportWhole = (node.description.volumes?.local.length ?? Infinity) < REPORTED_VOLUMES_MAX;
-  return isReportWhole ? sinceMs + REPORTED_MS : Infinity;
+  return isReportWhole && nowMs - record.meta.updatedAt > REPORTED_MS;
 }
 
 /** Whether the node has lost required data that the task would mount there. */
@@ -158,6 +151,10 @@ export function dataRecord(view: StateView, id: VolumeLocation['id']): VolumeLoc
 /** Whether the data of one of a slot's volumes was abandoned, or has left the cluster with its node. */
 export function hasRetiredRecord(view: StateView, volumes: readonly LocalVolume[]): boolean {
   return volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
+}
+
+export function hasAbandonedRecord(view: StateView, volumes: readonly LocalVolume[]): boolean {
+  return volumes.some(({ id }) => view.get('volume', removedId(id))?.abandoned === true);
 }
 
 /** Why a framework may not launch the task on the node that it chose: its namesake's required data is elsewhere. */

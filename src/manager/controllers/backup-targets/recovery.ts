@@ -16,6 +16,7 @@ import {
   localVolumeSources,
   volumeName,
   writtenSources,
+  isAnonymousRecord,
 } from '../../../model/placement/local-volumes.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
@@ -31,7 +32,7 @@ import { ownerOf } from '../../state/volume-locations.ts';
 import { volumeGroup, volumesOn } from '../../planning/volumes/group.ts';
 import { nodeRemoval } from '../../cluster/membership/removal.ts';
 import type { Action } from '../../state/actions.ts';
-import { backupsOf, managedName, managedVolume } from '../../state/managed-volumes.ts';
+import { backupsOf, managedVolume } from '../../state/managed-volumes.ts';
 import { Store, type StoreContents } from '../../state/store.ts';
 import type { StateView } from '../../state/view.ts';
 import { nextEpoch } from '../volumes/core/adoption.ts';
@@ -122,6 +123,8 @@ function requireData(view: StateView): Action[] {
   return [...view.all('volume')]
     .filter(({ abandoned }) => abandoned !== true)
     .map((record) => {
+      // A pin holds its service back instead, so that `up` releases it.
+      if (isAnonymousRecord(record)) return remove('volume', record);
       const owner = ownerOf(view, record);
       const isPreferred = owner?.spec.task.placement.volumeAffinity === 'preferred';
       return put('volume', {
@@ -136,7 +139,7 @@ function requireData(view: StateView): Action[] {
 interface Ties {
   /** They go where their volumes are restored. */
   readonly followers: ReadonlySet<string>;
-  /** A node with anonymous volumes of theirs. No record locates those. */
+  /** A node with anonymous volumes of theirs. */
   readonly anonymous: ReadonlyMap<string, { readonly nodeId: string; readonly isSaved: boolean }>;
 }
 
@@ -216,8 +219,7 @@ function dataNotes(view: StateView): string[] {
   const volumes = [...view.all('volume')]
     .filter(
       (one) =>
-        one.abandoned !== true &&
-        managedVolume(view, managedName(view, one), one.nodeId)?.awaitsRecovery !== true,
+        one.abandoned !== true && managedVolume(view, volumeName(one), one.nodeId)?.awaitsRecovery !== true,
     )
     .map(
       (one) =>

@@ -23,6 +23,7 @@ import type { StateView } from '../../state/view.ts';
 import { placedAt } from '../../state/volume-locations.ts';
 import { finishPlan, newPlanBuilder, type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { deleteRecord, runsNow, userOf, writeRecord } from './records.ts';
+import { stopTask } from '../replacement/replace.ts';
 
 /** An update may stay paused for weeks. A task that has been up this long has data worth keeping. */
 const OPEN_UPDATE_MS = 10 * 60_000;
@@ -51,9 +52,19 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
   const dueMs = followsAt(view, service, task, builder.context);
   if (dueMs > builder.context.nowMs) {
     if (dueMs < Infinity) wakeBy(builder, dueMs);
-  } else if (hasLastingVolumes(task))
+    return;
+  }
+  if (isMoveUndone(view, service, task)) cancelReturn(builder, view, task);
+  if (hasLastingVolumes(task))
     builder.actions.push(...recordAnonymous(view, prefix, task.nodeId as NodeId, userOf(task)));
   else if (record !== undefined && isCurrent(view, task)) builder.actions.push(deleteRecord(record));
+}
+
+/** A stalled rollback may have prepared a successor on the node whose data is now outdated. */
+function cancelReturn(builder: PlanBuilder, view: StateView, { serviceId, slot, nodeId }: Task): void {
+  for (const next of view.tasksOfService(serviceId))
+    if (next.slot === slot && next.nodeId !== nodeId && next.desiredState === 'ready')
+      stopTask(builder, view, next, 'eviction');
 }
 
 /** Replaces the slot's record. Its time never goes back, so that earlier tasks stay earlier. */
@@ -90,12 +101,16 @@ function isNews(view: StateView, task: Task, record: VolumeLocation): boolean {
 
 /** When the record follows the task; Infinity if the state must change first. */
 function followsAt(view: StateView, service: Service, task: Task, time: PlanTime): number {
-  if (homeLeftBy(view, service, task) === undefined) return -Infinity;
   const { spec, updateStatus } = service;
-  const isAtomic = view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic !== undefined;
-  const works = isUp(task) || (task.status.state === 'complete' && task.finished === true);
-  if (isAtomic || !works || isMoveUndone(view, service, task)) return Infinity;
-  if (isUpdating(updateStatus) || isPaused(updateStatus))
+  const works = task.finished === true ? task.status.state === 'complete' : isDesired(task) && isUp(task);
+  if (homeLeftBy(view, service, task) === undefined) {
+    // The task of a failed move must not end the wait for the data of a removed node.
+    const record = anonymousRecord(view, anonymousPrefix(task));
+    const isBeforeRemoval = record?.removedFrom !== undefined && task.meta.createdAt <= record.meta.updatedAt;
+    return isBeforeRemoval && !works ? Infinity : -Infinity;
+  }
+  if (!works || view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic !== undefined) return Infinity;
+  if (isUpdating(updateStatus) || isPaused(updateStatus) || isMoveUndone(view, service, task))
     return surelyDueAt(task.meta.updatedAt, OPEN_UPDATE_MS, time);
   // No update has watched a task that scaling or a restart has created.
   if (updateStatus !== undefined && task.update?.startedAt === updateStatus.startedAt) return -Infinity;

@@ -31,10 +31,10 @@ import { constraintsOf } from '../scheduler/filters.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { type NodeInfo, tasksOf } from '../scheduler/node-info.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { hasRetiredRecord, holderOf, placedAt } from '../../state/volume-locations.ts';
+import { hasAbandonedRecord, hasRetiredRecord, holderOf, placedAt } from '../../state/volume-locations.ts';
 import { currentHolder, volumeIndex } from '../../state/volume-index.ts';
 import { isOutdatedOn, managedFor, mayReturnTo } from '../../state/volume-holds.ts';
-import { liveVolumes, managedName } from '../../state/managed-volumes.ts';
+import { liveVolumes, liveVolumesOn } from '../../state/managed-volumes.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from '../../state/task-data.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
@@ -110,8 +110,7 @@ export function volumeBinding(
   const managed = bindToManaged(view, data, required);
   if (managed !== null) return managed;
   const volumes = localVolumes(task);
-  const isGivenUp = hasRetiredRecord(view, volumes);
-  const anonymous = isGivenUp ? null : bindToAnonymous(search, data);
+  const anonymous = hasAbandonedRecord(view, volumes) ? null : bindToAnonymous(search, data);
   // They count as required, so another service's volume, once it is mounted too, does not draw the task away.
   if (
     anonymous?.untilMs === null &&
@@ -124,7 +123,8 @@ export function volumeBinding(
   // A job, such as a backup, follows the data of the service it works on.
   const shared = mode?.kind === 'replicated-job' ? bindToOtherServices(search, true) : null;
   // Further replicas that share a volume name are expected to get their own copies.
-  const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
+  const mayWait =
+    !hasRetiredRecord(view, volumes) && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
   return shared ?? bindToOptional(search, data, mayWait, anonymous);
 }
 
@@ -233,7 +233,8 @@ function bindRequired(search: Search, required: readonly RecordedData[]): Volume
 /** Giving the data up comes last. */
 function adviceFor(view: StateView, records: readonly VolumeLocation[]): string {
   const [better = ''] = records.flatMap((record) => {
-    const name = managedName(view, record);
+    // These commands take the full name of an anonymous volume.
+    const name = liveVolumesOn(view, volumeName(record), record.nodeId)[0]?.name ?? volumeName(record);
     const node = holderOf(view, record);
     const { recovery } = recoveryOf(view, name, record.nodeId);
     if (recovery === undefined) return [];

@@ -214,6 +214,41 @@ test('a task that has long been up under a paused update keeps its new data', ()
   }
 });
 
+test('so does one whose return has stalled', () => {
+  const cluster = project();
+  cluster.setNode('n3', 'down');
+  sendAway(cluster, 'run', 1_000);
+  const moved = current(cluster);
+  place(cluster, { constraints: [] });
+  cluster.advance(DAY_MS);
+  cluster.setNode('n3', 'ready');
+  assertEndsOn(cluster, ['n1']);
+  reportContainer(cluster, moved, 'failed', { exitCode: 1 });
+  assertEndsOn(cluster, ['n1']);
+});
+
+test('the removal of its node does not make a failed move count', () => {
+  const cluster = project();
+  sendAway(cluster, 'run', 1_000, 'rollback');
+  cluster.setNode('n3', 'down');
+  reportContainer(cluster, current(cluster), 'failed', { exitCode: 1 });
+  assertEndsOn(cluster, []);
+  removeNode(cluster, 'n3');
+  assertEndsOn(cluster, []);
+});
+
+test('a named volume that is only preferred does not end the wait for a removed node', () => {
+  const cluster = project();
+  const named = { type: 'volume', source: 'cache', target: '/cache', readOnly: false };
+  cluster.update((spec) => ({
+    ...spec,
+    task: makeTaskSpec({ container: { mounts: [...spec.task.container.mounts, named] } }),
+  }));
+  assertEndsOn(cluster, ['n3']);
+  removeNode(cluster, 'n3');
+  assertEndsOn(cluster, []);
+});
+
 /** The slot's node is removed, and n1 has an outdated copy. */
 function withoutNode() {
   const cluster = project();
