@@ -1,6 +1,6 @@
 /**
  * Reads the location record of a slot's anonymous volumes. They stay together, so one record has their common
- * prefix as its id and name. Replicated services of projects have such records from feature level 9 on.
+ * prefix as its id and name. The records exist from feature level 9 on, except for global services.
  */
 import type { ServiceId, VolumeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task, VolumeLocation } from '../../model/objects.ts';

@@ -24,6 +24,7 @@ import { placedAt } from '../../state/volume-locations.ts';
 import { finishPlan, newPlanBuilder, type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { deleteRecord, runsNow, userOf, writeRecord } from './records.ts';
 import { stopTask } from '../replacement/replace.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 
 /** An update may stay paused for weeks. A task that has been up this long has data worth keeping. */
 const OPEN_UPDATE_MS = 10 * 60_000;
@@ -32,7 +33,7 @@ export function planAnonymousRecords(view: StateView, context: PlanContext): Pla
   const builder = newPlanBuilder(context);
   for (const service of clusterLevel(view) >= LEVEL_0_4 ? servicesOf(view, context) : []) {
     const { id, spec, pendingDelete } = service;
-    if (pendingDelete || spec.mode.kind !== 'replicated' || !traitsOf(spec).keepsAnonymousVolumes) continue;
+    if (pendingDelete || isGlobal(service) || !traitsOf(spec).keepsAnonymousVolumes) continue;
     builder.subject = id;
     const users = [...view.tasksOfService(id)].filter(
       (task) => hasSurelyUsedVolumes(task) && view.get('node', task.nodeId) !== undefined,
@@ -102,7 +103,8 @@ function isNews(view: StateView, task: Task, record: VolumeLocation): boolean {
 /** When the record follows the task; Infinity if the state must change first. */
 function followsAt(view: StateView, service: Service, task: Task, time: PlanTime): number {
   const { spec, updateStatus } = service;
-  const works = task.finished === true ? task.status.state === 'complete' : isDesired(task) && isUp(task);
+  const works =
+    task.status.state === 'complete' ? task.finished === true || isJob(spec) : isDesired(task) && isUp(task);
   if (homeLeftBy(view, service, task) === undefined) {
     // The task of a failed move must not end the wait for the data of a removed node.
     const record = anonymousRecord(view, anonymousPrefix(task));

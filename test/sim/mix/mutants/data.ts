@@ -134,6 +134,18 @@ export const dataMutants = {
       }),
     stake: calm(['anonymousVolume', 'constraint', 'drain']),
   },
+  'forget-removed-anonymous': {
+    defect: 'the anonymous volumes of a removed node count as abandoned',
+    promise: 'never-empty',
+    violation: /^never empty: .* on swarmd-anonymous-/,
+    skipsHealing: true,
+    patch: () =>
+      planWith(['scheduler'], {
+        volume: (record) =>
+          record.id.startsWith('removed/swarmd-anonymous-') ? { ...record, abandoned: true } : record,
+      }),
+    stake: calm(['anonymousVolume', 'removeNode']),
+  },
   'remove-used-volumes': {
     defect: '`volume rm` finds no service that mounts the volume',
     promise: 'removals',

@@ -23,6 +23,8 @@ interface Written {
   lapse?: string;
   /** The anonymous volume from which a constraint has sent the slot here, until that change has succeeded. */
   origin?: Written | undefined;
+  /** Of an origin: the slot need not return to it. */
+  mayBeLeft?: true;
 }
 
 /** The circumstances in which a task got its node. */
@@ -67,18 +69,18 @@ function hasDataOf({ machine }: Run, { source, run }: Written): boolean {
   return machine.engine.volumes.get(source)?.writers.has(run.container.taskId) === true;
 }
 
-/** Whether the update that created the run's task has succeeded, and no deployment can take it back. */
-function hasSucceeded(store: Store, { container }: Run): boolean {
+/** Whether the change that moved the run's slot has succeeded. Near the limit, either result is right. */
+function moveSuccess(store: Store, { container }: Run, atMs: number): 'no' | 'perhaps' | 'yes' {
   const task = store.get('task', container.taskId);
-  const { updateStatus, spec } = store.get('service', task?.serviceId ?? '') ?? {};
-  return (
-    task?.status.state === 'running' &&
-    task.status.healthy !== false &&
-    task.desiredState === 'running' &&
-    updateStatus?.state === 'completed' &&
-    updateStatus.startedAt === task.update?.startedAt &&
-    store.get('stack', spec?.labels['com.docker.stack.namespace'] ?? '')?.atomic === undefined
-  );
+  if (task === undefined || !['running', 'complete'].includes(task.status.state)) return 'no';
+  const { updateStatus: update, spec } = store.get('service', task.serviceId) ?? {};
+  if (store.get('stack', spec?.labels['com.docker.stack.namespace'] ?? '')?.atomic) return 'no';
+  const minutes = (atMs - task.meta.updatedAt) / 60_000;
+  if (update !== undefined && !update.state.endsWith('completed') && minutes < 9) return 'no';
+  const isUp =
+    task.status.state === 'running' && task.status.healthy !== false && task.desiredState === 'running';
+  const hasPassed = update?.state === 'completed' && update.startedAt === task.update?.startedAt;
+  return isUp && (hasPassed || minutes > 11) ? 'yes' : 'perhaps';
 }
 
 export function neverEmpty(ledger: Ledger): PromiseCheck {
@@ -155,10 +157,40 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     return placements.get(next.container.taskId)?.excluded.has(last.machine.engineId) === true;
   }
 
+  /** Whether `next` was told to stop while it started, and its successor `last` was quicker on another machine. */
+  function isOvertaken(next: Run, last: Run): boolean {
+    const placedAt = ({ container }: Run): number => placements.get(container.taskId)?.index ?? 0;
+    const isStopping = ledger.store?.get('task', next.container.taskId)?.desiredState === 'shutdown';
+    return isStopping && next.machine !== last.machine && placedAt(next) < placedAt(last);
+  }
+
   /** The `origin` of what `next` is about to write. */
   function originAfter(last: Written, next: Run): Written | undefined {
     const origin = last.origin ?? last;
     return !hasDataOf(next, origin) && (last.origin || wasSentFrom(next, last.run)) ? origin : undefined;
+  }
+
+  function settleMove(store: Store, one: Written, atMs: number): void {
+    const { origin, run } = one;
+    if (origin === undefined) return;
+    const success = moveSuccess(store, run, atMs);
+    if (success === 'yes') delete one.origin;
+    const { task } = origin.run.record;
+    const home = store.get('node', task.nodeId);
+    // A change of labels moves a slot at once.
+    const isSentByUpdate =
+      home !== undefined &&
+      meetsConstraints(task.spec, home) &&
+      !meetsConstraints(run.record.task.spec, home);
+    if (success !== 'no' || !isSentByUpdate || !reported.has(placeOf(task, origin.run.machine)))
+      origin.mayBeLeft = true;
+  }
+
+  /** The data that `next` must find: the last writer's, unless the move that led there was undone. */
+  function expectedBy(last: Written, next: Run): Written {
+    const { origin } = last;
+    if (!origin || origin.mayBeLeft || wasSentFrom(next, origin.run)) return last;
+    return hasDataOf(origin.run, origin) ? origin : last;
   }
 
   function exemptionsOf(
@@ -177,7 +209,8 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       ...(isAnonymous && {
         anonymousNeverReported:
           last.record.isGivenUp === true && !reported.has(placeOf(last.record.task, last.machine)),
-        anonymousLateOnRemovedNode: next.record.isGivenUp === true,
+        anonymousLateOnRemovedNode: ledger.store?.get('node', next.record.task.nodeId) === undefined,
+        anonymousLateAfterStop: isOvertaken(next, last),
         anonymousPruned: last.machine.engine.pruned.has(source),
         anonymousBesideAbandoned: namedVolumes(next.container).some((one) =>
           ledger.abandoned.has(one.source),
@@ -213,10 +246,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           one.lapse ??= 'slotNewerThanState';
       }
     },
-    committed(store, changes) {
+    committed(store, changes, atMs) {
       for (const change of changes) note(store, change);
       endedOperations(changes).forEach(follow);
-      for (const one of written.values()) if (one.origin && hasSucceeded(store, one.run)) delete one.origin;
+      for (const one of written.values()) settleMove(store, one, atMs);
     },
     removed: (machine, volume) => lapse(machine, volume, 'volumeRemoved'),
     wiped: (machine, volume) => lapse(machine, volume, 'volumeWiped'),
@@ -230,11 +263,14 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
           written.delete(key);
           continue;
         }
-        if (!readOnly) written.set(key, { source, run, origin: last && originAfter(last, run) });
-        if (last === undefined) continue;
-        const { machine, container } = last.run;
-        const writer = describeRun(last.run);
         const isAnonymous = target === ANONYMOUS_PATH;
+        const isLate = isAnonymous && last !== undefined && isOvertaken(run, last.run);
+        if (!readOnly && !isLate) written.set(key, { source, run, origin: last && originAfter(last, run) });
+        if (last === undefined) continue;
+        const expected = isAnonymous ? expectedBy(last, run) : last;
+        if (expected !== last) ledger.count('check.anonymousReturn');
+        const { machine, container } = expected.run;
+        const writer = describeRun(expected.run);
         if (machine !== run.machine && machine.engineId === run.machine.engineId)
           ledger.count('check.rejoinedVolume');
         if (volume.writers.has(container.taskId))
@@ -242,7 +278,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         else
           ledger.breach(
             `never empty: ${describeRun(run)} starts on ${source} without what ${writer} wrote`,
-            exemptionsOf(last, run, isAnonymous),
+            exemptionsOf(expected, run, isAnonymous),
           );
       }
       if (namedVolumes(run.container).some(({ target }) => target === ANONYMOUS_PATH))
