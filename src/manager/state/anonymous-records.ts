@@ -27,6 +27,12 @@ export function anonymousRecord(view: StateView, prefix: string): VolumeLocation
   return view.get('volume', prefix) ?? view.get('volume', removedId(prefix as VolumeId));
 }
 
+/** The node that has the slot's recorded data. */
+export function recordedHome(view: StateView, prefix: string): ClusterNode | undefined {
+  const record = anonymousRecord(view, prefix);
+  return record && holderOf(view, record);
+}
+
 /** The slot's record, unless the task's constraints ask for another node. */
 export function bindingRecord(view: StateView, task: Task): VolumeLocation | undefined {
   const record = anonymousRecord(view, anonymousPrefix(task));

@@ -56,7 +56,8 @@ export function hasSurelyUsedVolumes(task: Task): boolean {
 }
 
 export function hasLastingVolumes(task: Task): boolean {
-  return task.status.container?.hasLastingVolumes ?? declaresLasting(task);
+  const { container } = task.status;
+  return container === undefined ? declaresLasting(task) : container.hasLastingVolumes === true;
 }
 
 function hadContainer({ status }: Task): boolean {

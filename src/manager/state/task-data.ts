@@ -204,10 +204,8 @@ function anonymousData(
   const record = bindingRecord(view, task);
   const isAbandoned = record?.abandoned === true;
   if (record !== undefined && !isAbandoned) {
-    const place = locate(view, task, record, nowMs);
-    // As under Compose, whoever deletes an anonymous volume gets a new one.
-    if (place.kind !== 'lost' || place.cause !== 'deleted')
-      return [{ kind: 'anonymous', name, place: withHold(view, place, managed), isRequired, record }];
+    const place = withHold(view, locate(view, task, record, nowMs), managed);
+    return [{ kind: 'anonymous', name, place, isRequired, record }];
   }
   const places = anonymousHolders(view, task)
     .filter(({ id }) => isOwn(id) && (!isAbandoned || mayHaveStartedAnew(view, task, record, id)))

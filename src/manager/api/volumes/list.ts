@@ -22,6 +22,8 @@ import { managedViews } from './views.ts';
 import { isLocalStorage, isNamedVolume } from '../../../model/volumes/mounts.ts';
 import { namedRecords } from '../../state/volume-locations.ts';
 import { lastNodeOf } from '../../state/anonymous-volumes.ts';
+import { recordedHome } from '../../state/anonymous-records.ts';
+import { mountKey } from '../../state/volume-holds.ts';
 
 interface Found {
   isLocal: boolean;
@@ -92,7 +94,9 @@ function addKeptData(
 function nodesLeft(view: StateView, service: Service, name: string, { nodes }: Found): string[] {
   if (service.spec.mode.kind !== 'replicated') return [];
   const current = lastNodeOf(view, name);
-  return current === undefined ? [] : [...nodes].filter((id) => id !== current.id);
+  // A move that has yet to succeed may return there.
+  const home = recordedHome(view, mountKey(name));
+  return current === undefined ? [] : [...nodes].filter((id) => id !== current.id && id !== home?.id);
 }
 
 export function listVolumes(

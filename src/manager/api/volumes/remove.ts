@@ -139,7 +139,7 @@ export async function removeVolume(
   };
   await commitLatest(context, endRoutines, signal);
   const records = [...view.all('volume')].filter(
-    (one) => volumeName(one) === name && (holderOf(view, one)?.id ?? one.nodeId) === nodeId,
+    (one) => volumeName(one) === mountKey(name) && (holderOf(view, one)?.id ?? one.nodeId) === nodeId,
   );
   const managed = managedVolumesNamed(view, name).filter(
     (one) => one.nodeId === nodeId && one.removed !== true,

@@ -144,11 +144,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
   const stated =
     request.definition === null ? servicesOf(view, findRevision(view, stack, request.revision)) : [];
-  // Any other deployment of a project has warned when it placed the services.
-  const left =
-    request.definition === null
-      ? [...written.values()].flatMap((one) => leftAnonymousWarnings(view, one))
-      : [];
+  const left = [...written.values()].flatMap((one) => leftAnonymousWarnings(view, one));
   const parts =
     request.definition === null ? objectPartsOf(view, findRevision(view, stack, request.revision)) : null;
   const described: StackChanges = {

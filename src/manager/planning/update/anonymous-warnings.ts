@@ -3,7 +3,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
-import { returnAdvice, withPins } from '../../../model/stack/project.ts';
+import { returnAdvice, withPins, anonymousPrefix } from '../../../model/stack/project.ts';
 import { isDesired } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -13,13 +13,20 @@ import { engineSuccessor } from '../../state/volume-index.ts';
 import { ownerAfter } from '../orchestrator/rejoined.ts';
 import { newTask } from '../replacement/task-factory.ts';
 import { dataOf, homeOf } from '../../state/task-data.ts';
+import { anonymousRecordsOf, recordedHome } from '../../state/anonymous-records.ts';
 
 /** For a service that is about to be stored. */
 export function leftAnonymousWarnings(view: StateView, next: Service): string[] {
   const before = view.get('service', next.id)?.spec ?? next.spec;
   if (!traitsOf(next.spec).keepsAnonymousVolumes || isGlobal(next) || deepEqual(before.task, next.spec.task))
     return [];
-  const slots = [...new Set([...view.tasksOfService(next.id)].filter(isDesired).map(({ slot }) => slot))];
+  const { mode } = next.spec;
+  // A stopped slot has only its record.
+  const recorded = anonymousRecordsOf(view, next.id)
+    .flatMap(({ user }) => user ?? [])
+    .filter(({ slot }) => mode.kind === 'replicated' && slot <= mode.replicas);
+  const desired = [...view.tasksOfService(next.id)].filter(isDesired);
+  const slots = [...new Set([...desired, ...recorded].map(({ slot }) => slot))];
   const left = (slots.length > 0 ? slots : [1]).flatMap((slot) => holdersLeft(view, next, slot));
   if (left.length === 0) return [];
   const hosts = [...new Set(left.map(({ description }) => description.hostname))].sort();
@@ -37,7 +44,10 @@ function holdersLeft(view: StateView, next: Service, slot: number): readonly Clu
     ...newTask(view, next, { slot, nodeId: '' }, { nowMs: 0, random: { uint32: () => 0 } }),
     spec,
   };
-  const all = dataOf(view, task).flatMap((one) => (one.kind === 'anonymous' && homeOf(one)) || []);
+  const home = recordedHome(view, anonymousPrefix(task));
+  const all = home
+    ? [home]
+    : dataOf(view, task).flatMap((one) => (one.kind === 'anonymous' && homeOf(one)) || []);
   const used = all.filter(({ id }) => id === lastUser(view, task)?.nodeId);
   const holders = used.length > 0 ? used : all;
   const records = localVolumes(task)

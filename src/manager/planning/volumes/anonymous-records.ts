@@ -25,6 +25,7 @@ import { finishPlan, newPlanBuilder, type PlanBuilder, wakeBy } from '../orchest
 import { deleteRecord, runsNow, userOf, writeRecord } from './records.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
+import { volumeIndex } from '../../state/volume-index.ts';
 
 /** An update may stay paused for weeks. A task that has been up this long has data worth keeping. */
 const OPEN_UPDATE_MS = 10 * 60_000;
@@ -49,16 +50,20 @@ export function planAnonymousRecords(view: StateView, context: PlanContext): Pla
 function follow(builder: PlanBuilder, view: StateView, service: Service, task: Task): void {
   const prefix = anonymousPrefix(task);
   const record = anonymousRecord(view, prefix);
-  if (record !== undefined && !isNews(view, task, record)) return;
+  // A container does not show an adopted volume. Its node reports the one that points to it.
+  const hasAny =
+    hasLastingVolumes(task) ||
+    view.derived(volumeIndex).reporters.find(prefix, task.nodeId as NodeId) !== undefined;
+  if (hasAny && record !== undefined && !isNews(view, task, record)) return;
+  if (!hasAny && (record === undefined || !isCurrent(view, task))) return;
   const dueMs = followsAt(view, service, task, builder.context);
   if (dueMs > builder.context.nowMs) {
     if (dueMs < Infinity) wakeBy(builder, dueMs);
     return;
   }
   if (isMoveUndone(view, service, task)) cancelReturn(builder, view, task);
-  if (hasLastingVolumes(task))
-    builder.actions.push(...recordAnonymous(view, prefix, task.nodeId as NodeId, userOf(task)));
-  else if (record !== undefined && isCurrent(view, task)) builder.actions.push(deleteRecord(record));
+  if (hasAny) builder.actions.push(...recordAnonymous(view, prefix, task.nodeId as NodeId, userOf(task)));
+  else if (record !== undefined) builder.actions.push(deleteRecord(record));
 }
 
 /** A stalled rollback may have prepared a successor on the node whose data is now outdated. */

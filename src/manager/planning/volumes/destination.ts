@@ -97,7 +97,7 @@ function newerCopyOn(view: StateView, { names, nodeId }: VolumeGroup, node: Clus
   const name = names.find((one) => mayHaveCurrentCopy(view, node, one));
   return name === undefined
     ? null
-    : `node ${node.description.hostname} may have newer data in its own volume ${name}: remove the outdated copy while the service runs`;
+    : `node ${node.description.hostname} may have newer data in its own volume ${name}: check which copy you need, run the service on that node, and then remove the other copy`;
 }
 
 /** The volumes of a lost node can be restored one by one, and must meet again. */

@@ -44,7 +44,7 @@ export function hostsOf({ nodes }: Pick<ProjectFacts, 'nodes'>, ids: readonly st
 }
 
 export function composeRunsText(stack: string, place: string): string {
-  return `Docker Compose runs the project ${stack} on ${place}, with the volumes and ports that the stack would use. Stop it first with "docker compose down", which keeps the volumes`;
+  return `Docker Compose runs the project ${stack} on ${place}, with the volumes and ports that the stack would use. Stop it first with "docker compose down", which keeps the named volumes. Anonymous ones start empty, so save their data before`;
 }
 
 export function dataFindings(stack: string, services: readonly ServiceSpec[], facts: ProjectFacts): Findings {

@@ -35,6 +35,8 @@ export interface Location {
   readonly nodeIds: readonly string[];
   /** Whether it is data that the service is known to have used there. */
   readonly isUsed?: boolean;
+  /** The managers know it for each slot, and warn of any change that leaves it behind. */
+  readonly isTracked?: boolean;
 }
 
 export interface Member {
@@ -128,6 +130,7 @@ function keptData(
     ...written.map(({ path }) => ({ what: `the files in ${path}`, nodeIds: last })),
     {
       what: 'its anonymous volumes',
+      isTracked: left.length === 0 && holders(true).length > 0,
       isUsed: true,
       nodeIds: left.length > 0 ? left : holders(false).filter((id) => last.length === 0 || last.includes(id)),
     },

@@ -183,7 +183,7 @@ function moveWarnings(
   home: string,
 ): string[] {
   const host = hostsOf(facts, [home]);
-  const left = keeps.flatMap((one) => leftBehind(one, current, home));
+  const left = keeps.flatMap((one) => (one.isTracked ? [] : leftBehind(one, current, home)));
   const ambiguous = volumes.filter(
     (name) => current.length === 0 && holdersOf(facts.inventory, name).length > 1,
   );

@@ -2,6 +2,7 @@
  * In the healed cluster, the engines run what each service asks for. For every difference, the naive model
  * must find a blocker by itself, and the service's conditions must admit that something is in the way.
  */
+import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import { listTasks } from '../../../../src/manager/api/services.ts';
 import type { ReadContext } from '../../../../src/manager/calls/context.ts';
 import { healthViewOf } from '../../../../src/manager/calls/views/services.ts';
@@ -94,14 +95,15 @@ function isHeld({ rollout }: ServiceSpec, { task, specs: [then] }: TaskRecord): 
 /** Whether the volume was deleted from the node's machine, or may have been by a reinstallation. */
 function wasDeleted({ machines, records }: Ledger, { id }: ClusterNode, volume: string): boolean {
   const machine = machines.findLast((one) => one.nodeId === id);
-  if (machine === undefined || machine.engine.volumes.has(volume)) return false;
+  const isIt = (name: string): boolean => (parseAnonymous(name)?.prefix ?? name) === volume;
+  if (machine === undefined || machine.engine.volumes.keys().some(isIt)) return false;
   const former = machines.filter((one) => one.name === machine.name && one.nodeId !== id);
   // The managers cannot know whether a task on a lost node has started.
   const mayHaveWritten = ({ task, wasLost }: TaskRecord): boolean =>
     wasLost &&
     former.some((one) => one.nodeId === task.nodeId) &&
     mountsOf(task).some(({ name }) => name === volume);
-  return machine.engine.pruned.has(volume) || records.values().some(mayHaveWritten);
+  return machine.engine.pruned.keys().some(isIt) || records.values().some(mayHaveWritten);
 }
 
 /** The reasons that a task states although the model does not find them. It checks the others in any case. */

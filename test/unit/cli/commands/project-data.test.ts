@@ -668,8 +668,25 @@ for (const scale of [1, 2])
     assert.match(await up(1), /shop_db would move to vm and leave its anonymous volumes on far/);
     assert.deepEqual(homes(), { db: '' });
     write({ db: { ...db, deploy: { placement: { 'x-volume-affinity': 'preferred' } } } });
-    assert.match(await up(), /moves to vm; its anonymous volumes stay on far; .* node\.hostname==far /);
+    assert.match(await up(), /its anonymous volumes stay on far; .* node\.hostname==far /);
+    assert.deepEqual(homes(), { db: 'vm' });
   });
+
+test('a constraint that takes one of two replicas from its anonymous volumes warns once', async (t) => {
+  const { vm, run, write, up, start, holdAnonymous } = await site(t);
+  write({ db: { scale: 2 } });
+  await up();
+  start();
+  vm.volumes.set(holdAnonymous('shop_db').replace('-1-', '-2-'), OWN);
+  write({ db: { scale: 2, ...on('vm') } });
+  for (const flags of [['--dry-run'], []])
+    assert.equal(
+      (await run(0, 'up', '--no-wait', '--resolve-image', 'never', ...flags)).match(
+        /its anonymous volumes stay on far/g,
+      )?.length,
+      1,
+    );
+});
 
 test('volumes that a service of an inactive profile shares start on one node', async (t) => {
   const { write, up, homes } = await site(t);

@@ -6,10 +6,12 @@ import { volumesAtRisk } from '../../../../../src/manager/controllers/volumes/co
 import { explainService } from '../../../../../src/manager/planning/forecast/explain.ts';
 import { destinationRefusal } from '../../../../../src/manager/planning/volumes/destination.ts';
 import { planAbandonment } from '../../../../../src/manager/planning/volumes/abandon.ts';
+import { leftAnonymousWarnings } from '../../../../../src/manager/planning/update/anonymous-warnings.ts';
 import { NEW_META } from '../../../../../src/model/meta.ts';
 import { STACK_LABEL } from '../../../../../src/model/objects.ts';
 import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.ts';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import {
   current,
@@ -107,12 +109,14 @@ test('after a stop, although another node has an outdated copy', () => {
   assert.deepEqual(places(cluster), ['n3']);
 });
 
-test("deleting a stopped slot's current copy chooses the other", () => {
+test('a slot whose current copy was deleted waits, and takes no outdated one', () => {
   const { cluster } = stoppedWithTwoCopies();
   report(cluster, 'n3', listing([]));
   cluster.scale(1);
-  cluster.advance(60_000);
-  assert.deepEqual(places(cluster), ['n1']);
+  assertEndsOn(cluster, []);
+  assert.match(current(cluster).status.error, /was deleted from node host-n3/);
+  cluster.apply(planAbandonment(cluster.store, PREFIX, null).value);
+  assertEndsOn(cluster, ['n1']);
 });
 
 test("a move may replace a stopped slot's outdated copy, but not its current one", () => {
@@ -214,7 +218,14 @@ test('a task that has long been up under a paused update keeps its new data', ()
   }
 });
 
-test('so does one whose return has stalled', () => {
+test('after a failed move, the next change still warns of the node that has the data', () => {
+  const cluster = project();
+  sendAway(cluster, 'complete', 60_000);
+  const next = { ...cluster.service(), spec: withImage(cluster.service().spec, 'app:2') };
+  assert.match(leftAnonymousWarnings(cluster.store, next).join(), /stay on host-n3;/);
+});
+
+test('a task whose return has stalled keeps its new data', () => {
   const cluster = project();
   cluster.setNode('n3', 'down');
   sendAway(cluster, 'run', 1_000);
@@ -297,6 +308,16 @@ test('the data of a node that is down can be abandoned too', () => {
   assertEndsOn(cluster, []);
   cluster.apply(planAbandonment(cluster.store, PREFIX, null).value);
   assertEndsOn(cluster, ['n1']);
+});
+
+test('an adopted volume, which only its node reports, has a record while it exists', () => {
+  const cluster = project();
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec({}) }));
+  for (const names of [[], [`${PREFIX}-ab`], []]) {
+    report(cluster, 'n3', listing(names));
+    cluster.advance(60_000);
+    assert.equal(cluster.store.count('volume'), names.length);
+  }
 });
 
 test('the record ends with its service, or with the last anonymous mount', () => {
