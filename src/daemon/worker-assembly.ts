@@ -45,6 +45,7 @@ import { PodRuntime } from '../worker/runtime/pod-runtime.ts';
 import { ProcessRuntime } from '../worker/runtime/process/runtime.ts';
 import type { TaskApi } from '../worker/runtime/api-socket.ts';
 import { taskMetrics } from '../worker/tasks/stats.ts';
+import { readCpuWaitMs } from '../worker/tasks/cpu-wait.ts';
 import { readListeners, TaskSockets } from '../worker/tasks/listening-sockets.ts';
 import { readBindings } from '../worker/tasks/port-faults.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
@@ -304,7 +305,7 @@ export class WorkerAssembly {
           started: (...args) => this.#networks.started(...args),
         }),
         sessionStreams: dependencies.sessionStreams,
-        sockets: new TaskSockets(readListeners, clock),
+        sockets: new TaskSockets(readListeners, clock, readCpuWaitMs),
         readBindings,
         outputs: new FailureOutputs(clock, this.#runtimes),
         diskPressure: this.#host,

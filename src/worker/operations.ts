@@ -295,12 +295,12 @@ export class OperationRunner {
     const { sockets } = this.#dependencies;
     const state = await runtime.inspect(task.id, signal);
     if (state === null || sockets === undefined) return state;
-    const missing = await sockets.listening(task, state, signal);
+    const { missing, isStarved } = await sockets.listening(task, state, signal);
     const after = await runtime.inspect(task.id, signal);
     if (missing.length === 0 || after === null) return after;
     const note = `nothing listens on port ${missing.join(', ')}`;
     const routed = (task.endpointSpec?.routedPorts ?? []).map((port) => listenPortOf(task, state, port));
-    const closedPorts = routed.filter((port) => missing.includes(port));
+    const closedPorts = isStarved ? missing : routed.filter((port) => missing.includes(port));
     return { ...after, closedPorts, note: after.note === undefined ? note : `${note}; ${after.note}` };
   }
 

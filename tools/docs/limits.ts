@@ -668,7 +668,11 @@ const blocks: readonly string[] = [
       ],
       ['a new task in an update', time(UPDATE_START_DEADLINE_MS), 'it counts as failed'],
       ["a task's published ports to open", time(LISTEN_WAIT_MS), 'it counts as running'],
-      ["a task's routed ports to open", time(LISTEN_ROUNDS_MAX * LISTEN_WAIT_MS), 'it counts as running'],
+      [
+        "a task's routed ports to open, or any while it mostly waits for a processor",
+        time(LISTEN_ROUNDS_MAX * LISTEN_WAIT_MS),
+        'it counts as running',
+      ],
       ['an image pull without progress', time(PULL_SILENCE_MS), 'the attempt fails'],
       ['an API call, for a leader', time(LEADER_WAIT_MS), '`NO_LEADER`'],
       ['an API call whose leader was lost', time(CALL_RETRY_MS), '`OUTCOME_UNKNOWN`'],

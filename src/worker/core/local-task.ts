@@ -45,7 +45,7 @@ export interface Observation {
   readonly pause?: ContainerStatus;
   readonly error: string;
   readonly note?: string;
-  /** From `listen` only: the routed ports on which nothing listens. */
+  /** From `listen` only: the closed ports that are worth another wait. */
   readonly closedPorts?: readonly number[];
   readonly portFaults?: readonly PortFault[];
   readonly finishedAtMs?: number;
@@ -87,7 +87,7 @@ export interface LocalTask {
   readonly wasUp?: true;
   /** How often this process has started it again without a leader. */
   readonly resumes?: number;
-  /** The `listen` operations that have ended, and the routed ports that the last one found closed. */
+  /** The `listen` operations that have ended, and the last one's `closedPorts`. */
   readonly listenRounds: number;
   readonly closedPorts: readonly number[];
   /** Set when the worker itself fails the task: the reason for its FAILED status. */

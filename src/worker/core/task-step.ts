@@ -295,7 +295,7 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
 }
 
 /**
- * The `listen` operations that a task gets to open its routed ports. Between them the worker sees its other changes.
+ * The `listen` operations that a task gets to open its ports. Between them the worker sees its other changes.
  * Together they end before an update gives up on the task.
  */
 export const LISTEN_ROUNDS_MAX = 30;

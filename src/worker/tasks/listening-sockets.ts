@@ -13,7 +13,9 @@ import type { RuntimeTaskState } from '../types.ts';
 /** The accept queue length of each listening port in a process's network namespace; null if unknown. */
 export type ReadListeners = (pid: number) => Promise<ReadonlyMap<number, number> | null>;
 
-/** How long to wait for a task to listen on its TCP ports. The wait is repeated only for routed ones. */
+type ReadCpuWait = (pid: number) => Promise<number>;
+
+/** How long to wait for a task to listen on its TCP ports. Routed ports and starved tasks get more rounds. */
 export const LISTEN_WAIT_MS = 10_000;
 /** How long a stopping task gets to drain its accept queues. */
 export const ACCEPT_WAIT_MS = 5_000;
@@ -69,16 +71,31 @@ function portsOf(task: Task, state: RuntimeTaskState): number[] {
 export class TaskSockets {
   readonly #read: ReadListeners;
   readonly #clock: Clock;
+  readonly #cpuWaitMs: ReadCpuWait;
 
-  constructor(read: ReadListeners, clock: Clock) {
+  constructor(read: ReadListeners, clock: Clock, cpuWaitMs: ReadCpuWait) {
+    this.#cpuWaitMs = cpuWaitMs;
     this.#read = read;
     this.#clock = clock;
   }
 
-  /** Waits until the task listens on every published TCP port. On a timeout, returns the missing ports. */
-  listening(task: Task, state: RuntimeTaskState, signal: AbortSignal): Promise<number[]> {
+  /**
+   * Waits until the task listens on every published TCP port. On a timeout, returns the missing ports, and
+   * whether the task spent most of the time waiting for a processor.
+   */
+  async listening(
+    task: Task,
+    state: RuntimeTaskState,
+    signal: AbortSignal,
+  ): Promise<{ readonly missing: number[]; readonly isStarved: boolean }> {
     const ports = portsOf(task, state);
-    return this.#until(LISTEN_WAIT_MS, state, signal, (found) => ports.filter((port) => !found.has(port)));
+    const { pid } = state.container;
+    const beforeMs = await this.#cpuWaitMs(pid);
+    const missing = await this.#until(LISTEN_WAIT_MS, state, signal, (found) =>
+      ports.filter((port) => !found.has(port)),
+    );
+    const isStarved = missing.length > 0 && (await this.#cpuWaitMs(pid)) - beforeMs > LISTEN_WAIT_MS / 2;
+    return { missing, isStarved };
   }
 
   /** Waits until the accept queue of every published TCP port is empty. On a timeout, returns the other ports. */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { systemClock } from '../../../../src/base/clock.ts';
@@ -11,6 +12,7 @@ import {
   readListeners,
   TaskSockets,
 } from '../../../../src/worker/tasks/listening-sockets.ts';
+import { readCpuWaitMs } from '../../../../src/worker/tasks/cpu-wait.ts';
 import type { RuntimeTaskState } from '../../../../src/worker/types.ts';
 import { waitFor } from '../../../support/wait.ts';
 import { noAssignments } from '../../../../src/worker/core/assignments.ts';
@@ -21,6 +23,8 @@ import { OperationRunner } from '../../../../src/worker/operations.ts';
 import { FakeRuntime, noTaskNetworks } from '../../../support/fakes/runtime.ts';
 import { makeTask, plainDescription, plainSetup } from '../../../support/fixtures/worker.ts';
 
+const noWait = async () => 0;
+const missingOf = ({ missing }) => missing;
 const HEAD = '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid';
 
 test('listening sockets and their accept queues are parsed from /proc', () => {
@@ -77,16 +81,18 @@ test('a task is waited for until it listens on each port, a process on the ports
       tables.length > 1 ? (tables.shift() as Map<number, number>) : (tables[0] as Map<number, number>),
     );
   const { signal } = new AbortController();
-  const sockets = new TaskSockets(read, systemClock());
+  const sockets = new TaskSockets(read, systemClock(), noWait);
   assert.deepEqual(
-    await sockets.listening(makeTask({ endpointPorts: [tcp(80), tcp(81)] }), running(), signal),
+    await sockets
+      .listening(makeTask({ endpointPorts: [tcp(80), tcp(81)] }), running(), signal)
+      .then(missingOf),
     [],
   );
   assert.equal(tables.length, 1);
   const spec = { ...makeTask().spec, runtime: 'process' as const };
   const given = running([{ protocol: 'tcp', targetPort: 5_000, hostPort: 81 }]);
   assert.deepEqual(
-    await sockets.listening(makeTask({ spec, endpointPorts: [tcp(5_000)] }), given, signal),
+    await sockets.listening(makeTask({ spec, endpointPorts: [tcp(5_000)] }), given, signal).then(missingOf),
     [],
   );
 });
@@ -95,11 +101,11 @@ test('the waits end on a timeout, when the process exits, and if its sockets can
   const clock = new ManualClock();
   const { signal } = new AbortController();
   const task = makeTask({ endpointPorts: [tcp(80)] });
-  const busy = new TaskSockets(() => Promise.resolve(new Map([[80, 2]])), clock);
-  const none = new TaskSockets(() => Promise.resolve(new Map()), clock);
+  const busy = new TaskSockets(() => Promise.resolve(new Map([[80, 2]])), clock, noWait);
+  const none = new TaskSockets(() => Promise.resolve(new Map()), clock, noWait);
   for (const [wait, limitMs] of [
     [busy.accepted(task, running(), signal), ACCEPT_WAIT_MS],
-    [none.listening(task, running(), signal), LISTEN_WAIT_MS],
+    [none.listening(task, running(), signal).then(missingOf), LISTEN_WAIT_MS],
   ] as const) {
     let ended = false;
     const left = wait.then((ports) => {
@@ -113,45 +119,54 @@ test('the waits end on a timeout, when the process exits, and if its sockets can
     }
     assert.deepEqual(await left, [80]);
   }
-  const blind = new TaskSockets(() => Promise.resolve(null), clock);
-  assert.deepEqual(await blind.listening(task, running(), signal), []);
-  assert.deepEqual(await none.listening(task, { ...running(), phase: 'exited' }, signal), []);
+  const blind = new TaskSockets(() => Promise.resolve(null), clock, noWait);
+  assert.deepEqual(await blind.listening(task, running(), signal).then(missingOf), []);
+  assert.deepEqual(await none.listening(task, { ...running(), phase: 'exited' }, signal).then(missingOf), []);
 });
 
-test('of the ports that stay closed, only the routed ones are waited for again', async () => {
-  const clock = new ManualClock();
-  const runtime = new FakeRuntime({ clock });
-  const task = makeTask({
-    spec: { runtime: 'docker' },
-    endpointPorts: [tcp(80), tcp(81), tcp(82)],
-    endpointSpec: { mode: 'vip', ports: [], routedPorts: [81, 82] },
+for (const [share, expected] of [
+  [0.1, [81]],
+  [0.9, [80, 81]],
+] as const)
+  test(`a task that waits for a processor ${share} of the time gets another round for port ${expected.join()}`, async () => {
+    const clock = new ManualClock();
+    const runtime = new FakeRuntime({ clock });
+    const task = makeTask({
+      spec: { runtime: 'docker' },
+      endpointPorts: [tcp(80), tcp(81), tcp(82)],
+      endpointSpec: { mode: 'vip', ports: [], routedPorts: [81, 82] },
+    });
+    const result = Promise.withResolvers<WorkerEvent>();
+    const read = async (): Promise<Map<number, number>> => {
+      clock.stall(LISTEN_WAIT_MS);
+      return new Map([[82, 0]]);
+    };
+    const runner = new OperationRunner({
+      runtimes: [runtime],
+      networks: noTaskNetworks,
+      clock,
+      random: seededRandom(1),
+      log: silentLogger,
+      nodeAddress: '',
+      hostname: '',
+      platform: () => plainDescription.platform,
+      sockets: new TaskSockets(read, clock, async () => 60_000 + share * clock.monotonicMs()),
+      assignments: () => noAssignments().tables,
+      applyProbes: (_runtime, _id, seen) => seen,
+      dispatch: result.resolve,
+    });
+    const { signal } = new AbortController();
+    await runtime.create(task, plainSetup, signal);
+    await runtime.start(task.id, signal);
+    runner.run({ kind: 'run', operation: 'listen', taskId: task.id, task, runtime: runtime.kind });
+    assert.partialDeepStrictEqual(await result.promise, {
+      observed: { note: 'nothing listens on port 80, 81' },
+    });
+    const event = await result.promise;
+    assert.deepEqual(event.kind === 'done' && event.observed?.closedPorts, expected);
   });
-  const result = Promise.withResolvers<WorkerEvent>();
-  const read = async (): Promise<Map<number, number>> => {
-    clock.stall(LISTEN_WAIT_MS);
-    return new Map([[82, 0]]);
-  };
-  const runner = new OperationRunner({
-    runtimes: [runtime],
-    networks: noTaskNetworks,
-    clock,
-    random: seededRandom(1),
-    log: silentLogger,
-    nodeAddress: '',
-    hostname: '',
-    platform: () => plainDescription.platform,
-    sockets: new TaskSockets(read, clock),
-    assignments: () => noAssignments().tables,
-    applyProbes: (_runtime, _id, seen) => seen,
-    dispatch: result.resolve,
-  });
-  const { signal } = new AbortController();
-  await runtime.create(task, plainSetup, signal);
-  await runtime.start(task.id, signal);
-  runner.run({ kind: 'run', operation: 'listen', taskId: task.id, task, runtime: runtime.kind });
-  assert.partialDeepStrictEqual(await result.promise, {
-    observed: { note: 'nothing listens on port 80, 81' },
-  });
-  const event = await result.promise;
-  assert.deepEqual(event.kind === 'done' && event.observed?.closedPorts, [81]);
+
+test('the wait for a processor is read from /proc, and is 0 for a missing process', async () => {
+  assert.equal((await readCpuWaitMs(process.pid)) > 0, existsSync('/proc/self/schedstat'));
+  assert.equal(await readCpuWaitMs(0), 0);
 });
