@@ -33,27 +33,28 @@ export function recordedHome(view: StateView, prefix: string): ClusterNode | und
   return record && holderOf(view, record);
 }
 
-/** The slot's record, unless the task's constraints ask for another node. */
+/** Whether a new constraint excludes the record's node. A node that has lost a label is no request to move. */
+function isSentAway(view: StateView, task: Task, record: VolumeLocation): boolean {
+  const home = holderOf(view, record);
+  const added = requiredOf(task).filter(({ text }) => !record.user?.constraints.includes(text));
+  return home !== undefined && !constraintsHold(added, home);
+}
+
+/** The slot's record, unless the task is asked to leave it. */
 export function bindingRecord(view: StateView, task: Task): VolumeLocation | undefined {
   const record = anonymousRecord(view, anonymousPrefix(task));
-  const holder = record && holderOf(view, record);
-  return holder === undefined || constraintsHold(requiredOf(task), holder) ? record : undefined;
+  return record && isSentAway(view, task, record) ? undefined : record;
 }
 
-/** The recorded node, if a changed constraint has sent the task away from it and the record has yet to follow. */
-export function homeLeftBy(view: StateView, service: Service, task: Task): ClusterNode | undefined {
-  if (!traitsOf(service.spec).keepsAnonymousVolumes) return undefined;
-  if (service.spec.task.placement.volumeAffinity === 'preferred') return undefined;
+/** Whether a new constraint has sent the task away from required data, and the record has yet to follow. */
+export function isMoving(view: StateView, { spec }: Service, task: Task): boolean {
+  if (!traitsOf(spec).keepsAnonymousVolumes || spec.task.placement.volumeAffinity === 'preferred')
+    return false;
   const record = anonymousRecord(view, anonymousPrefix(task));
-  const home = record && holderOf(view, record);
-  if (home === undefined || home.id === task.nodeId) return undefined;
-  // A node that has lost a label is no such change.
-  const isChanged = task.spec.placement.constraints.some((one) => !record?.user?.constraints.includes(one));
-  return isChanged && !constraintsHold(requiredOf(task), home) ? home : undefined;
+  return record !== undefined && holderOf(view, record)?.id !== task.nodeId && isSentAway(view, task, record);
 }
 
-/** Whether the service has dropped the constraint that sent the task away, before the record followed. */
+/** Whether the service has dropped that constraint again. */
 export function isMoveUndone(view: StateView, service: Service, task: Task): boolean {
-  const home = homeLeftBy(view, service, task);
-  return home !== undefined && constraintsHold(requiredOf({ ...task, spec: service.spec.task }), home);
+  return isMoving(view, service, task) && !isMoving(view, service, { ...task, spec: service.spec.task });
 }

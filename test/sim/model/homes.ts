@@ -182,7 +182,7 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
 }
 
 /**
- * The anonymous volumes of a Compose project's slot are required, unless a constraint excludes their node.
+ * The anonymous volumes of a Compose project's slot are required, unless a new constraint excludes their node.
  */
 function anonymousHomes(state: State, task: Task): Home[] {
   if (task.serviceAnnotations.labels['swarmd.project'] !== 'true') return [];
@@ -198,13 +198,24 @@ function anonymousHomes(state: State, task: Task): Home[] {
   const managed = state.volumes.filter(({ name, removed }) => name.startsWith(`${volume}-`) && !removed);
   const recorded = state.records
     .filter(({ name, abandoned }) => name === volume && !abandoned)
-    .map(({ nodeId, machine }) => holderOf(state, nodeId, volume, machine));
+    .flatMap(({ nodeId, machine, user }) => {
+      const node = holderOf(state, nodeId, volume, machine);
+      if (node === undefined) return isRequired ? [node] : [];
+      const added = task.spec.placement.constraints.filter((one) => !user?.constraints.includes(one));
+      return added.every((one) => holds(one, node)) ? [node] : [];
+    });
   const copies = state.nodes
     .filter(
       (node) => hasVolume(node, volume) || [...users, ...managed].some(({ nodeId }) => nodeId === node.id),
     )
-    .map((node) => holderOf(state, node.id, volume) ?? node);
-  return [...recorded, ...copies]
-    .filter((node) => (node === undefined ? isRequired : meetsConstraints(task.spec, node)))
-    .map((node) => ({ volume, node, isOwn: false, hasData: false, isRequired, isAwaited }));
+    .map((node) => holderOf(state, node.id, volume) ?? node)
+    .filter((node) => meetsConstraints(task.spec, node));
+  return [...recorded, ...copies].map((node) => ({
+    volume,
+    node,
+    isOwn: false,
+    hasData: false,
+    isRequired,
+    isAwaited,
+  }));
 }

@@ -31,6 +31,7 @@ import type { StateView } from '../../state/view.ts';
 import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
 import { isBeingRead } from '../../controllers/volumes/core/retention.ts';
+import { recordedHome } from '../../state/anonymous-records.ts';
 
 /** The pattern of `data-{{.Task.Slot}}` would also fit the names of its kept data. */
 function fits(pattern: string, name: string): boolean {
@@ -60,9 +61,11 @@ function doesWithout(view: StateView, service: Service, name: string, nodeId: No
   if (new Set(tasks.map(({ slot }) => slot)).size < mode.replicas) return false;
   const node = view.get('node', nodeId);
   const isLocal = node === undefined || reportsVolume(node, name);
+  // A slot returns to its anonymous volumes if its move fails.
+  const mayReturn = recordedHome(view, mountKey(name))?.id === nodeId;
   return tasks.every((task) =>
     mountKeys(task).includes(mountKey(name))
-      ? isLocal && task.nodeId !== nodeId && keepsRunning(task)
+      ? isLocal && !mayReturn && task.nodeId !== nodeId && keepsRunning(task)
       : ![task.spec, ...taskSpecsInUse(service)].some((spec) => mayMount({ ...task, spec }, name)),
   );
 }

@@ -31,7 +31,7 @@ import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
-import { hasHome, volumeBinding } from '../volumes/binding.ts';
+import { volumeBinding } from '../volumes/binding.ts';
 import { hasLostData } from '../../state/volume-locations.ts';
 import { strategyOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -69,7 +69,8 @@ export function explainService(view: StateView, service: Service, nowMs: number)
     tasks: tasks.map((task) => {
       // A slot's volumes and group constrain this task, but not the hypothetical next one.
       const isBound =
-        task.status.state === 'pending' && (localVolumes(task).length > 0 || isShared || hasHome(view, task));
+        task.status.state === 'pending' &&
+        (localVolumes(task).length > 0 || isShared || volumeBinding(view, task, { nowMs }) !== null);
       return explainState(view, waits, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
     }),
     nodes: waiting === undefined ? nodes : explainNodes(view, waiting, waiting, nowMs),

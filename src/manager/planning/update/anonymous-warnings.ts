@@ -13,7 +13,7 @@ import { engineSuccessor } from '../../state/volume-index.ts';
 import { ownerAfter } from '../orchestrator/rejoined.ts';
 import { newTask } from '../replacement/task-factory.ts';
 import { dataOf, homeOf } from '../../state/task-data.ts';
-import { anonymousRecordsOf, recordedHome } from '../../state/anonymous-records.ts';
+import { anonymousRecordsOf, recordedHome, bindingRecord } from '../../state/anonymous-records.ts';
 
 /** For a service that is about to be stored. */
 export function leftAnonymousWarnings(view: StateView, next: Service): string[] {
@@ -53,6 +53,7 @@ function holdersLeft(view: StateView, next: Service, slot: number): readonly Clu
   const records = localVolumes(task)
     .flatMap(({ id }) => view.get('volume', id) ?? [])
     .filter(({ abandoned }) => abandoned !== true);
-  const allowed = holders.filter(placementCheck(spec.placement));
+  const allowed =
+    home && bindingRecord(view, task) ? holders : holders.filter(placementCheck(spec.placement));
   return allowed.some(({ id }) => records.every(({ nodeId }) => successorOf(nodeId) === id)) ? [] : holders;
 }

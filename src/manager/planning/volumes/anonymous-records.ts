@@ -14,18 +14,19 @@ import { isDesired, isUp } from '../../../model/task-state.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import type { Action } from '../../state/actions.ts';
-import { anonymousRecord, homeLeftBy, isMoveUndone } from '../../state/anonymous-records.ts';
+import { anonymousRecord, isMoving, isMoveUndone } from '../../state/anonymous-records.ts';
 import { hasLastingVolumes, hasSurelyUsedVolumes, lastOf } from '../../state/anonymous-volumes.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { type Plan, type PlanContext, type PlanTime, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { placedAt } from '../../state/volume-locations.ts';
+import { holderOf, placedAt } from '../../state/volume-locations.ts';
 import { finishPlan, newPlanBuilder, type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { deleteRecord, runsNow, userOf, writeRecord } from './records.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { volumeIndex } from '../../state/volume-index.ts';
+import { requiredOf } from '../../../model/placement/requirements.ts';
 
 /** An update may stay paused for weeks. A task that has been up this long has data worth keeping. */
 const OPEN_UPDATE_MS = 10 * 60_000;
@@ -54,7 +55,8 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
   const hasAny =
     hasLastingVolumes(task) ||
     view.derived(volumeIndex).reporters.find(prefix, task.nodeId as NodeId) !== undefined;
-  if (hasAny && record !== undefined && !isNews(view, task, record)) return;
+  const constraints = metConstraints(view, service, task);
+  if (hasAny && record !== undefined && !isNews(view, task, constraints, record)) return;
   if (!hasAny && (record === undefined || !isCurrent(view, task))) return;
   const dueMs = followsAt(view, service, task, builder.context);
   if (dueMs > builder.context.nowMs) {
@@ -62,7 +64,10 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
     return;
   }
   if (isMoveUndone(view, service, task)) cancelReturn(builder, view, task);
-  if (hasAny) builder.actions.push(...recordAnonymous(view, prefix, task.nodeId as NodeId, userOf(task)));
+  if (hasAny)
+    builder.actions.push(
+      ...recordAnonymous(view, prefix, task.nodeId as NodeId, { ...userOf(task), constraints }),
+    );
   else if (record !== undefined) builder.actions.push(deleteRecord(record));
 }
 
@@ -94,28 +99,42 @@ export function recordAnonymous(
     : [deleteRecord(before), writeRecord(undefined, record)];
 }
 
+/** An update that only adds a constraint which the node meets does not replace the task. */
+function metConstraints(view: StateView, service: Service, task: Task): string[] {
+  const node = view.get('node', task.nodeId);
+  const added = requiredOf({ ...task, spec: service.spec.task }).filter((one) => node && one.holds(node));
+  return [...new Set([...requiredOf(task), ...added].map(({ text }) => text))];
+}
+
 function isCurrent(view: StateView, task: Task): boolean {
   return isDesired(task) && runsNow(view, task);
 }
 
 /** A task that runs counts whatever its age, because a leader's clock may have gone back. */
-function isNews(view: StateView, task: Task, record: VolumeLocation): boolean {
-  if (isCurrent(view, task)) return record.user?.taskId !== task.id || record.abandoned === true;
-  const isOnAbandoned = record.abandoned === true && record.nodeId === task.nodeId;
+function isNews(
+  view: StateView,
+  task: Task,
+  constraints: readonly string[],
+  record: VolumeLocation,
+): boolean {
+  const { user, abandoned } = record;
+  if (user?.taskId === task.id && record.nodeId === task.nodeId && abandoned !== true)
+    return constraints.some((one) => !user.constraints.includes(one));
+  if (isCurrent(view, task)) return user?.taskId !== task.id || abandoned === true;
+  const isOnAbandoned = abandoned === true && record.nodeId === task.nodeId;
   return task.meta.createdAt > (isOnAbandoned ? record.meta.updatedAt : placedAt(record));
 }
 
 /** When the record follows the task; Infinity if the state must change first. */
 function followsAt(view: StateView, service: Service, task: Task, time: PlanTime): number {
+  // The task of a failed move must not end the wait for the data of a removed node either.
+  const record = anonymousRecord(view, anonymousPrefix(task));
+  const isLost = record !== undefined && record.abandoned !== true && holderOf(view, record) === undefined;
+  const isFromBeforeRemoval = isLost && task.meta.createdAt <= record.meta.updatedAt;
+  if (!isFromBeforeRemoval && !isMoving(view, service, task)) return -Infinity;
   const { spec, updateStatus } = service;
   const works =
     task.status.state === 'complete' ? task.finished === true || isJob(spec) : isDesired(task) && isUp(task);
-  if (homeLeftBy(view, service, task) === undefined) {
-    // The task of a failed move must not end the wait for the data of a removed node.
-    const record = anonymousRecord(view, anonymousPrefix(task));
-    const isBeforeRemoval = record?.removedFrom !== undefined && task.meta.createdAt <= record.meta.updatedAt;
-    return isBeforeRemoval && !works ? Infinity : -Infinity;
-  }
   if (!works || view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic !== undefined) return Infinity;
   if (isUpdating(updateStatus) || isPaused(updateStatus) || isMoveUndone(view, service, task))
     return surelyDueAt(task.meta.updatedAt, OPEN_UPDATE_MS, time);

@@ -1,4 +1,5 @@
 /** A `required` local volume that has had data starts empty only after the operator has abandoned or removed it. */
+import { isDeepStrictEqual } from 'node:util';
 import { managedVolumesNamed } from '../../../../src/manager/state/managed-volumes.ts';
 import { volumeIndex } from '../../../../src/manager/state/volume-index.ts';
 import type { Change } from '../../../../src/manager/state/actions.ts';
@@ -177,7 +178,6 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     if (success === 'yes') delete one.origin;
     const { task } = origin.run.record;
     const home = store.get('node', task.nodeId);
-    // A change of labels moves a slot at once.
     const isSentByUpdate =
       home !== undefined &&
       meetsConstraints(task.spec, home) &&
@@ -201,27 +201,32 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
     const { index } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
+    const isReported = reported.has(placeOf(last.record.task, last.machine));
     return {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(parseAnonymous(source)?.prefix ?? source) ?? -1) >= writtenAt,
       volumeForgotten: ledger.hasLostTrackOf(source),
       // Only its node tells of an anonymous volume, and a constraint or an abandoned volume overrides it.
       ...(isAnonymous && {
-        anonymousNeverReported:
-          last.record.isGivenUp === true && !reported.has(placeOf(last.record.task, last.machine)),
+        anonymousNeverReported: last.record.isGivenUp === true && !isReported,
         anonymousLateOnRemovedNode: ledger.store?.get('node', next.record.task.nodeId) === undefined,
         anonymousLateAfterStop: isOvertaken(next, last),
         anonymousPruned: last.machine.engine.pruned.has(source),
         anonymousBesideAbandoned: namedVolumes(next.container).some((one) =>
           ledger.abandoned.has(one.source),
         ),
-        anonymousOnExcludedNode: wasSentFrom(next, last),
+        anonymousOnExcludedNode:
+          wasSentFrom(next, last) &&
+          (!isReported ||
+            !isDeepStrictEqual(next.record.task.spec.placement, last.record.task.spec.placement)),
         anonymousApartFromNamed: engineId !== last.machine.engineId && returnsToNamed(last, next),
         // A canary and its original that leave their node in one plan each get new volumes.
         anonymousPlacedTogether:
           index === writtenAt && next.record.specs.some(({ canary }) => canary !== undefined),
         anonymousMoveUnsettled:
           origin !== undefined && (hasDataOf(next, origin) || wasSentFrom(next, origin.run)),
+        // No task waits for a volume that its slot had stopped mounting.
+        anonymousUnmountedAndLost: last.record.isGivenUp === true && lastEngines.has(slotOf(next.record)),
         // A spec without the volume may run anywhere, and the slot then stays with the copy there.
         anonymousSlotHasMoved:
           engineId !== last.machine.engineId && engineId === lastEngines.get(slotOf(next.record)),

@@ -427,6 +427,23 @@ test('an anonymous volume is not current where its slot no longer runs', async (
   assert.match(await run(0, `volume ls -f name=${local[0]}`), /far +shop_db +not current\n.* vm +shop_db\n/);
 });
 
+test('the anonymous volume that a failed move would return to is neither outdated nor deletable', async (t) => {
+  const { cli, run, mount, store, describe, nodeId } = await site(t);
+  await mount('shop_db', ['loose'], ' -l swarmd.project=true --constraint node.id==far');
+  const [{ id, status, serviceId }] = store.all('task');
+  const prefix = `swarmd-anonymous-${serviceId}-1`;
+  const user = { taskId: 'old', service: 'shop_db', slot: 1, createdAt: 0, constraints: [] };
+  const meta = { version: 0, createdAt: 0, updatedAt: 0 };
+  for (const one of [nodeId, 'far'])
+    describe(one, { volumes: { engineId: one, local: [`${prefix}-ab`], other: [] } });
+  cli.node.log.apply([
+    { kind: 'create', table: 'volume', object: { id: prefix, meta, nodeId, name: prefix, user } },
+    { kind: 'report-task', id, nodeId: 'far', status: { ...status, state: 'running' } },
+  ]);
+  assert.match(await run(0, `volume ls -f name=${prefix}`), /far +shop_db\n.* vm +shop_db\n/);
+  assert.match(await run(1, `volume rm ${prefix}-ab --node vm`), /shop_db mounts it/);
+});
+
 test('an older daemon is named as the cause', async (t) => {
   const { cli, run } = await site(t);
   for (const verb of ['backup', 'cancel'] as const) {

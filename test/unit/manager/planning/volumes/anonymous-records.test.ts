@@ -248,6 +248,39 @@ test('the removal of its node does not make a failed move count', () => {
   assertEndsOn(cluster, []);
 });
 
+test('nor does it while the task of that move is up for a moment', () => {
+  const cluster = project();
+  sendAway(cluster, 'run', 1_000, 'rollback');
+  removeNode(cluster, 'n3');
+  cluster.settle();
+  reportContainer(cluster, current(cluster), 'failed', { exitCode: 1 });
+  assertEndsOn(cluster, []);
+});
+
+for (const placement of [{ constraints: ['node.labels.db==1'] }, { anyOf: [['node.labels.db==1']] }])
+  test(`a slot waits for a node that has lost a label of its ${Object.keys(placement).join()}`, () => {
+    const cluster = project();
+    const label = (id, labels) => {
+      const node = cluster.node(id);
+      cluster.apply([
+        {
+          kind: 'update',
+          table: 'node',
+          object: { ...node, spec: { ...node.spec, labels } },
+          expect: node.meta.version,
+        },
+      ]);
+    };
+    for (const id of ['n1', 'n3']) label(id, { db: '1' });
+    place(cluster, placement);
+    assertEndsOn(cluster, ['n3']);
+    label('n3', {});
+    reportContainer(cluster, current(cluster), 'failed', { exitCode: 1 });
+    assertEndsOn(cluster, []);
+    label('n3', { db: '1' });
+    assertEndsOn(cluster, ['n3']);
+  });
+
 test('a named volume that is only preferred does not end the wait for a removed node', () => {
   const cluster = project();
   const named = { type: 'volume', source: 'cache', target: '/cache', readOnly: false };
@@ -274,6 +307,10 @@ function withoutNode() {
   assert.match(
     current(cluster).status.error,
     /was removed: join it again or, .* abandon swarmd-anonymous-svc-1"/,
+  );
+  assert.match(
+    explainService(cluster.store, cluster.service(), cluster.nowMs).tasks[0].reason,
+    /was removed/,
   );
   return { cluster, former };
 }
