@@ -187,9 +187,14 @@ export function mayMoveWithData(state: State, task: Task): boolean {
   const group = [...new Set([task, ...users].flatMap((one) => groupOf(state, one)))];
   if (group.some((one) => isGlobal(serviceOf(state, one)) || isJob(serviceOf(state, one)))) return false;
   const all = group.flatMap(mountsOf).map(({ name }) => name);
+  const prefixes = group.map(({ serviceId, slot }) => `swarmd-anonymous-${serviceId}-${slot}-`);
   // A destination must have no volume of the same name, and no slot may wait for one there.
   const isTaken = (node: ClusterNode): boolean =>
     all.some((name) => hasVolume(node, name)) ||
+    state.volumes.some(
+      ({ name, nodeId, removed }) =>
+        nodeId === node.id && !removed && prefixes.some((one) => name.startsWith(one)),
+    ) ||
     state.records.some(
       (one) => all.includes(one.name ?? '') && (one.nodeId === node.id || isAwaitedOn(one, node)),
     );

@@ -4,7 +4,6 @@ import { managedVolumesNamed } from '../../../../src/manager/state/managed-volum
 import { volumeIndex } from '../../../../src/manager/state/volume-index.ts';
 import type { Change } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
-import type { Task } from '../../../../src/model/objects.ts';
 import { localVolumes, volumeName } from '../../../../src/model/placement/local-volumes.ts';
 import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 import type { VolumeOperation } from '../../../../src/model/volumes/objects.ts';
@@ -24,6 +23,8 @@ interface Written {
   lapse?: string;
   /** The anonymous volume from which a constraint has sent the slot here, until that change has succeeded. */
   origin?: Written | undefined;
+  /** The state has shown this writer as running, or one of its direct predecessors on the same data. */
+  isReported?: boolean;
   /** Of an origin: the slot need not return to it. */
   mayBeLeft?: true;
 }
@@ -62,10 +63,6 @@ function isAnnounced({ cause, notes }: VolumeOperation, source: string, { record
   );
 }
 
-function placeOf({ serviceId, slot }: Task, machine: Machine | undefined): string {
-  return `${serviceId} ${slot} ${machine?.engineId}`;
-}
-
 function hasDataOf({ machine }: Run, { source, run }: Written): boolean {
   return machine.engine.volumes.get(source)?.writers.has(run.container.taskId) === true;
 }
@@ -89,8 +86,6 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   const placements = new Map<string, Placement>();
   /** By slot, the engine on which its last container started, if that had no anonymous volume. */
   const lastEngines = new Map<string, string>();
-  /** The slots and machines, by {@link placeOf}, for which the state has shown a running task. */
-  const reported = new Set<string>();
   /** By volume, the last entry that gave up a record of it after the operator had asked for that. */
   const abandonedAt = new Map<string, number>();
 
@@ -120,7 +115,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       const { source, run } = one;
       if (run.machine.engineId !== from?.engineId || one.lapse !== undefined) continue;
       if (volumes.some(({ name }) => name === source)) {
-        written.set(key, { source, run: { ...run, machine } });
+        written.set(key, { ...one, run: { ...run, machine } });
         if (kind !== 'move' && !isInPlace)
           machine.engine.volumes.get(source)?.writers.add(run.container.taskId);
       } else if (kind !== 'move' && isAnnounced(operation, source, run)) one.lapse = 'anonymousLeftBehind';
@@ -128,8 +123,6 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   }
 
   function note(store: Store, { table, id, before, after }: Change): void {
-    if (table === 'task' && after?.status.state === 'running' && after.status.container?.hasLastingVolumes)
-      reported.add(placeOf(after, ledger.machineOf(after.nodeId)));
     if (table === 'task' && after?.nodeId && before?.nodeId !== after.nodeId) {
       const nodes = store.all('node').filter((node) => ledger.machineOf(node.id)?.nodeId === node.id);
       const unsuitable = nodes.filter((node) => !meetsConstraints(after.spec, node));
@@ -182,8 +175,7 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
       home !== undefined &&
       meetsConstraints(task.spec, home) &&
       !meetsConstraints(run.record.task.spec, home);
-    if (success !== 'no' || !isSentByUpdate || !reported.has(placeOf(task, origin.run.machine)))
-      origin.mayBeLeft = true;
+    if (success !== 'no' || !isSentByUpdate || !origin.isReported) origin.mayBeLeft = true;
   }
 
   /** The data that `next` must find: the last writer's, unless the move that led there was undone. */
@@ -194,14 +186,13 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
   }
 
   function exemptionsOf(
-    { source, run: last, lapse: earlier, origin }: Written,
+    { source, run: last, lapse: earlier, origin, isReported }: Written,
     next: Run,
     isAnonymous: boolean,
   ): Conditions {
     const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
     const { index } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
-    const isReported = reported.has(placeOf(last.record.task, last.machine));
     return {
       ...(earlier !== undefined && { [earlier]: true }),
       volumeAbandoned: (abandonedAt.get(parseAnonymous(source)?.prefix ?? source) ?? -1) >= writtenAt,
@@ -254,7 +245,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     committed(store, changes, atMs) {
       for (const change of changes) note(store, change);
       endedOperations(changes).forEach(follow);
-      for (const one of written.values()) settleMove(store, one, atMs);
+      for (const one of written.values()) {
+        one.isReported ||= store.get('task', one.run.container.taskId)?.status.state === 'running';
+        settleMove(store, one, atMs);
+      }
     },
     removed: (machine, volume) => lapse(machine, volume, 'volumeRemoved'),
     wiped: (machine, volume) => lapse(machine, volume, 'volumeWiped'),
@@ -270,7 +264,14 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         }
         const isAnonymous = target === ANONYMOUS_PATH;
         const isLate = isAnonymous && last !== undefined && isOvertaken(run, last.run);
-        if (!readOnly && !isLate) written.set(key, { source, run, origin: last && originAfter(last, run) });
+        if (!readOnly && !isLate)
+          written.set(key, {
+            source,
+            run,
+            origin: last && originAfter(last, run),
+            isReported:
+              last?.isReported === true && hasDataOf(run, last) && !lastEngines.has(slotOf(run.record)),
+          });
         if (last === undefined) continue;
         const expected = isAnonymous ? expectedBy(last, run) : last;
         if (expected !== last) ledger.count('check.anonymousReturn');
