@@ -668,8 +668,9 @@ const blocks: readonly string[] = [
       ],
       ['a new task in an update', time(UPDATE_START_DEADLINE_MS), 'it counts as failed'],
       ["a task's published ports to open", time(LISTEN_WAIT_MS), 'it counts as running'],
+      ["a task's routed ports to open", time(LISTEN_ROUNDS_MAX * LISTEN_WAIT_MS), 'it counts as running'],
       [
-        "a task's routed ports to open, or any while it mostly waits for a processor",
+        "a task's published ports to open, while it is starved of CPU time",
         time(LISTEN_ROUNDS_MAX * LISTEN_WAIT_MS),
         'it counts as running',
       ],

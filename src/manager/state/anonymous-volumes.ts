@@ -114,10 +114,15 @@ export function mayHaveStartedAnew(
   );
 }
 
+/** The creation time of the last task before the slot's volumes were moved or restored; 0 if they never were. */
+export function lastMoveAt(view: StateView, prefix: string): number {
+  return Math.max(0, ...liveVolumes(view, prefix).map(({ left }) => left?.lastTaskAt ?? 0));
+}
+
 /** Whether the slot's tasks reach back to the last use or the last move of its volumes. */
 export function hasKnownPast(view: StateView, task: Task): boolean {
   const prefix = anonymousPrefix(task);
-  const movedAt = Math.max(0, ...liveVolumes(view, prefix).map(({ left }) => left?.lastTaskAt ?? 0));
+  const movedAt = lastMoveAt(view, prefix);
   return tasksOfSlot(view, prefix).some((one) => hasUsedVolumes(one) || one.meta.createdAt <= movedAt);
 }
 

@@ -26,7 +26,10 @@ export function leftAnonymousWarnings(view: StateView, next: Service): string[] 
     .flatMap(({ user }) => user ?? [])
     .filter(({ slot }) => mode.kind === 'replicated' && slot <= mode.replicas);
   const desired = [...view.tasksOfService(next.id)].filter(isDesired);
-  const slots = [...new Set([...desired, ...recorded].map(({ slot }) => slot))];
+  // Scaling down keeps the lowest slots.
+  const slots = [...new Set([...desired, ...recorded].map(({ slot }) => slot))]
+    .sort((a, b) => a - b)
+    .slice(0, mode.kind === 'replicated' ? mode.replicas : undefined);
   const left = (slots.length > 0 ? slots : [1]).flatMap((slot) => holdersLeft(view, next, slot));
   if (left.length === 0) return [];
   const hosts = [...new Set(left.map(({ description }) => description.hostname))].sort();

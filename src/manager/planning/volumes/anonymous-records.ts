@@ -7,7 +7,13 @@
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { NodeId, VolumeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
-import { type Service, STACK_LABEL, type Task, type VolumeLocation } from '../../../model/objects.ts';
+import {
+  isNodeUp,
+  type Service,
+  STACK_LABEL,
+  type Task,
+  type VolumeLocation,
+} from '../../../model/objects.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isDesired, isUp } from '../../../model/task-state.ts';
@@ -15,17 +21,21 @@ import { traitsOf } from '../../../model/workload/traits.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import type { Action } from '../../state/actions.ts';
 import { anonymousRecord, isMoving, isMoveUndone } from '../../state/anonymous-records.ts';
-import { hasLastingVolumes, hasSurelyUsedVolumes, lastOf } from '../../state/anonymous-volumes.ts';
+import {
+  hasLastingVolumes,
+  hasSurelyUsedVolumes,
+  lastOf,
+  lastMoveAt,
+} from '../../state/anonymous-volumes.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { type Plan, type PlanContext, type PlanTime, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { holderOf, placedAt } from '../../state/volume-locations.ts';
+import { holderOf, isDeleted, placedAt } from '../../state/volume-locations.ts';
 import { finishPlan, newPlanBuilder, type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { deleteRecord, runsNow, userOf, writeRecord } from './records.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
-import { volumeIndex } from '../../state/volume-index.ts';
 import { requiredOf } from '../../../model/placement/requirements.ts';
 
 /** An update may stay paused for weeks. A task that has been up this long has data worth keeping. */
@@ -51,13 +61,12 @@ export function planAnonymousRecords(view: StateView, context: PlanContext): Pla
 function follow(builder: PlanBuilder, view: StateView, service: Service, task: Task): void {
   const prefix = anonymousPrefix(task);
   const record = anonymousRecord(view, prefix);
-  // A container does not show an adopted volume. Its node reports the one that points to it.
-  const hasAny =
-    hasLastingVolumes(task) ||
-    view.derived(volumeIndex).reporters.find(prefix, task.nodeId as NodeId) !== undefined;
+  const hasAny = hasLastingVolumes(task);
   const constraints = metConstraints(view, service, task);
-  if (hasAny && record !== undefined && !isNews(view, task, constraints, record)) return;
-  if (!hasAny && (record === undefined || !isCurrent(view, task))) return;
+  if (record !== undefined && !isNews(view, task, constraints, record)) return;
+  // Only a task that does its work without anonymous volumes ends their record.
+  if (!hasAny && !isCurrent(view, task) && task.status.state !== 'complete') return;
+  if (record === undefined && (!hasAny || isOvertaken(view, task, builder.context.nowMs))) return;
   const dueMs = followsAt(view, service, task, builder.context);
   if (dueMs > builder.context.nowMs) {
     if (dueMs < Infinity) wakeBy(builder, dueMs);
@@ -104,6 +113,15 @@ function metConstraints(view: StateView, service: Service, task: Task): string[]
   const node = view.get('node', task.nodeId);
   const added = requiredOf({ ...task, spec: service.spec.task }).filter((one) => node && one.holds(node));
   return [...new Set([...requiredOf(task), ...added].map(({ text }) => text))];
+}
+
+/** Whether the task's volumes were moved or deleted after it had ended, while no record could note that. */
+function isOvertaken(view: StateView, task: Task, nowMs: number): boolean {
+  const node = view.get('node', task.nodeId);
+  if (node === undefined || isCurrent(view, task)) return false;
+  const id = anonymousPrefix(task) as VolumeId;
+  if (task.meta.createdAt <= lastMoveAt(view, id)) return true;
+  return isNodeUp(node) && isDeleted({ id, meta: task.meta, nodeId: node.id }, node, nowMs);
 }
 
 function isCurrent(view: StateView, task: Task): boolean {

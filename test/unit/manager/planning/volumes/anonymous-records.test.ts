@@ -11,6 +11,7 @@ import { NEW_META } from '../../../../../src/model/meta.ts';
 import { STACK_LABEL } from '../../../../../src/model/objects.ts';
 import { volumeGroup } from '../../../../../src/manager/planning/volumes/group.ts';
 import { anonymousPrefix, PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { Site } from '../../../../support/fixtures/volume-site.ts';
 import { withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import {
@@ -23,6 +24,7 @@ import {
   removeNode,
   report,
   reportContainer,
+  specWith,
 } from '../../../../support/fixtures/volumes.ts';
 
 const PREFIX = 'swarmd-anonymous-svc-1';
@@ -347,13 +349,21 @@ test('the data of a node that is down can be abandoned too', () => {
   assertEndsOn(cluster, ['n1']);
 });
 
-test('an adopted volume, which only its node reports, has a record while it exists', () => {
-  const cluster = project();
-  cluster.update((spec) => ({ ...spec, task: makeTaskSpec({}) }));
-  for (const names of [[], [`${PREFIX}-ab`], []]) {
-    report(cluster, 'n3', listing(names));
-    cluster.advance(60_000);
-    assert.equal(cluster.store.count('volume'), names.length);
+test('the upgrade records no volume that has moved or was deleted since its last task', () => {
+  for (const [names, lastTaskAt, count] of [
+    [[`${PREFIX}-ab`], 0, 1],
+    [[`${PREFIX}-ab`], Number.MAX_SAFE_INTEGER, 0],
+    [[], 0, 0],
+  ]) {
+    const site = new Site({ svc: { labels: { [PROJECT_LABEL]: 'true' }, ...specWith({ source: '' }) } });
+    site.fate = () => 'hang';
+    reportContainer(site, current(site), 'failed', { exitCode: 1 });
+    report(site, 'n3', listing(names));
+    if (lastTaskAt) site.manage(`${PREFIX}-ab`, { nodeId: 'n2', left: { nodeIds: ['n3'], lastTaskAt } });
+    site.advance(120_000);
+    site.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+    site.settle();
+    assert.equal(site.store.count('volume'), count);
   }
 });
 
@@ -364,6 +374,7 @@ test('the record ends with its service, or with the last anonymous mount', () =>
   ]) {
     const cluster = project();
     assert.equal(cluster.store.count('volume'), 1);
+    report(cluster, 'n3', listing([`${PREFIX}-ab`]));
     end(cluster);
     cluster.advance(60_000);
     assert.equal(cluster.store.count('volume'), 0);
