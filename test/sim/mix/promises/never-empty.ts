@@ -124,7 +124,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
 
   function note(store: Store, { table, id, before, after }: Change): void {
     if (table === 'task' && after?.nodeId && before?.nodeId !== after.nodeId) {
-      const nodes = store.all('node').filter((node) => ledger.machineOf(node.id)?.nodeId === node.id);
+      // A machine goes by its latest node, or by the earlier ones if that was removed.
+      const nodes = store
+        .all('node')
+        .filter((node) => (store.get('node', ledger.machineOf(node.id)?.nodeId ?? '') ?? node) === node);
       const unsuitable = nodes.filter((node) => !meetsConstraints(after.spec, node));
       const excluded = new Set(unsuitable.map((node) => ledger.machineOf(node.id)?.engineId));
       placements.set(id, { index: store.index, excluded });
