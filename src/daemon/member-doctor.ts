@@ -229,12 +229,16 @@ async function probeManager(
   return target.ok ? await probe('cluster', target.value) : [];
 }
 
-function failure(error: unknown): Pick<ConnectionProbe, 'outcome' | 'error'> {
+function failure(error: unknown): Pick<ConnectionProbe, 'outcome' | 'error' | 'isPortOpen'> {
   if (error instanceof SwarmdError && ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(error.code))
     return { outcome: 'rejected', error: error.message };
   // The address and the general advice around the reason would repeat the finding.
-  const problem = error instanceof SwarmdError ? error.details['problem'] : undefined;
-  return { outcome: 'unreachable', error: typeof problem === 'string' ? problem : errorMessage(error) };
+  const { problem, isPortOpen } = error instanceof SwarmdError ? error.details : {};
+  return {
+    outcome: 'unreachable',
+    error: typeof problem === 'string' ? problem : errorMessage(error),
+    ...(isPortOpen === true && { isPortOpen }),
+  };
 }
 
 async function probeOverlay(

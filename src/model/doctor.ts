@@ -45,6 +45,8 @@ export interface ConnectionProbe {
   /** `rejected`: the port is open, but one side does not accept the other's certificate. */
   readonly outcome: 'connected' | 'unreachable' | 'rejected';
   readonly error: string;
+  /** With `unreachable`: the TCP connection was accepted, and the handshake timed out. */
+  readonly isPortOpen?: true;
 }
 
 /** A round trip to a peer over the overlay networks shared with it. */

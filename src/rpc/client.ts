@@ -55,7 +55,8 @@ export async function connect(options: ConnectOptions): Promise<RpcConnection> {
     socket.destroy(cancelled(signal, `connecting to ${address}`));
   };
   const timer = clock.setTimer(timeoutMs, () => {
-    socket.destroy(unreachable(address, `no answer within ${timeoutMs} ms`));
+    const why = `no answer within ${timeoutMs} ms`;
+    socket.destroy(socket.connecting ? unreachable(address, why) : stalled(address, why));
   });
   signal.addEventListener('abort', onAbort, { once: true });
   try {
@@ -199,6 +200,15 @@ function unreachable(address: string, why: string, cause?: unknown): SwarmdError
     'UNAVAILABLE',
     `cannot reach a swarmd node at ${address}: ${why}; check that the address is right, that swarmd runs there, and that no firewall blocks the TCP port`,
     { details: { address, problem: why }, cause },
+  );
+}
+
+/** The peer's kernel has accepted the connection, so no firewall blocks the port. */
+function stalled(address: string, why: string): SwarmdError {
+  return new SwarmdError(
+    'UNAVAILABLE',
+    `cannot reach a swarmd node at ${address}: ${why}, although the port is open; check that the address is right, and that the machine is not overloaded`,
+    { details: { address, problem: why, isPortOpen: true } },
   );
 }
 

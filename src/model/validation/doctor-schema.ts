@@ -49,6 +49,7 @@ export const readExamination: (value: unknown) => NodeExamination = throwing(
         host: text,
         port: integer(0, PORT_MAX),
         outcome: z.enum(['connected', 'unreachable', 'rejected']),
+        isPortOpen: z.literal(true).optional(),
         error: text,
       }),
     ),

@@ -115,8 +115,10 @@ test('lost full-sized packets are a fault, unless every network has an MTU that 
     'warning cluster.mtu',
   ]);
   assert.match(problems({ arrives })[0]?.remedy ?? '', /on a: ip link set dev eth0 mtu 1400[^]*mtu=1350/);
-  const [stalled] = problems({ arrives, examinations: { b: connection({}) } });
-  assert.equal(stalled?.remedy, 'Repair cluster.mtu first.');
+  for (const probe of [{}, { isPortOpen: true }]) {
+    const [stalled] = problems({ arrives, examinations: { b: connection(probe) } });
+    assert.equal(stalled?.remedy, 'Repair cluster.mtu first.');
+  }
 });
 
 test('the cluster port is a fault, the consensus port a warning, and a rejected certificate is no port problem', () => {
@@ -130,6 +132,15 @@ test('the cluster port is a fault, the consensus port a warning, and a rejected 
     'fault cluster.port.cluster a: authentication with d fails: expired',
     'warning cluster.port.consensus a: 7946/tcp is not reached from c (no answer); consensus falls back to the cluster port',
   ]);
+});
+
+test('an open port without an answer is a slow daemon, and no firewall', () => {
+  const found = problems({ examinations: { b: connection({ isPortOpen: true }) } });
+  assert.deepEqual(lines(found), [
+    'fault cluster.port.cluster a: 2377/tcp is open, but the handshake with b stalls (no answer)',
+  ]);
+  assert.match(found[0].remedy, /^Check the load and the memory of a:/);
+  assert.doesNotMatch(found[0].remedy, /firewall|Allow/);
 });
 
 test('a silent tunnel is reported once for both ends, also where only one end probed it', () => {

@@ -204,7 +204,19 @@ function checkConnections(
   const id = `cluster.port.${purpose}`;
   const probes = all.filter((probe) => probe.purpose === purpose);
   const isCluster = purpose === 'cluster';
-  const failed = probes.filter(({ outcome }) => outcome === 'unreachable');
+  const status = isCluster ? 'fault' : 'warning';
+  const { failed = [], slow = [] } = Object.groupBy(
+    probes.filter(({ outcome }) => outcome === 'unreachable'),
+    ({ isPortOpen, from, to }) => (isPortOpen && !isAmong(narrow, from, to) ? 'slow' : 'failed'),
+  );
+  const stalled = blamed(id, slow, (pairs, _end, peers) => [
+    status,
+    `${pairs[0].port}/tcp is open, but the handshake with ${peers} stalls (${pairs[0].error})`,
+    [
+      `Check the load and the memory of ${listed([...new Set(pairs.map(({ to }) => to.name))])}: swarmd is slow or frozen there.`,
+      'If the machine is idle, check whether the network drops large packets.',
+    ],
+  ]);
   const unreachable = [...Map.groupBy(failed, ({ port }) => port)].flatMap(([number, group]) =>
     blamed(id, group, (pairs, end, peers) => {
       const port: Port = { port: number, protocol: 'tcp' };
@@ -212,7 +224,7 @@ function checkConnections(
       // A TLS handshake needs full-sized packets.
       const isExplained = pairs.every(({ from, to }) => isAmong(narrow, from, to));
       return [
-        isCluster ? 'fault' : 'warning',
+        status,
         `${blockedText(port, end, peers)} (${pairs[0].error})${effect}`,
         isExplained ? ['Repair cluster.mtu first.'] : [...unlessStopped(pairs), ...openPort(pairs, port)],
       ];
@@ -227,7 +239,7 @@ function checkConnections(
       ['Run "swarmd doctor" on both nodes, and repair host.clock and host.certificates there.'],
     ],
   );
-  return orElse([...unreachable, ...rejected], id, probes, {
+  return orElse([...unreachable, ...stalled, ...rejected], id, probes, {
     ok: isCluster ? 'the managers accept connections' : 'the managers reach one another directly',
     skipped: isCluster ? 'there is no other manager to connect to' : 'there is no pair of managers to probe',
   });
