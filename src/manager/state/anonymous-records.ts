@@ -33,7 +33,9 @@ export function recordedHome(view: StateView, prefix: string): ClusterNode | und
   return record && holderOf(view, record);
 }
 
-/** Whether a new constraint excludes the record's node. A node that has lost a label is no request to move. */
+/**
+ * Whether a new constraint excludes the record's node. A node that has lost a label is no request to move.
+ */
 function isSentAway(view: StateView, task: Task, record: VolumeLocation): boolean {
   const home = holderOf(view, record);
   const added = requiredOf(task).filter(({ text }) => !record.user?.constraints.includes(text));

@@ -114,7 +114,9 @@ export function mayHaveStartedAnew(
   );
 }
 
-/** The creation time of the last task before the slot's volumes were moved or restored; 0 if they never were. */
+/**
+ * The creation time of the last task before the slot's volumes were moved or restored; 0 if they never were.
+ */
 export function lastMoveAt(view: StateView, prefix: string): number {
   return Math.max(0, ...liveVolumes(view, prefix).map(({ left }) => left?.lastTaskAt ?? 0));
 }

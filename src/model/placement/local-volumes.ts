@@ -140,7 +140,9 @@ export function isPerNodeRecord({ id }: VolumeLocation): boolean {
   return id.includes('/@');
 }
 
-/** Whether the record is for all anonymous volumes of a slot. Its name is then their prefix, and no volume's. */
+/**
+ * Whether the record is for all anonymous volumes of a slot. Its name is then their prefix, and no volume's.
+ */
 export function isAnonymousRecord(record: VolumeLocation): boolean {
   return serviceOfPrefix(volumeName(record)) !== null;
 }

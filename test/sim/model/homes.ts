@@ -182,7 +182,7 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
 }
 
 /**
- * The anonymous volumes of a Compose project's slot are required, unless a new constraint excludes their node.
+ * The anonymous volumes of a project's slot are required, unless a new constraint excludes their node.
  */
 function anonymousHomes(state: State, task: Task): Home[] {
   if (task.serviceAnnotations.labels['swarmd.project'] !== 'true') return [];

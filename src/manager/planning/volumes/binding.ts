@@ -395,7 +395,10 @@ function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBindi
   return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(lastId), false) : null;
 }
 
-/** A slot that has changed nodes has anonymous volumes on each. Its record or its tasks tell which are current. */
+/**
+ * A slot that has changed nodes has anonymous volumes on each. Its record or its tasks tell which are
+ * current.
+ */
 function unlessAmbiguous(
   { view, task }: Search,
   data: readonly TaskData[],

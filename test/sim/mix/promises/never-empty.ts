@@ -154,7 +154,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     return placements.get(next.container.taskId)?.excluded.has(last.machine.engineId) === true;
   }
 
-  /** Whether `next` was told to stop while it started, and its successor `last` was quicker on another machine. */
+  /**
+   * Whether `next` was told to stop while it started, and its successor `last` was quicker on another
+   * machine.
+   */
   function isOvertaken(next: Run, last: Run): boolean {
     const placedAt = ({ container }: Run): number => placements.get(container.taskId)?.index ?? 0;
     const isStopping = ledger.store?.get('task', next.container.taskId)?.desiredState === 'shutdown';
