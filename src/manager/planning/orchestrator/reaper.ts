@@ -37,7 +37,6 @@ import { isCanary } from '../../../model/canary/status.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { anonymousRecordsOf } from '../../state/anonymous-records.ts';
-import { deleteRecord } from '../volumes/records.ts';
 
 export function planReaping(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -72,7 +71,8 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   reapOneOff(builder, view, service);
   if (!service.pendingDelete || left > 0 || awaitsDependants(builder, view, service)) return;
   if (awaitsAcknowledgement(view, service)) return;
-  builder.actions.push(...anonymousRecordsOf(view, id).map(deleteRecord));
+  for (const record of anonymousRecordsOf(view, id))
+    builder.actions.push({ kind: 'delete', table: 'volume', id: record.id, expect: record.meta.version });
   builder.actions.push({ kind: 'delete', table: 'service', id, expect: service.meta.version });
   if (view.get('credential', id) !== undefined) {
     builder.actions.push({ kind: 'delete', table: 'credential', id, expect: null });
