@@ -64,7 +64,7 @@ const waiting = workload(
 );
 
 /**
- * It keeps both nodes with an engine on the stack's network. A leader of 0.3.0 does not send the Job's ended
+ * It keeps both nodes with an engine on the stack's network. A leader before 0.4.0 does not send an ended
  * task to a node that has left the network, so that node would remove the Job's containers when it is
  * upgraded.
  */
@@ -84,11 +84,12 @@ function writeManifests(manager: Daemon, name: string, objects: readonly object[
 
 /** Deploys the stack `blog`, and waits until nothing changes any more. */
 export async function deployManifests(manager: Daemon, release: Release): Promise<void> {
+  const hasFault = release === '0.2.0' || release === '0.3.0';
   for (const [name, objects] of Object.entries(FILES)) writeManifests(manager, name, objects);
   if (release !== '0.2.0') writeManifests(manager, 'waiting', [waiting]);
-  if (release === '0.3.0') writeManifests(manager, 'everywhere', [everywhere]);
+  if (hasFault) writeManifests(manager, 'everywhere', [everywhere]);
   await manager.run(...deployment(manager));
-  if (release === '0.3.0') await manager.waitForRunning('blog_everywhere', 2, 60_000);
+  if (hasFault) await manager.waitForRunning('blog_everywhere', 2, 60_000);
   for (const name of ['blog_db', 'blog_web']) await manager.waitForRunning(name, 1, 60_000);
   await manager.run('exec', 'blog_db', 'sh', '-c', 'echo $PASSWORD > /data/row');
   await waitFor('the end of the job', async () => {
