@@ -3,7 +3,7 @@
  * Internal changes, such as address allocation, task placement and status reports, produce none.
  */
 import type { ClusterEvent } from '../../model/api.ts';
-import { volumeName } from '../../model/placement/local-volumes.ts';
+import { isAnonymousRecord, volumeName } from '../../model/placement/local-volumes.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type VolumeLocation } from '../../model/objects.ts';
 import type { Change } from '../state/actions.ts';
 
@@ -49,6 +49,8 @@ function eventOf(change: Change, nowMs: number): ClusterEvent | null {
 /** A task that is placed away from its data is an event of its service. */
 function volumeEvent(before: VolumeLocation | null, after: VolumeLocation | null): ClusterEvent | null {
   if (after?.displaced === undefined || after.displaced.taskId === before?.displaced?.taskId) return null;
+  // The abandoned record, which this one replaces, has had the event.
+  if (before === null && isAnonymousRecord(after)) return null;
   const { serviceId, service, taskId, nodeId, warning } = after.displaced;
   const attributes = { volume: volumeName(after), 'task.id': taskId, 'node.id': nodeId, warning };
   return {

@@ -60,3 +60,13 @@ export function isMoving(view: StateView, { spec }: Service, task: Task): boolea
 export function isMoveUndone(view: StateView, service: Service, task: Task): boolean {
   return isMoving(view, service, task) && !isMoving(view, service, { ...task, spec: service.spec.task });
 }
+
+/** Whether the task's node must find the slot's anonymous volumes, and may not create them. */
+export function hasAnonymousData(view: StateView, task: Task): boolean {
+  if (
+    !traitsOf(task.serviceAnnotations).keepsAnonymousVolumes ||
+    task.spec.placement.volumeAffinity === 'preferred'
+  )
+    return false;
+  return view.get('volume', anonymousPrefix(task))?.nodeId === task.nodeId;
+}

@@ -169,7 +169,11 @@ export function isRequiredData(record: VolumeLocation): boolean {
 }
 
 /** A task as its node gets it. The node must not create the volumes in `existingVolumes`: they have had data. */
-export type TaskWithVolumes = Task & { readonly existingVolumes?: readonly string[] };
+export type TaskWithVolumes = Task & {
+  readonly existingVolumes?: readonly string[];
+  /** The same holds for the anonymous volumes of its slot. */
+  readonly hasAnonymousData?: true;
+};
 
 /** How to go on without the data of required volumes. */
 export function abandonAdvice(names: readonly string[]): string {

@@ -4,7 +4,10 @@ import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { Mount, RuntimeKind } from '../../../src/model/spec.ts';
 import { anonymousPrefix, isOfProject } from '../../../src/model/stack/project.ts';
-import { requireExistingVolumes } from '../../../src/worker/runtime/existing-volumes.ts';
+import {
+  requireAnonymousVolumes,
+  requireExistingVolumes,
+} from '../../../src/worker/runtime/existing-volumes.ts';
 import type { Containers } from '../../../src/worker/runtime/pod-members.ts';
 import type { PodPlace, RuntimeTaskState, TaskSetup } from '../../../src/worker/types.ts';
 import { type FakeCall, FakeRuntime } from '../../support/fakes/runtime.ts';
@@ -65,7 +68,10 @@ export const ANONYMOUS_PATH = '/anonymous';
 export const IMAGE_WITH_VOLUME = 'database:1';
 
 /** The mounts of volumes that outlive the container. Outside pods, a project's anonymous one does too. */
-export function namedVolumes({ member, pod }: Container): (Mount & { readonly source: string })[] {
+export function namedVolumes({
+  member,
+  pod,
+}: Pick<Container, 'member' | 'pod'>): (Mount & { readonly source: string })[] {
   const lasting =
     isOfProject(member.serviceAnnotations) && pod === undefined ? `${anonymousPrefix(member)}-0` : '';
   const { image, mounts } = member.spec.container;
@@ -256,6 +262,12 @@ export class Engine {
 
   async #create(member: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     await requireExistingVolumes(member, (name) => Promise.resolve(this.volumes.has(name)));
+    if (
+      namedVolumes({ member, pod: setup.pod }).some(({ source }) =>
+        source.startsWith(anonymousPrefix(member)),
+      )
+    )
+      await requireAnonymousVolumes(member, (prefix) => Promise.resolve(this.volumes.has(`${prefix}-0`)));
     await this.fake.create(member, setup, signal);
     if (this.fake.starts(member.id) > 0) return;
     const { pod } = setup;

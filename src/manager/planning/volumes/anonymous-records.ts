@@ -102,6 +102,7 @@ export function recordAnonymous(
     nodeId,
     name: prefix,
     user: { ...user, createdAt },
+    ...(before?.displaced?.taskId === user.taskId && { displaced: before.displaced }),
   };
   return before === undefined || before.id === prefix
     ? [writeRecord(before, record)]

@@ -6,7 +6,7 @@
  * - A task that is placed away from its data is recorded together with that placement.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import type { NodeId, ServiceId } from '../../../model/ids.ts';
+import type { NodeId, ServiceId, VolumeId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import {
   isPerNodeRecord,
@@ -59,6 +59,9 @@ import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { requiredOf } from '../../../model/placement/requirements.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { hostnameOf } from '../../state/hostname.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
+import { anonymousPrefix } from '../../../model/stack/project.ts';
+import { anonymousRecord } from '../../state/anonymous-records.ts';
 
 export function writeRecord(before: VolumeLocation | undefined, object: VolumeLocation): Action {
   return before === undefined
@@ -118,7 +121,7 @@ export function recordEmptyStart(record: VolumeLocation, task: Task): Action {
 
 /** The record changes for placing a task on a node. */
 export function recordPlacement(view: StateView, task: Task, node: ClusterNode, nowMs: number): Action[] {
-  return localVolumes(task).flatMap((volume) => {
+  const named = localVolumes(task).flatMap((volume) => {
     const before = view.get('volume', volume.id);
     const isKept = before !== undefined && isInForce(view, before);
     const hasData = before === undefined && reportsVolume(node, volume.name);
@@ -129,6 +132,19 @@ export function recordPlacement(view: StateView, task: Task, node: ClusterNode, 
     if (warning === null) return isKept ? [] : [writeRecord(before, record)];
     return [writeRecord(before, { ...record, displaced: displacement(task, node.id, warning) })];
   });
+  return [...named, ...recordOutdatedCopy(view, task, node)];
+}
+
+/** Warns if the slot's anonymous volumes were abandoned, and the node has earlier ones. */
+function recordOutdatedCopy(view: StateView, task: Task, node: ClusterNode): Action[] {
+  if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return [];
+  const name = anonymousPrefix(task);
+  const record = anonymousRecord(view, name);
+  if (record?.abandoned !== true || !reportsVolume(node, name)) return [];
+  const warning = missingData(view, task, { id: name as VolumeId, name, isPerSlot: true }, node, -Infinity);
+  return warning === null
+    ? []
+    : [writeRecord(record, { ...record, displaced: displacement(task, node.id, warning) })];
 }
 
 /** A warning if a task on `node` will not see the volume's existing data; otherwise null. */
@@ -170,8 +186,9 @@ function missingData(
 
 /** A warning for each volume whose data the task was placed away from. */
 export function volumeWarnings(view: StateView, task: Task): string[] {
-  return recordedVolumes(view, task).flatMap(({ id }) => {
-    const displaced = view.get('volume', id)?.displaced;
+  const named = recordedVolumes(view, task).map(({ id }) => view.get('volume', id));
+  return [...named, anonymousRecord(view, anonymousPrefix(task))].flatMap((record) => {
+    const displaced = record?.displaced;
     return displaced?.taskId === task.id ? [displaced.warning] : [];
   });
 }

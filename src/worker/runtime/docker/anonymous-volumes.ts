@@ -8,18 +8,36 @@ import { createHash } from 'node:crypto';
 import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
-import { anonymousPrefix } from '../../../model/stack/project.ts';
+import { anonymousPrefix, parseAnonymous } from '../../../model/stack/project.ts';
 import { taskName } from '../../../model/task-template.ts';
 import { targetOf } from './mounts.ts';
 import { ANONYMOUS, type EngineVolume } from './volumes.ts';
+import { requireAnonymousVolumes } from '../existing-volumes.ts';
 
 export const ADOPTED_LABEL = 'swarmd.adopted-volume';
 
 export interface AnonymousVolumeEngine {
   find(name: string): Promise<EngineVolume | null>;
+  /** The names of the volumes that contain this text. */
+  search(text: string): Promise<readonly string[]>;
   create(name: string, labels: Readonly<Record<string, string>>): Promise<void>;
   /** The containers of the task's service, the newest first. */
   containers(): Promise<readonly Dockerode.ContainerInfo[]>;
+}
+
+/** The name of the volume that has this one's data. */
+export function dataNameOf({ Name, Labels }: EngineVolume): string {
+  // Whoever may name a volume may label it, so the label must not lead to a named one.
+  const label = Labels?.[ADOPTED_LABEL] ?? '';
+  return parseAnonymous(Name) !== null && ANONYMOUS.test(label) ? label : Name;
+}
+
+/** The volume that has the data of `found`; null if either is missing. */
+export async function dataVolumeOf(
+  found: EngineVolume | null,
+  find: AnonymousVolumeEngine['find'],
+): Promise<EngineVolume | null> {
+  return found === null || dataNameOf(found) === found.Name ? found : await find(dataNameOf(found));
 }
 
 /** The container's mounts, with a lasting source for each anonymous volume. */
@@ -35,26 +53,55 @@ export async function lastingMounts(
     new Set(imageVolumes.map(clean)).difference(covered),
     (Target): Dockerode.MountSettings => ({ Type: 'volume', Source: '', Target }),
   );
-  return await Promise.all(
-    [...Mounts, ...ofImage].map(async (mount) =>
-      mount.Type === 'volume' && mount.Source === '' && mount.VolumeOptions?.DriverConfig === undefined
-        ? { ...mount, Source: await lastingVolume(engine, task, mount) }
-        : mount,
-    ),
-  );
+  const mounts = [...Mounts, ...ofImage];
+  const nameOf = (mount: Dockerode.MountSettings): string => `${anonymousPrefix(task)}-${digestOf(mount)}`;
+  const names = mounts.filter(isAnonymous).map(nameOf);
+  if (names.length > 0) await requireAnonymousVolumes(task, (prefix) => hasData(engine, prefix, names));
+  const lasting = mounts.map(async (mount): Promise<Dockerode.MountSettings[]> => {
+    if (!isAnonymous(mount)) return [mount];
+    const name = nameOf(mount);
+    const Source = await lastingVolume(engine, task, mount, name);
+    // While the pointer is mounted, a prune spares it, and the task reports that it has lasting volumes.
+    const pointer = {
+      Type: mount.Type,
+      Source: name,
+      Target: `/.swarmd-adopted/${digestOf(mount)}`,
+      ReadOnly: true,
+    };
+    return [{ ...mount, Source }, ...(Source === name ? [] : [pointer])];
+  });
+  return (await Promise.all(lasting)).flat();
+}
+
+function isAnonymous({ Type, Source, VolumeOptions }: Dockerode.MountSettings): boolean {
+  return Type === 'volume' && Source === '' && VolumeOptions?.DriverConfig === undefined;
+}
+
+function digestOf(mount: Dockerode.MountSettings): string {
+  return createHash('sha256').update(targetOf(mount)).digest('hex').slice(0, 12);
+}
+
+/** An update may add a target, so not every one of `names` has to exist. */
+async function hasData(
+  engine: AnonymousVolumeEngine,
+  prefix: string,
+  names: readonly string[],
+): Promise<boolean> {
+  const existing = (await engine.search(prefix)).filter((name) => parseAnonymous(name)?.prefix === prefix);
+  for (const name of names.filter((one) => existing.includes(one)))
+    if ((await dataVolumeOf(await engine.find(name), (one) => engine.find(one))) === null) return false;
+  return existing.length > 0;
 }
 
 async function lastingVolume(
   engine: AnonymousVolumeEngine,
   task: Task,
   mount: Dockerode.MountSettings,
+  name: string,
 ): Promise<string> {
   const target = targetOf(mount);
-  const name = `${anonymousPrefix(task)}-${createHash('sha256').update(target).digest('hex').slice(0, 12)}`;
   const existing = await engine.find(name);
-  // Whoever may name a volume may label it, so the label must not lead to a named one.
-  const label = existing?.Labels?.[ADOPTED_LABEL] ?? '';
-  if (existing !== null) return ANONYMOUS.test(label) ? label : name;
+  if (existing !== null) return dataNameOf(existing);
   const slot = taskName(task).slice(0, -task.id.length);
   const adopted = (await engine.containers())
     .filter(({ Labels }) => Labels['com.docker.swarm.task.name']?.startsWith(slot))

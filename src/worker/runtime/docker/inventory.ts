@@ -17,7 +17,7 @@ import {
   type UsedImage,
 } from '../../../model/stack/project.ts';
 import { isLocalStorage } from '../../../model/volumes/mounts.ts';
-import { ADOPTED_LABEL } from './anonymous-volumes.ts';
+import { dataNameOf } from './anonymous-volumes.ts';
 import { NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { lateWrites } from './storage/replaced-files.ts';
 import { ANONYMOUS, COMPOSE_PROJECT, type EngineVolume, ownerOf } from './volumes.ts';
@@ -148,11 +148,9 @@ function anonymousVolumes(
   for (const { Mounts, Labels } of tasks)
     for (const { Name = '' } of Mounts)
       if (ANONYMOUS.test(Name)) services.set(Name, Labels['com.docker.swarm.service.id'] ?? '');
-  for (const { Name, Labels } of volumes) {
-    const [serviceId, adopted = ''] = [parseAnonymous(Name)?.serviceId, Labels?.[ADOPTED_LABEL]];
-    if (serviceId === undefined) continue;
-    services.set(Name, serviceId);
-    if (ANONYMOUS.test(adopted)) services.set(adopted, serviceId);
+  for (const volume of volumes) {
+    const serviceId = parseAnonymous(volume.Name)?.serviceId;
+    if (serviceId !== undefined) services.set(volume.Name, serviceId).set(dataNameOf(volume), serviceId);
   }
   return services;
 }

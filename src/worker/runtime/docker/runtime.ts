@@ -332,6 +332,7 @@ export class DockerRuntime implements Runtime {
   ): Promise<void> {
     const engine: AnonymousVolumeEngine = {
       find: (name) => this.#volumes.find(name, signal),
+      search: (text) => this.#volumes.search(text, signal),
       create: async (name, labels) => {
         await this.#trackVolumes(task, [name]);
         await this.#volumes.create(name, labels, signal);

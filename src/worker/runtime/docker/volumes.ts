@@ -124,6 +124,17 @@ export class DockerVolumes {
     );
   }
 
+  /** The names that contain this text. */
+  async search(text: string, signal: AbortSignal): Promise<string[]> {
+    const filters = JSON.stringify({ name: [text] });
+    const { Volumes }: { Volumes: readonly EngineVolume[] | null } = await this.#engine.call(
+      'list volumes',
+      signal,
+      (abortSignal) => this.#engine.reads.listVolumes({ filters, abortSignal }),
+    );
+    return (Volumes ?? []).map(({ Name }) => Name);
+  }
+
   async create(name: string, labels: Readonly<Record<string, string>>, signal: AbortSignal): Promise<void> {
     await this.#engine.call(`create volume ${name}`, signal, (abortSignal) =>
       this.#engine.changes.createVolume({ Name: name, Labels: { ...labels }, abortSignal }),

@@ -24,6 +24,7 @@ import { isEmpty, NEVER, removeTree } from '../disk.ts';
 import { withoutDeadlock } from './freezer.ts';
 import type { StoredVolume, VolumeStore, VolumeUser } from './types.ts';
 import { bindsDirectory } from '../../../model/workload/volumes.ts';
+import { ADOPTED_LABEL, dataNameOf, dataVolumeOf } from '../../runtime/docker/anonymous-volumes.ts';
 
 interface Container {
   readonly Id: string;
@@ -103,10 +104,14 @@ export function engineStore(
   const store: VolumeStore = {
     async find(name, signal) {
       const found = await volumes.find(encodeURIComponent(name), signal);
-      return found && (await stored(found, socketPath !== ''));
+      const data = await dataVolumeOf(found, (one) => volumes.find(one, signal));
+      // A copy has the data itself, and must not point to another volume.
+      const { [ADOPTED_LABEL]: _pointer, ...Labels } = found?.Labels ?? {};
+      return data && (await stored({ ...data, Name: name, Labels }, socketPath !== ''));
     },
     async create(name, labels) {
-      await volumes.create(name, labels, NEVER);
+      const existing = await volumes.find(encodeURIComponent(name), NEVER);
+      await volumes.create(existing === null ? name : dataNameOf(existing), labels, NEVER);
       const { directory = null, unmovable } = (await store.find(name, NEVER)) ?? {};
       if (directory !== null && unmovable === undefined) return directory;
       throw failedPrecondition(`cannot fill volume ${name}: ${unmovable ?? 'another program removed it'}`);

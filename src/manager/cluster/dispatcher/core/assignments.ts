@@ -57,6 +57,7 @@ import { ownerRecordOf } from './reach-records.ts';
 import { servesWhileStarting } from './starting-endpoints.ts';
 import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 import { traitsOf } from '../../../../model/workload/traits.ts';
+import { hasAnonymousData } from '../../../state/anonymous-records.ts';
 
 /**
  * Whether the task is sent to its node. A task that may still run waits until the node is attached to all its
@@ -373,7 +374,8 @@ export function sharingParts(message: AssignmentMessage): AssignmentMessage {
 export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
   const assigned = withSelectorDraining(view, withDefaultUser(view, task));
   const names = existingVolumes(view, task);
-  return names.length === 0 ? assigned : { ...assigned, existingVolumes: names };
+  const guarded = names.length === 0 ? assigned : { ...assigned, existingVolumes: names };
+  return hasAnonymousData(view, task) ? { ...guarded, hasAnonymousData: true } : guarded;
 }
 
 /**

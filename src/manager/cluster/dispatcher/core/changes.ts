@@ -21,10 +21,11 @@ import type { SharedRecords } from './shared-records.ts';
 import { changedMembers } from './members.ts';
 import { canaryWeightOf, isCanary } from '../../../../model/canary/status.ts';
 import { selectedTasks, selectorsOfTask } from '../../../state/selector-index.ts';
-import { isRequiredData, localVolumes, volumeName } from '../../../../model/placement/local-volumes.ts';
+import { isRequiredData, volumeName } from '../../../../model/placement/local-volumes.ts';
 import { nodesOfMachine } from '../../../state/volume-index.ts';
 import { prepullingNode } from '../../../state/prepulls.ts';
 import { startingSiblings } from './starting-endpoints.ts';
+import { mountKeys } from '../../../state/volume-holds.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -139,7 +140,7 @@ function reselected(view: StateView, before: Service | null, after: Service | nu
 /** Tasks are sent with the volumes that their node must not create. */
 function volumesChanged(sink: ChangeSink, view: StateView, nodeId: NodeId, names: ReadonlySet<string>): void {
   for (const task of view.tasksOfNode(nodeId)) {
-    if (isDispatchable(view, task) && localVolumes(task).some(({ name }) => names.has(name)))
+    if (isDispatchable(view, task) && mountKeys(task).some((name) => names.has(name)))
       sink.mark(nodeId, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
   }
 }

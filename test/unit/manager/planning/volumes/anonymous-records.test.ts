@@ -26,6 +26,8 @@ import {
   reportContainer,
   specWith,
 } from '../../../../support/fixtures/volumes.ts';
+import { volumeWarnings } from '../../../../../src/manager/planning/volumes/records.ts';
+import { assignedTask } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 
 const PREFIX = 'swarmd-anonymous-svc-1';
 
@@ -119,6 +121,20 @@ test('a slot whose current copy was deleted waits, and takes no outdated one', (
   assert.match(current(cluster).status.error, /was deleted from node host-n3/);
   cluster.apply(planAbandonment(cluster.store, PREFIX, null).value);
   assertEndsOn(cluster, ['n1']);
+  assert.deepEqual(volumeWarnings(cluster.store, current(cluster)), [
+    `starts on another copy of volume ${PREFIX}; its data on host-n3 was abandoned`,
+  ]);
+});
+
+test('their node is told not to create them, until they are abandoned', () => {
+  const { cluster } = stoppedWithTwoCopies();
+  cluster.fate = () => 'hang';
+  cluster.scale(1);
+  cluster.turn();
+  const isGuarded = () => assignedTask(cluster.store, current(cluster)).hasAnonymousData;
+  assert.equal(isGuarded(), true);
+  cluster.apply(planAbandonment(cluster.store, PREFIX, null).value);
+  assert.equal(isGuarded(), undefined);
 });
 
 test("a move may replace a stopped slot's outdated copy, but not its current one", () => {

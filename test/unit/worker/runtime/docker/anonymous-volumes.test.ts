@@ -15,6 +15,7 @@ function anEngine(containers: object[] = []): AnonymousVolumeEngine {
   const volumes = new Map<string, EngineVolume>();
   return {
     find: async (name) => volumes.get(name) ?? null,
+    search: async (text) => [...volumes.keys()].filter((name) => name.includes(text)),
     create: async (Name, Labels) => void volumes.set(Name, { Name, Labels, Driver: 'local' }),
     containers: async () => containers as never,
   };
@@ -55,4 +56,18 @@ test("the volume of the slot's last container that ran is adopted, and outlasts 
   assert.equal(await source(), 'c'.repeat(64));
   containers.length = 0;
   assert.equal(await source(), 'c'.repeat(64));
+  const guarded = () => lastingMounts(engine, { ...task, hasAnonymousData: true }, {}, ['/data']);
+  await assert.rejects(guarded(), /was deleted from this node/, 'the pointer alone is no data');
+  await engine.create('c'.repeat(64), {});
+  assert.match((await guarded())[1].Source, /^swarmd-anonymous-svc-1-/);
+});
+
+test('volumes that had data are not created again, but an update may add or drop a target', async () => {
+  const engine = anEngine();
+  const guarded = (...targets) => lastingMounts(engine, { ...task, hasAnonymousData: true }, {}, targets);
+  await lastingMounts(engine, { ...task, slot: 11 }, {}, ['/data']);
+  await assert.rejects(guarded('/data'), /swarmd volume abandon swarmd-anonymous-svc-1"/);
+  assert.deepEqual(await guarded(), []);
+  await lastingMounts(engine, task, {}, ['/data']);
+  assert.equal((await guarded('/data', '/new')).length, 2);
 });
