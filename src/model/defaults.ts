@@ -154,3 +154,6 @@ export function isEncrypted({
 }: Pick<NetworkSpec, 'encrypted' | 'driverOptions'>): boolean {
   return encrypted === true || driverOptions[ENCRYPTED_OPTION] !== undefined;
 }
+
+/** A node that is down for less than this keeps its containers. */
+export const OUTAGE_GRACE_MS = 30_000;

@@ -396,8 +396,11 @@ export interface Task {
   readonly formerSecrets?: readonly string[];
   /** When its `taskDeadlineMs` began, by the leader's clock. */
   readonly activeSince?: number;
-  /** Under `unreachableGraceMs`, what came of the last time that its node was down. `over`: the node returned in time. */
-  readonly outage?: 'waiting' | 'given-up' | 'over';
+  /**
+   * What came of the last time that its node was down. `recallable`: it is replaced, but its node is not told
+   * so yet. `over`: the node returned in time.
+   */
+  readonly outage?: 'waiting' | 'recallable' | 'given-up' | 'over';
   /** Set on a successor that gets its place only once a ready task has stopped: the node that pulls its images first. */
   readonly prepull?: {
     readonly nodeId: NodeId;

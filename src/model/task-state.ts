@@ -114,6 +114,11 @@ export function awaitsNode(task: Desired & Observed): boolean {
   return task.outage === 'waiting' && isLive(task);
 }
 
+/** Whether the task was shut down with its node, and may still go on when the node returns. */
+export function isRecallable(task: Desired & Observed): boolean {
+  return task.outage === 'recallable' && task.desiredState === 'shutdown' && !hasEnded(task);
+}
+
 /** Whether the task is running, and neither unhealthy nor unreachable. */
 export function isUp(task: Observed): boolean {
   return task.status.state === 'running' && task.status.healthy !== false && !isUnreachable(task);

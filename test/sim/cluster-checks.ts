@@ -118,7 +118,7 @@ export class ClusterChecks {
         index: 0,
         nodeId: task.nodeId,
         rank,
-        desired: taskStateRank[task.desiredState],
+        desired: toldRank(task),
         wasUp: past?.wasUp === true || isUp(task),
         wasDesired: past?.wasDesired === true || (task.nodeId !== '' && rank >= taskStateRank.assigned),
       });
@@ -214,7 +214,7 @@ export class ClusterChecks {
 
   #task(task: Task): void {
     const rank = taskStateRank[task.status.state];
-    const desired = taskStateRank[task.desiredState];
+    const desired = toldRank(task);
     const past = this.#tasks.get(task.id);
     const isToRun = task.desiredState === 'running' || task.desiredState === 'complete';
     const isDesired = task.nodeId !== '' && isToRun && rank >= taskStateRank.assigned;
@@ -396,4 +396,10 @@ function isHarmlessTwice({ spec, desiredState, jobIteration, firstOrdinal }: Tas
 /** As under Compose, a project's task can be reached before it is healthy. */
 function isPublishedEarly({ serviceAnnotations, status }: Task): boolean {
   return isOfProject(serviceAnnotations) && status.state === 'starting';
+}
+
+/** The rank of the desired state that the task's node is told, which must never go back. */
+function toldRank({ desiredState, outage }: Task): number {
+  const isToRun = desiredState === 'complete' || (outage === 'recallable' && desiredState === 'shutdown');
+  return taskStateRank[isToRun ? 'running' : desiredState];
 }

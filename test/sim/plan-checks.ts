@@ -3,6 +3,7 @@
  * - Each assignment keeps to every placement rule, and a gang is assigned as a whole.
  * - A task stays on a drained node only while something holds it there.
  * - A task waits for its lost node as long as its grace lasts, and no longer.
+ * - No running container is stopped only because its node was down.
  *
  * A plan is committed some entries after the state that it was made for, when a node may have been drained
  * meanwhile. So it is judged by that state, and each committed assignment must be one that was judged.
@@ -37,9 +38,16 @@ import {
   isOnDrainedNode,
 } from './model/stops.ts';
 import { together, wrapPlanners } from './patches.ts';
+import { isInOutage, isKept, needsToStop } from './model/outages.ts';
 
 export class PlanChecks {
-  readonly seen = { 'check.assignment': 0, 'check.drainHeld': 0, 'check.graceKept': 0, 'check.graceOver': 0 };
+  readonly seen = {
+    'check.assignment': 0,
+    'check.drainHeld': 0,
+    'check.graceKept': 0,
+    'check.graceOver': 0,
+    'check.recalled': 0,
+  };
   /** The newest committed state of every task that has existed, by id. */
   readonly history = new Map<string, Task>();
   /** When the clock of the leader that planned last was set. */
@@ -48,7 +56,7 @@ export class PlanChecks {
   readonly #exemptions: Exemptions;
   /** As `TASK NODE`. */
   readonly #judged = new Set<string>();
-  /** The state before the plan in progress, if a node is down or drained in it. */
+  /** The state before the plan in progress, if it has an outage or a drain. */
   #before: State | null = null;
 
   constructor(violation: (what: string) => void, exemptions: Exemptions) {
@@ -64,7 +72,10 @@ export class PlanChecks {
       wrapPlanners([planners[0]?.name ?? ''], (plan) => (view, context) => {
         const isClosed = ({ status, spec }: ClusterNode): boolean =>
           status.state === 'down' || spec.availability === 'drain';
-        const isAtStake = isReal(context) && [...view.all('node')].some(isClosed);
+        const isAtStake =
+          isReal(context) &&
+          ([...view.all('node')].some(isClosed) ||
+            [...view.all('task')].some((task) => isKept(task) && !isWanted(task)));
         this.#before = isAtStake ? readState(view, context.nowMs) : null;
         return plan(view, context);
       }),
@@ -100,6 +111,22 @@ export class PlanChecks {
     if (this.#before === null) return;
     this.#checkDrains(this.#before, state, isDeferred);
     this.#checkGrace(this.#before, state, isDeferred);
+    this.#checkOutages(this.#before, state);
+  }
+
+  #checkOutages(before: State, after: State): void {
+    for (const task of before.tasks.filter((one) => isInOutage(before, one))) {
+      const next = after.tasks.find(({ id }) => id === task.id);
+      if (next !== undefined && isKept(next))
+        this.seen['check.recalled'] += Number(isWanted(next) && !isWanted(task));
+      else if (!this.#isExcused('outage', needsToStop(before, after, task)))
+        this.#violation(`outage: ${nameOf(task)} is stopped without need`);
+    }
+  }
+
+  #isExcused(topic: string, excuses: Record<string, boolean>): boolean {
+    const named = Object.entries(excuses).map(([name, holds]) => [`${topic}.${name}`, holds] as const);
+    return this.#exemptions.apply(Object.fromEntries(named));
   }
 
   #checkAssignments(planned: State, actions: readonly Action[]): void {
@@ -140,23 +167,22 @@ export class PlanChecks {
     for (const task of before.tasks) {
       const endMs = graceEnd(before, task);
       if (endMs === null) continue;
-      const isKept = after.tasks.some((one) => one.id === task.id && isWanted(one));
+      const stays = after.tasks.some((one) => one.id === task.id && isWanted(one));
       const isDue = before.nowMs >= endMs;
-      if (isKept !== isDue) {
-        this.seen[isKept ? 'check.graceKept' : 'check.graceOver']++;
+      if (stays !== isDue) {
+        this.seen[stays ? 'check.graceKept' : 'check.graceOver']++;
         continue;
       }
-      const excuses = isKept
+      const excuses = stays
         ? {
             clockWasSet: before.nowMs < graceLimit({ ...before, steadySinceMs: this.steadySinceMs }, task),
             planInTurns: isDeferred(task),
             removalOrder: awaitsRemoval(after, task),
           }
         : graceCuts(before, after, task);
-      const named = Object.entries(excuses).map(([name, holds]) => [`grace.${name}`, holds] as const);
-      if (!this.#exemptions.apply(Object.fromEntries(named)))
+      if (!this.#isExcused('grace', excuses))
         this.#violation(
-          `grace: ${nameOf(task)} is ${isKept ? 'kept after' : 'stopped before'} the end of its grace`,
+          `grace: ${nameOf(task)} is ${stays ? 'kept after' : 'stopped before'} the end of its grace`,
         );
     }
   }

@@ -9,7 +9,7 @@ import type { KubernetesObject } from '../../model/kubernetes/objects.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { type TaskPhase, taskPhase } from '../../model/slots/task-phase.ts';
 import { isFailedAttempt } from '../../model/status/job-status.ts';
-import { hasEnded, isActive, isDesired, isStopped } from '../../model/task-state.ts';
+import { hasEnded, isActive, isDesired, isStopped, isUnreachable } from '../../model/task-state.ts';
 import { taskOrdinal } from '../../model/workload/identity.ts';
 import { isIndexed } from '../../model/workload/jobs.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
@@ -178,7 +178,7 @@ export class PodSet {
     const isRemoved = this.isOrphan || task.desiredState === 'remove' || task.removedAt !== undefined;
     // A stored Pod ends with a task that gets no successor, whatever stops it. What its node reports later changes nothing.
     if (owner.kind === 'Pod' && task.finished === true && !isRemoved && !this.#isDirty(task))
-      return task.status.state === 'complete' && task.outage !== 'given-up' ? 'succeeded' : 'failed';
+      return task.status.state === 'complete' && !isUnreachable(task) ? 'succeeded' : 'failed';
     if (!isStopped(task))
       return isRemoved || !isDesired(task) ? (isCutOff ? undefined : 'terminating') : 'active';
     if (isRemoved) return undefined;

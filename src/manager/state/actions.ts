@@ -52,7 +52,7 @@ export type Action =
       /** Null matches any version. Deleting a missing object is not an error. */
       readonly expect: number | null;
     }
-  /** A manager's change to a task. `desiredState` never decreases; a missing task is skipped. */
+  /** A manager's change to a task. `desiredState` decreases only in a recall; a missing task is skipped. */
   | {
       readonly kind: 'patch-task';
       readonly id: TaskId;

@@ -13,11 +13,17 @@ import { nameOf } from './tables.ts';
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;
 
-/** Applies a patch. Neither the observed nor the desired state can decrease. */
+/** Applies a patch. The observed state never decreases, and the desired state only in a recall. */
 export function patchedTask(task: Task, patch: TaskPatch, meta: Meta): Task {
   const next = { ...task, ...patch, meta };
   const { desiredState, status } = patch;
-  if (desiredState !== undefined && taskStateRank[desiredState] < taskStateRank[task.desiredState])
+  const isRecall =
+    patch.outage === 'over' && task.outage === 'recallable' && task.desiredState === 'shutdown';
+  if (
+    !isRecall &&
+    desiredState !== undefined &&
+    taskStateRank[desiredState] < taskStateRank[task.desiredState]
+  )
     next.desiredState = task.desiredState;
   if (status !== undefined && compareTaskStates(status.state, task.status.state) < 0)
     next.status = task.status;

@@ -34,6 +34,7 @@ function isRelevant(before: Task, after: Task): boolean {
     before.nodeId !== after.nodeId ||
     before.specVersion !== after.specVersion ||
     before.prepull?.isDone !== after.prepull?.isDone ||
+    before.outage !== after.outage ||
     before.removedAt !== after.removedAt ||
     taskPhase(before) !== taskPhase(after) ||
     // Restarts in place count against the failure limit of a job.
@@ -320,6 +321,9 @@ export class DirtySet implements Follower, Scope {
   #taskChanged(before: Task | null, after: Task | null): void {
     if (movesOnNetworks(before, after)) this.attachments = true;
     if (leavesRoom(before, after)) for (const id of this.#rebalanced) this.services.add(id);
+    // The reaper orphans by node, and has spared the task so far.
+    if (after?.outage === 'given-up' && before?.outage === 'recallable')
+      this.nodes.add(after.nodeId as NodeId);
     const left = before === null ? undefined : nodeLeftWithVolumes(before, after);
     if (left !== undefined) this.#dataMayHaveLeft(left);
     if (before !== null && after !== null && !isRelevant(before, after)) return;

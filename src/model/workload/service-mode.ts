@@ -16,3 +16,8 @@ export function isJob({ mode }: ServiceSpec): boolean {
 export function isScaling(before: ServiceSpec, after: ServiceSpec): boolean {
   return deepEqual({ ...before, mode: after.mode, dockerEcho: '' }, { ...after, dockerEcho: '' });
 }
+
+/** The desired state of the service's started tasks. */
+export function runningState({ spec }: { readonly spec: ServiceSpec }): 'running' | 'complete' {
+  return isJob(spec) ? 'complete' : 'running';
+}

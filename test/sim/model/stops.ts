@@ -5,6 +5,7 @@ import { groupOf, linkedServices, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
   isGlobal,
+  isJob,
   isLost,
   isPlaced,
   isReady,
@@ -152,14 +153,53 @@ export function drainBlocker(state: State, task: Task): string | null {
   return shares || linkedServices(state, task).length > 0 ? 'SharerHandover' : null;
 }
 
+export const SHORT_OUTAGE_MS = 30_000;
+
+/** Whether a second copy of the task would repeat its work, miss its data or compete for its name. */
+export function isUnique(state: State, task: Task): boolean {
+  const service = serviceOf(state, task);
+  const { container, initContainers = [], sidecars = [], restart, networks } = task.spec;
+  const members = [container, ...[...initContainers, ...sidecars].map((one) => one.container)];
+  return (
+    isJob(service) ||
+    state.services.some(
+      ({ spec, pendingDelete }) =>
+        !pendingDelete &&
+        spec.dependsOn?.some((one) => one.service === service?.spec.name && one.condition === 'completed'),
+    ) ||
+    restart.condition === 'none' ||
+    service?.spec.identity !== undefined ||
+    networks.some((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined) ||
+    task.status.container?.hasLastingVolumes === true ||
+    members.some(({ mounts }) =>
+      mounts.some(({ type, readOnly }) => ['volume', 'bind'].includes(type) && !readOnly),
+    )
+  );
+}
+
+function graceOf(state: State, task: Task): number | undefined {
+  const stated = serviceOf(state, task)?.spec.unreachableGraceMs;
+  if (stated !== undefined || (state.cluster?.featureLevel ?? 0) < 9) return stated;
+  const backForMs = Math.abs((nodeOf(state, task)?.status.since ?? 0) - task.meta.updatedAt);
+  const waits =
+    task.outage === 'waiting' ||
+    (task.outage === 'over' && backForMs < SHORT_OUTAGE_MS) ||
+    companions(state, task).some((one) => one.spec.whenCutOff !== 'stop' && isUnique(state, one));
+  return waits ? SHORT_OUTAGE_MS : undefined;
+}
+
 /**
  * When the task's wait for its lost node ends, counted from when that went down; null if it does not wait.
  */
 export function graceEnd(state: State, task: Task): number | null {
   const node = nodeOf(state, task);
-  const graceMs = serviceOf(state, task)?.spec.unreachableGraceMs;
-  if (node?.status.state !== 'down' || graceMs === undefined || !isWanted(task)) return null;
-  const hasStarted = task.desiredState !== 'ready' && ['starting', 'running'].includes(task.status.state);
+  if (node?.status.state !== 'down' || !isWanted(task)) return null;
+  const graceMs = graceOf(state, task);
+  if (graceMs === undefined) return null;
+  const hasStarted =
+    task.desiredState === 'complete'
+      ? isPlaced(task)
+      : task.desiredState !== 'ready' && ['starting', 'running'].includes(task.status.state);
   const isGone = node.status.reason === 'Left' || node.status.reason === 'Restored';
   if (!hasStarted || isGone || task.spec.whenCutOff === 'stop' || node.spec.availability === 'drain')
     return null;
@@ -168,7 +208,7 @@ export function graceEnd(state: State, task: Task): number | null {
 
 /** Like {@link graceEnd}, but counted from when the leader's clock was set, if that is later. */
 export function graceLimit(state: State, task: Task): number {
-  const graceMs = serviceOf(state, task)?.spec.unreachableGraceMs ?? 0;
+  const graceMs = graceOf(state, task) ?? 0;
   return Math.max(graceEnd(state, task) ?? -Infinity, (state.steadySinceMs ?? -Infinity) + graceMs);
 }
 

@@ -15,6 +15,7 @@ import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
 import {
   isActive,
+  isRecallable,
   isTerminalState,
   isUp,
   type TaskState,
@@ -209,7 +210,7 @@ export class FakeCluster {
     if (task.nodeId === '' || isTerminalState(state)) return null;
     if (taskStateRank[state] < taskStateRank.assigned) return null;
     const node = this.store.get('node', task.nodeId);
-    if (node === undefined || node.status.state === 'down') return null;
+    if (node === undefined || node.status.state === 'down' || isRecallable(task)) return null;
     if (taskStateRank[task.desiredState] >= taskStateRank.shutdown) {
       return this.stopsAtOnce || state !== 'running' ? 'shutdown' : null;
     }

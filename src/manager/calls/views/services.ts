@@ -8,7 +8,6 @@ import { foundNoNode, isHeldBack, isUnreachable, taskStateRank } from '../../../
 import type { HealthCondition, ServiceConditions } from '../../../model/status/conditions.ts';
 import { serviceConditions } from '../../../model/status/service-conditions.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
-import { runningState } from '../../planning/replacement/task-factory.ts';
 import { WaitReader } from '../../planning/replacement/wait-reader.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
@@ -17,6 +16,7 @@ import { Serving } from './routes.ts';
 import { selectionStatusOf, selectorHealth } from './selectors.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { serviceVolumeConditions } from '../../state/volume-conditions.ts';
+import { runningState } from '../../../model/workload/service-mode.ts';
 
 export type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
 

@@ -3,7 +3,7 @@ import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import type { ClusterNode, NodeStatus } from '../../../model/objects.ts';
 import { DIGESTS_NEEDED } from '../../../model/session/inventory.ts';
 import type { SessionMessage, StatusResponse } from '../../../model/session/messages.ts';
-import { announcesVolumes, isLive } from '../../../model/task-state.ts';
+import { announcesVolumes, isLive, isRecallable } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import type { TaskReport } from './requests.ts';
 import { unmapped } from '../../../model/network/ip-address.ts';
@@ -34,7 +34,7 @@ export function statusResponse(view: StateView, reports: readonly TaskReport[]):
   const late = reports.flatMap(({ id, nodeId, status }) => {
     if (!announcesVolumes(status)) return [];
     const task = view.get('task', id);
-    return task?.nodeId === nodeId && isLive(task) ? [] : id;
+    return task?.nodeId === nodeId && (isLive(task) || isRecallable(task)) ? [] : id;
   });
   return late.length === 0 ? null : { late };
 }

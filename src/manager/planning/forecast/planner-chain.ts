@@ -29,6 +29,7 @@ import { preemptor } from '../preemption/preempt.ts';
 import { planVolumeHolds } from '../volumes/hold.ts';
 import { planLiveFiles } from '../update/live-files.ts';
 import { planAnonymousRecords } from '../volumes/anonymous-records.ts';
+import { planRecalls } from '../orchestrator/recall.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -55,6 +56,7 @@ const place: Planner = (view, context) => {
 export const planners: readonly NamedPlanner[] = [
   // Before all that ask whether a task is up.
   { name: 'unreachable', plan: planUnreachable },
+  { name: 'recalls', plan: planRecalls },
   { name: 'rejoined', plan: planRejoined },
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },

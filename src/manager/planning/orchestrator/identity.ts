@@ -8,6 +8,7 @@
 import type { Service } from '../../../model/objects.ts';
 import type { StateView } from '../../state/view.ts';
 import { isAvailable, mayBeRunning } from './slots.ts';
+import { awaitsNode } from '../../../model/task-state.ts';
 
 /** The highest slot whose first task may start: the lowest one without a ready task. */
 export function slotInTurn(view: StateView, service: Service): number {
@@ -19,11 +20,11 @@ export function slotInTurn(view: StateView, service: Service): number {
   return slot;
 }
 
-/** The lowest slot that scaling down may remove now. Slots whose tasks do not run hold up no other. */
+/** The lowest slot that scaling down may remove now. A task that does not run, or whose node is down, holds up no other. */
 export function lowestRemovable(view: StateView, service: Service): number {
   if (service.spec.identity?.start !== 'ordered') return 0;
   let highest = 0;
   for (const task of view.tasksOfService(service.id))
-    if (task.slot > highest && mayBeRunning(view, task)) highest = task.slot;
+    if (task.slot > highest && mayBeRunning(view, task) && !awaitsNode(task)) highest = task.slot;
   return highest;
 }

@@ -5,7 +5,7 @@
 import { STATUS_MESSAGE_LENGTH_MAX } from '../../../model/frameworks/limits.ts';
 import type { LaunchOutcome, ServiceLaunch } from '../../../model/frameworks/objects.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { isActive, isTerminalState, taskStateRank } from '../../../model/task-state.ts';
+import { awaitsNode, isActive, isTerminalState, taskStateRank } from '../../../model/task-state.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder, updateService } from './plan-builder.ts';
 import { stopTask } from '../replacement/replace.ts';
@@ -66,7 +66,7 @@ function outcomeOf(
     if (killed !== null) return { ...killed, ...exit };
     return { state: state === 'complete' ? 'finished' : 'failed', message: error || message, ...exit };
   }
-  if (state === 'orphaned' || isLost(view.get('node', launch.nodeId))) return lost;
+  if (state === 'orphaned' || (isLost(view.get('node', launch.nodeId)) && !awaitsNode(task))) return lost;
   if (taskStateRank[state] >= taskStateRank.assigned) return null;
   // It must not wait for its node, whose resources would be withheld from everyone meanwhile.
   return killed ?? (error === '' ? null : { state: 'lost', reason: 'unschedulable', message: error });

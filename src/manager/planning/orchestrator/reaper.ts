@@ -16,7 +16,14 @@ import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isFailedAttempt } from '../../../model/status/job-status.ts';
 import { isUpdating } from '../../../model/status/service-status.ts';
 import { NODE_REMOVED_MESSAGE, nodeRemovedAt } from '../../../model/status/texts.ts';
-import { hasEnded, holdsPlace, isDesired, isStopped } from '../../../model/task-state.ts';
+import {
+  awaitsNode,
+  hasEnded,
+  holdsPlace,
+  isDesired,
+  isRecallable,
+  isStopped,
+} from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
@@ -212,7 +219,7 @@ function orphanTasks(builder: PlanBuilder, view: StateView, node: ClusterNode, o
   const { nowMs } = builder.context;
   const since = stateSince(node);
   for (const task of view.tasksOfNode(node.id)) {
-    if (!holdsPlace(task)) continue;
+    if (!holdsPlace(task) || isRecallable(task) || awaitsNode(task)) continue;
     // Unless a fence has ended it, a successor must still know that it has to wait when the node returns.
     const isAwaited = isExclusive(view, task) || localVolumeSources(task.spec).length > 0;
     if (isAwaited && !isFenced(task.spec)) continue;

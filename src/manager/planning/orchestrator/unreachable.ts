@@ -1,17 +1,31 @@
 /**
- * Keeps the started tasks of a node that is down for their service's `unreachableGraceMs` (ADR 119).
+ * Marks the started tasks of a node that is down: they wait for it, or are replaced (ADRs 119 and 135).
  * Invariants:
- * - A task that waits keeps its slot, but is not up, so it gets no traffic and satisfies no budget or update.
- * - The orchestrators replace one that is given up, like any task of a lost node.
+ * - A task that waits keeps its slot, but is not up, so it satisfies no budget or update.
+ * - The orchestrators replace every other task of a lost node. recall.ts may take that back.
  */
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { OUTAGE_GRACE_MS } from '../../../model/defaults.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
-import { compareTaskStates, isLive, isReleased, isUnreachable } from '../../../model/task-state.ts';
-import { isFenced } from '../../../model/workload/exclusivity.ts';
+import { containersOf } from '../../../model/pod.ts';
+import {
+  compareTaskStates,
+  isLive,
+  isRecallable,
+  isReleased,
+  isUnreachable,
+} from '../../../model/task-state.ts';
+import { classifyMount } from '../../../model/volumes/mounts.ts';
+import { isFenced, overlapObstacle } from '../../../model/workload/exclusivity.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import type { Action } from '../../state/actions.ts';
-import { surelyDueAt } from '../../state/deadline.ts';
+import { isDue, surelyDueAt } from '../../state/deadline.ts';
+import { runsOnce } from '../../state/dependency-index.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
+import { withCompanions } from '../replacement/companions.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import {
   eachService,
@@ -28,41 +42,88 @@ export function planUnreachable(view: StateView, context: PlanContext): Plan {
   const nodeIds = context.scope?.nodes ?? new Set<NodeId>();
   for (const id of nodeIds) {
     builder.subject = id;
-    for (const task of view.tasksOfNode(id)) mark(builder, view, task, view.get('service', task.serviceId));
+    for (const task of view.tasksOfNode(id)) mark(builder, view, task);
   }
   for (const service of eachService(builder, view))
     for (const task of view.tasksOfService(service.id))
-      if (!nodeIds.has(task.nodeId as NodeId)) mark(builder, view, task, service);
+      if (!nodeIds.has(task.nodeId as NodeId)) mark(builder, view, task);
   return finishPlan(builder);
 }
 
-function mark(builder: PlanBuilder, view: StateView, task: Task, service: Service | undefined): void {
-  const graceMs = service?.spec.unreachableGraceMs;
-  if ((graceMs === undefined && !isUnreachable(task)) || task.nodeId === '' || !isLive(task)) return;
+function mark(builder: PlanBuilder, view: StateView, task: Task): void {
+  if (task.nodeId === '' || !isLive(task)) return;
   const node = view.get('node', task.nodeId);
   if (!isLost(node)) {
     if (isUnreachable(task)) patchTask(builder, task, { outage: 'over' });
-  } else if (task.outage !== 'given-up') {
-    const { context } = builder;
-    const dueMs =
-      node && graceMs && mayOutlast(node, task) ? surelyDueAt(stateSince(node), graceMs, context) : -Infinity;
-    const outage = context.nowMs < dueMs ? 'waiting' : 'given-up';
+  } else if (task.outage !== 'given-up' && isMarked(view, task)) {
+    const outage = outageOf(builder, view, task, node);
     if (outage !== task.outage) patchTask(builder, task, { outage });
-    if (outage === 'waiting') wakeBy(builder, dueMs);
   }
 }
 
-/** Ends the wait of those among the tasks that may wait for their node. */
-export function giveUp(view: StateView, tasks: readonly Task[]): Action[] {
-  return tasks
-    .filter((task) => isLive(task) && task.outage !== 'given-up' && isLost(view.get('node', task.nodeId)))
-    .filter(({ serviceId }) => view.get('service', serviceId)?.spec.unreachableGraceMs !== undefined)
-    .map(({ id }) => ({ kind: 'patch-task', id, patch: { outage: 'given-up' }, expect: null }));
+function isMarked(view: StateView, task: Task): boolean {
+  const graceMs = view.get('service', task.serviceId)?.spec.unreachableGraceMs;
+  return clusterLevel(view) >= LEVEL_0_4 || graceMs !== undefined || isUnreachable(task);
 }
 
-/** Whether the task has anything to lose, and could go on if the node came back. */
-function mayOutlast(node: ClusterNode, task: Task): boolean {
+function outageOf(
+  builder: PlanBuilder,
+  view: StateView,
+  task: Task,
+  node: ClusterNode | undefined,
+): NonNullable<Task['outage']> {
+  const { context } = builder;
+  if (node === undefined || !mayOutlastOutage(node) || !hasBegun(task)) return 'given-up';
+  const graceMs = graceOf(view, task, node);
+  const dueMs = graceMs === 0 ? -Infinity : surelyDueAt(stateSince(node), graceMs, context);
+  if (context.nowMs >= dueMs) return clusterLevel(view) >= LEVEL_0_4 ? 'recallable' : 'given-up';
+  wakeBy(builder, dueMs);
+  return 'waiting';
+}
+
+/** Whether the task has anything to lose. A job may have begun its work without a report. */
+function hasBegun(task: Task): boolean {
+  const first = task.desiredState === 'complete' ? 'assigned' : 'starting';
+  return isReleased(task) && compareTaskStates(task.status.state, first) >= 0;
+}
+
+/** How long the task gets no successor. That of a fenced task is prepared at once, and waits for the fence. */
+function graceOf(view: StateView, task: Task, node: ClusterNode): number {
+  if (isFenced(task.spec)) return 0;
+  const stated = view.get('service', task.serviceId)?.spec.unreachableGraceMs;
+  if (stated !== undefined || clusterLevel(view) < LEVEL_0_4) return stated ?? 0;
+  // A link that flaps would otherwise cause a stand-in each time.
+  const hasJustReturned =
+    task.outage === 'over' && !isDue(task.meta.updatedAt, OUTAGE_GRACE_MS, stateSince(node));
+  const waits = (one: Task): boolean => {
+    const service = view.get('service', one.serviceId);
+    return service !== undefined && !isFenced(one.spec) && !toleratesStandIn(view, service, one);
+  };
+  const isWaiting =
+    task.outage === 'waiting' || hasJustReturned || waits(task) || withCompanions(view, task).some(waits);
+  return isWaiting ? OUTAGE_GRACE_MS : 0;
+}
+
+/** Whether another task can do this one's work for a while, and leave again without a trace. */
+export function toleratesStandIn(view: StateView, service: Service, { spec, status }: Task): boolean {
+  if (isJob(service.spec) || runsOnce(view, service) || spec.restart.condition === 'none') return false;
+  if (overlapObstacle({ ...service.spec, task: spec }) !== null || status.container?.hasLastingVolumes)
+    return false;
+  return !containersOf(spec)
+    .flatMap(({ mounts }) => mounts.map(classifyMount))
+    .some(({ locality, isWritten }) => isWritten && locality !== 'none');
+}
+
+/** Whether the node's tasks could go on if it came back. */
+export function mayOutlastOutage(node: ClusterNode): boolean {
   const { reason } = node.status;
-  if (isDrained(node) || reason === 'Left' || reason === 'Restored' || isFenced(task.spec)) return false;
-  return isReleased(task) && compareTaskStates(task.status.state, 'starting') >= 0;
+  return !isDrained(node) && reason !== 'Left' && reason !== 'Restored';
+}
+
+/** Those among the tasks that are on a lost node must not go on when it returns. */
+export function giveUp(view: StateView, tasks: readonly Task[]): Action[] {
+  return tasks
+    .filter((task) => (isLive(task) || isRecallable(task)) && task.outage !== 'given-up')
+    .filter((task) => isLost(view.get('node', task.nodeId)) && isMarked(view, task))
+    .map(({ id }) => ({ kind: 'patch-task', id, patch: { outage: 'given-up' }, expect: null }));
 }

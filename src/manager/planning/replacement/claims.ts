@@ -8,7 +8,14 @@ import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import { awaitsNode, holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../../model/task-state.ts';
+import {
+  awaitsNode,
+  holdsPlace,
+  isDesired,
+  isRecallable,
+  isStopped,
+  mayHaveStarted,
+} from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { nodeRemovedAt } from '../../../model/status/texts.ts';
 import { nameDependency } from '../../../model/volumes/mounts.ts';
@@ -19,7 +26,7 @@ import { slotKey } from '../../../model/slots/slot.ts';
 import type { Action } from '../../state/actions.ts';
 import { claimIndex, type ClaimIndex, claimKeys, mayBeExclusive } from '../../state/claim-index.ts';
 import { newMemo } from '../../state/memo.ts';
-import type { PlanTime } from '../../state/planner.ts';
+import type { PlanContext, PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 
 export function isExclusive(view: StateView, task: Task): boolean {
@@ -57,10 +64,24 @@ export function goneAt(view: StateView, task: Task, time: PlanTime, successor: T
   if (task.nodeId === '' || !isLost(node) || awaitsNode(task)) return Infinity;
   if (!isFenced(task.spec))
     return needsProof(view, task) || needsProof(view, successor) ? Infinity : -Infinity;
-  if (node !== undefined) return fenceEndsAt(view, node, task, time) ?? Infinity;
+  if (node !== undefined)
+    return Math.max(
+      fenceEndsAt(view, node, task, time) ?? Infinity,
+      mayStartAgain(task, time) ? time.nowMs + RECHECK_MS : -Infinity,
+    );
   // The reaper notes when it finds the node removed. The node has had no contact since.
   const at = nodeRemovedAt(task.status);
   return at === null ? Infinity : surelyDueAt(at, fenceMs(view, task, at), time);
+}
+
+const RECHECK_MS = 50;
+
+/** Until the task is given up in the log, a node that returns is told to run it, and gets a lease for that. */
+function mayStartAgain(
+  task: Task,
+  { committedIndex = Infinity }: PlanTime & Pick<PlanContext, 'committedIndex'>,
+): boolean {
+  return task.outage !== undefined && (isRecallable(task) || task.meta.version > committedIndex);
 }
 
 /** Whether both go by nodes, or both by stable identities. The task's own service may be gone. */

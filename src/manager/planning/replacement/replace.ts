@@ -5,7 +5,7 @@
 import { isCanary } from '../../../model/canary/status.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { localVolumeSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
-import { isJob } from '../../../model/workload/service-mode.ts';
+import { isJob, runningState } from '../../../model/workload/service-mode.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
 import { compareTaskStates, hasEnded, isDesired, isHeldBack } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
@@ -52,6 +52,23 @@ export function stopTask(
       expect: null,
     });
   return true;
+}
+
+/** Lets a recallable task go on. Its stand-ins leave no history, so that it is its slot's newest task again. */
+export function recallTask(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  task: Task,
+  standIns: readonly Task[],
+): void {
+  for (const one of standIns) stopTask(builder, view, one, 'removal');
+  const patch: TaskPatch = {
+    desiredState: runningState(service),
+    outage: 'over',
+    ...(task.finished && { finished: false }),
+  };
+  builder.actions.push({ kind: 'patch-task', id: task.id, patch, expect: null });
 }
 
 /** Whether a disruption budget keeps the task from stopping for this cause. */

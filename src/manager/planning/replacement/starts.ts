@@ -7,8 +7,8 @@ import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { earlierTasks, rivalsOf } from './claims.ts';
 import { firstWait, gatesOf, placeOf } from './gates.ts';
-import { runningState } from './task-factory.ts';
 import { replanAfter } from './wait.ts';
+import { runningState } from '../../../model/workload/service-mode.ts';
 
 export function planStarts(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);

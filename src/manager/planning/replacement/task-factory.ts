@@ -5,7 +5,7 @@ import type { RestartHistory, Service, Task, TaskStatus, TaskUpdateMark } from '
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
 import type { TaskOrigin } from '../../../model/status/task-origin.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from '../../../model/status/texts.ts';
-import { isJob } from '../../../model/workload/service-mode.ts';
+import { runningState } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
@@ -25,11 +25,6 @@ export interface TaskRequest extends Pick<Task, 'awaitsTurn'> {
   /** The task that this one replaces in a rebalancing move. */
   readonly movedFrom?: TaskId;
   readonly origin?: TaskOrigin;
-}
-
-/** The desired state of the service's started tasks. */
-export function runningState(service: Service): 'running' | 'complete' {
-  return isJob(service.spec) ? 'complete' : 'running';
 }
 
 /** Adds a task to the plan. */

@@ -15,6 +15,7 @@ import { lastRivalFinder } from './claims.ts';
 import { type Gate, gatesOf } from './gates.ts';
 import type { Wait } from './wait.ts';
 import { needsPerson, waitCondition } from './wait-texts.ts';
+import { OUTAGE_GRACE_MS } from '../../../model/defaults.ts';
 
 /** What `taskConditions` concludes from the task alone. A wait knows better. */
 const ESTIMATES: ReadonlySet<TaskReason> = new Set(['AwaitingTurn', 'BackingOff', 'NodeDown']);
@@ -66,7 +67,7 @@ export class WaitReader {
   #stopWait(task: Task): Wait | null {
     const view = this.#view;
     if (awaitsNode(task)) {
-      const graceMs = view.get('service', task.serviceId)?.spec.unreachableGraceMs ?? 0;
+      const graceMs = view.get('service', task.serviceId)?.spec.unreachableGraceMs ?? OUTAGE_GRACE_MS;
       return { reason: 'node-down', blocker: { graceMs } };
     }
     const node = view.get('node', task.nodeId);

@@ -41,6 +41,13 @@ export const progressMutants = {
     patch: () => planWith(['unreachable'], { service: changing('unreachableGraceMs', 1e12) }),
     stake: { theme: graceTheme },
   },
+  'no-recall': {
+    defect: 'a node that returns loses the tasks that were replaced meanwhile',
+    promise: 'settled',
+    violation: /^outage: .* without need/,
+    patch: () => planWith(['recalls'], { service: (one) => ({ ...one, pendingDelete: true }) }),
+    stake: { theme: graceTheme },
+  },
   'budget-never-allows': {
     defect: 'no budget allows a drain to stop a task',
     promise: 'settled',

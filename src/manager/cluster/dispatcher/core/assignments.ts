@@ -16,6 +16,7 @@ import {
   hasEnded,
   holdsPlace,
   isLive,
+  isRecallable,
   isReleased,
   isServing,
   taskStateRank,
@@ -58,6 +59,8 @@ import { servesWhileStarting } from './starting-endpoints.ts';
 import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 import { traitsOf } from '../../../../model/workload/traits.ts';
 import { hasAnonymousData } from '../../../state/anonymous-records.ts';
+import { isServed, servesAsLast } from './last-endpoints.ts';
+import { runningState } from '../../../../model/workload/service-mode.ts';
 
 /**
  * Whether the task is sent to its node. A task that may still run waits until the node is attached to all its
@@ -81,6 +84,7 @@ export function isAttachedFor(node: ClusterNode | null, task: Task): boolean {
 export function sameAssignment(a: Task, b: Task): boolean {
   return (
     a.desiredState === b.desiredState &&
+    isRecallable(a) === isRecallable(b) &&
     a.nodeId === b.nodeId &&
     a.spec === b.spec &&
     a.networks === b.networks &&
@@ -92,16 +96,17 @@ export function sameAssignment(a: Task, b: Task): boolean {
 
 /** The endpoint of a task, or null while it must not receive traffic. */
 export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
-  if (!isLive(task) || task.nodeId === '') return null;
-  const isReady = isServing(task) || servesWhileStarting(view, task);
-  const selectors = includingSelectors(view, task, isReady);
+  const isLast = servesAsLast(view, task);
+  if (!(isLast || isLive(task)) || task.nodeId === '') return null;
+  const isReady = isLast || isServing(task) || servesWhileStarting(view, task);
+  const selectors = includingSelectors(view, task, isReady).filter((one) => !isLast || !isServed(view, one));
   // A replacement that waits for its predecessor has the same host name, and must not answer for it yet.
   const hasBegun = isReleased(task) && holdsPlace(task);
   const isKnown = isReady || (hasBegun && (selectors.length > 0 || isNamedEarly(view, task)));
   // Routers name the fault of a task that waits for its routed port in vain.
   if (!isKnown && !(hasBegun && task.status.portFaults !== undefined)) return null;
   const node = view.get('node', task.nodeId);
-  if (node === undefined || node.status.state === 'down') return null;
+  if (node === undefined || (node.status.state === 'down' && !isLast)) return null;
   const record: EndpointRecord = {
     taskId: task.id,
     serviceId: task.serviceId,
@@ -372,7 +377,10 @@ export function sharingParts(message: AssignmentMessage): AssignmentMessage {
 
 /** The task as its node gets it. */
 export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
-  const assigned = withSelectorDraining(view, withDefaultUser(view, task));
+  // The node keeps a recallable task until the planners have decided.
+  const service = isRecallable(task) ? view.get('service', task.serviceId) : undefined;
+  const desired = service === undefined ? task : { ...task, desiredState: runningState(service) };
+  const assigned = withSelectorDraining(view, withDefaultUser(view, desired));
   const names = existingVolumes(view, task);
   const guarded = names.length === 0 ? assigned : { ...assigned, existingVolumes: names };
   return hasAnonymousData(view, task) ? { ...guarded, hasAnonymousData: true } : guarded;

@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../../model/objects.ts';
-import { compareTaskStates, hasEnded } from '../../../../model/task-state.ts';
+import { compareTaskStates, hasEnded, isRecallable } from '../../../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting } from '../../../../model/session/messages.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -26,6 +26,7 @@ import { nodesOfMachine } from '../../../state/volume-index.ts';
 import { prepullingNode } from '../../../state/prepulls.ts';
 import { startingSiblings } from './starting-endpoints.ts';
 import { mountKeys } from '../../../state/volume-holds.ts';
+import { absentSiblings } from './last-endpoints.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -114,7 +115,8 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
   for (const [nodeId, names] of volumes) volumesChanged(sink, view, nodeId, names);
   for (const task of selections) selectionChanged(sink, view, task);
   for (const { id } of changedMembers(view, changes)) sink.records.refreshTask(view, id);
-  for (const { id } of startingSiblings(view, changes)) sink.records.refreshTask(view, id);
+  for (const { id } of [...startingSiblings(view, changes), ...absentSiblings(view, changes)])
+    sink.records.refreshTask(view, id);
   return networks;
 }
 
@@ -261,5 +263,5 @@ export function markNetwork(sink: ChangeSink, view: StateView, nodeId: NodeId, i
 
 /** Whether a task waits for its routes to be withdrawn. */
 export function isLeaving(task: Task): boolean {
-  return awaitsUnrouting(task) && !hasEnded(task);
+  return awaitsUnrouting(task) && !hasEnded(task) && !isRecallable(task);
 }

@@ -137,6 +137,9 @@ export function stopCause(view: StateView, task: Task): EventCause | undefined {
   if (service === undefined || service.pendingDelete)
     return { kind: 'service-removed', message: `${task.serviceAnnotations.name} removed` };
   if (task.jobIteration !== service.jobIteration) return runCause(service);
+  // The event of the recalled task explains the end of its stand-in.
+  if (view.get('task', task.origin?.taskId ?? '')?.outage === 'over' && task.origin?.kind === 'node-down')
+    return undefined;
   // A task that waits for dependencies is also removed when its spec is outdated.
   if (task.desiredState === 'remove') return task.nodeId === '' ? undefined : replicasCause(service);
   return nodeCause(view, service, task) ?? (isUpToDate(service, task) ? undefined : outdatedCause(service));

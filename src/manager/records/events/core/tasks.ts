@@ -41,6 +41,8 @@ export function taskEvents(entry: Entry, before: Task | null, after: Task | null
     const action = after.eviction === undefined ? stop : 'evicted';
     emit(entry, subject, action, `${name} ${action}`, { cause: stopCause(entry.view, after) });
   }
+  if (!isDesired(before) && isDesired(after))
+    emit(entry, subject, 'recalled', `${name} goes on, because ${subject.nodeName} is back`);
   if (after.finished === true && before.finished !== true && state !== 'complete')
     emit(entry, subject, 'abandoned', `${name} not restarted, by its restart policy`);
 }

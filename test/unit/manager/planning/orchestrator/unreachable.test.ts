@@ -96,6 +96,7 @@ for (const [name, [spec, health]] of Object.entries(kinds)) {
   for (const [cause, end] of Object.entries(ends))
     test(`${name}: ${cause} ends the wait`, () => {
       const { cluster, task, isKept } = cutOff(spec);
+      cluster.advance(MINUTE);
       end(cluster, task());
       cluster.settle();
       assert.ok(!isKept());

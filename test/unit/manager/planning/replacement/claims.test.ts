@@ -83,7 +83,7 @@ for (const [kind, spec] of Object.entries({ fenced, member })) {
           if (isCut) {
             changeNode(cluster, 'n1', { description: { fencedRuntimes: [] } });
             cluster.setNode('n1', 'down');
-            cluster.settle();
+            cluster.advance(60_000);
           }
           act(cluster);
           cluster.failOver();

@@ -1,0 +1,151 @@
+/**
+ * Takes back the replacement of a task whose node has returned (ADR 135). The node has not been told to stop
+ * a recallable task, so its container still runs. Its stand-ins are removed.
+ * Invariant: a task that must not run twice is recalled only if no stand-in or rival can have started.
+ */
+import { OUTAGE_GRACE_MS } from '../../../model/defaults.ts';
+import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
+import { byCreation, slotKey } from '../../../model/slots/slot.ts';
+import {
+  hasRun,
+  holdsPlace,
+  isDesired,
+  isRecallable,
+  isServing,
+  mayHaveStarted,
+} from '../../../model/task-state.ts';
+import { isFenced } from '../../../model/workload/exclusivity.ts';
+import { isGang } from '../../../model/workload/jobs.ts';
+import { mayOutlastOutage, toleratesStandIn } from './unreachable.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { claimIndex } from '../../state/claim-index.ts';
+import { isDue, surelyDueAt } from '../../state/deadline.ts';
+import { newMemo } from '../../state/memo.ts';
+import type { Plan, PlanContext } from '../../state/planner.ts';
+import { dataOf, homeOf } from '../../state/task-data.ts';
+import type { StateView } from '../../state/view.ts';
+import { rivalsOf } from '../replacement/claims.ts';
+import { recallTask } from '../replacement/replace.ts';
+import { addressHolders } from '../scheduler/successor-fit.ts';
+import { dirtyCheck } from '../update/dirty.ts';
+import { nodeMismatch } from './constraint-enforcer.ts';
+import { fenceEndsAt } from './fencing.ts';
+import { isLost } from './node-fit.ts';
+import {
+  eachService,
+  finishPlan,
+  newPlanBuilder,
+  patchTask,
+  type PlanBuilder,
+  wakeBy,
+} from './plan-builder.ts';
+import { isRunning } from './schedules.ts';
+
+/** A stand-in that serves stays this long after the node's return, which may have been a reboot. */
+const REPORT_MS = 5_000;
+
+type Verdict = 'wait' | 'recall' | 'give-up';
+
+export function planRecalls(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  const removed = new Set<Task>();
+  for (const service of eachService(builder, view)) {
+    // Oldest first, because a stand-in may have lost its node too.
+    for (const task of [...view.tasksOfService(service.id)].filter(isRecallable).sort(byCreation)) {
+      const verdict = removed.has(task) ? 'wait' : verdictOf(builder, view, task);
+      if (verdict === 'give-up') patchTask(builder, task, { outage: 'given-up' });
+      if (verdict !== 'recall') continue;
+      const standIns = slotMates(view, service, task).filter((one) => byCreation(task, one) < 0);
+      recallTask(builder, view, service, task, standIns);
+      for (const one of standIns) removed.add(one);
+    }
+  }
+  return finishPlan(builder);
+}
+
+const tasksBySlot = newMemo<ReadonlyMap<string, readonly Task[]>>();
+
+function slotMates(view: StateView, service: Service, task: Task): Task[] {
+  const slots = tasksBySlot(view, service.id, () =>
+    Map.groupBy(view.tasksOfService(service.id), (one) => slotKey(service, one)),
+  );
+  return (slots.get(slotKey(service, task)) ?? []).filter(
+    (one) => one !== task && one.desiredState !== 'remove' && one.jobIteration === task.jobIteration,
+  );
+}
+
+/** A task that shares can go on only with its providers, and has to when they do. */
+function verdictOf(builder: PlanBuilder, view: StateView, task: Task): Verdict {
+  const own = ownVerdict(builder, view, task);
+  const ofProviders = (task.providers ?? []).flatMap(({ taskId }): Verdict[] => {
+    const provider = view.get('task', taskId);
+    if (provider !== undefined && isDesired(provider)) return [];
+    return [
+      provider !== undefined && isRecallable(provider) ? verdictOf(builder, view, provider) : 'give-up',
+    ];
+  });
+  if ([own, ...ofProviders].includes('give-up')) return 'give-up';
+  return ofProviders.includes('wait') ? 'wait' : (ofProviders[0] ?? own);
+}
+
+function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict {
+  const { context } = builder;
+  const [service, node] = [view.get('service', task.serviceId), view.get('node', task.nodeId)];
+  if (service === undefined || node === undefined || !mayOutlastOutage(node)) return 'give-up';
+  const { earlier = [], standIns = [] } = Object.groupBy(slotMates(view, service, task), (one) =>
+    byCreation(one, task) < 0 ? 'earlier' : 'standIns',
+  );
+  if (earlier.some(isDesired) || !isStillWanted(view, service, task, standIns)) return 'give-up';
+  const mayRunTwice = toleratesStandIn(view, service, task);
+  const hasStoodIn = standIns.some(hasRun);
+  if (hasStoodIn && !mayRunTwice) return 'give-up';
+  const sinceMs = stateSince(node);
+  if (isLost(node)) {
+    const fenceMs = isFenced(task.spec) ? fenceEndsAt(view, node, task, context) : null;
+    const endMs = hasStoodIn ? surelyDueAt(sinceMs, OUTAGE_GRACE_MS, context) : fenceMs;
+    if (endMs !== null && context.nowMs >= endMs) return 'give-up';
+    if (endMs !== null) wakeBy(builder, endMs);
+    return 'wait';
+  }
+  if (!mayRunTwice && standIns.some((one) => holdsPlace(one) && mayHaveStarted(one))) return 'give-up';
+  if (!hasItsPlace(view, service, node, task, standIns)) return 'give-up';
+  if (!standIns.some(isServing) || isDue(sinceMs, REPORT_MS, context.nowMs)) return 'recall';
+  wakeBy(builder, sinceMs + REPORT_MS);
+  return 'wait';
+}
+
+/** Whether the task would still be desired, had its node not been lost. */
+function isStillWanted(view: StateView, service: Service, task: Task, standIns: readonly Task[]): boolean {
+  const { spec, launch, scheduleStatus } = service;
+  if (service.pendingDelete || task.jobIteration !== service.jobIteration || isGang(spec)) return false;
+  if ((task.removedAt ?? task.eviction ?? task.preemptedBy) !== undefined) return false;
+  const active = standIns.filter(isDesired);
+  if (active.some(({ update }) => update !== undefined)) return false;
+  const hasSameSpec =
+    active.length > 0 && active.every(({ specVersion }) => specVersion === task.specVersion);
+  if (!hasSameSpec && dirtyCheck(view, service)(task)) return false;
+  // The clients of these have been told that the task has ended.
+  if (task.finished === true)
+    return !isJob(spec) && !isOneOff(spec) && (launch ?? spec.unreachableGraceMs) === undefined;
+  if (isGlobal(service)) return scheduleStatus === undefined || isRunning(scheduleStatus);
+  return active.length > 0 || (!isJob(spec) && standIns.some(({ finished }) => finished === true));
+}
+
+/** Whether the node still suits the task, and nothing has taken over its data, its claims or its address. */
+function hasItsPlace(
+  view: StateView,
+  service: Service,
+  node: ClusterNode,
+  task: Task,
+  standIns: readonly Task[],
+): boolean {
+  return (
+    nodeMismatch(node, task) === null &&
+    dataOf(view, task).every((data) => data.record === undefined || homeOf(data)?.id === node.id) &&
+    addressHolders(view, task).length === 0 &&
+    rivalsOf(view, view.derived(claimIndex), service, task).every(
+      (one) => standIns.includes(one) || !isDesired(one),
+    )
+  );
+}

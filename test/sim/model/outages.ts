@@ -1,0 +1,71 @@
+/** No running container is stopped without need (docs/guides/workloads/disruptions.md#waiting-for-a-node). */
+import { isDeepStrictEqual } from 'node:util';
+import type { Task } from '../../../src/model/objects.ts';
+import {
+  hasEnded,
+  isGang,
+  isGlobal,
+  isJob,
+  isLost,
+  isPlaced,
+  isWanted,
+  nodeOf,
+  serviceOf,
+  slotMates,
+  type State,
+} from './state.ts';
+import { graceCuts, isUnique, SHORT_OUTAGE_MS } from './stops.ts';
+
+/** Whether the task's node is told to keep it. */
+export function isKept(task: Task): boolean {
+  return (
+    isWanted(task) || (task.outage === 'recallable' && task.desiredState === 'shutdown' && !hasEnded(task))
+  );
+}
+
+/** Whether the task ran when its node went down, and its fate is still open. */
+export function isInOutage(state: State, task: Task): boolean {
+  if (
+    (state.cluster?.featureLevel ?? 0) < 9 ||
+    task.status.state !== 'running' ||
+    task.desiredState === 'ready'
+  )
+    return false;
+  return isKept(task) && (isLost(nodeOf(state, task)) || !isWanted(task));
+}
+
+/** The reasons for which a plan may give such a task up. The absence of its node is none. */
+export function needsToStop(before: State, after: State, task: Task): Record<string, boolean> {
+  const [node, service] = [nodeOf(before, task), serviceOf(before, task)];
+  if (node === undefined || service === undefined) return { removed: true };
+  const { reason, since = node.meta.updatedAt } = node.status;
+  const downMs = isLost(node) ? before.nowMs - since : 0;
+  const mates = slotMates(before, task).filter((one) => one.desiredState !== 'remove');
+  const isEarlier = (one: Task): boolean =>
+    (one.specVersion - task.specVersion || one.meta.createdAt - task.meta.createdAt) <= 0;
+  const hasStandIn = mates.some(
+    (one) => !isEarlier(one) && one.desiredState !== 'ready' && (isPlaced(one) || hasEnded(one)),
+  );
+  const isFenced = task.spec.whenCutOff === 'stop';
+  const isGone = (id: string): boolean => !after.tasks.some((one) => one.id === id && isKept(one));
+  return {
+    ...graceCuts(before, after, task),
+    updated:
+      task.jobIteration !== service.jobIteration ||
+      slotMates(after, task).some((one) => !isEarlier(one) && one.update !== undefined),
+    surplus: mates.some((one) => isEarlier(one) && isKept(one)),
+    providerGone: task.providers?.some(({ taskId }) => isGone(taskId)) === true,
+    outdated:
+      task.specVersion !== service.specVersion &&
+      !isDeepStrictEqual([task.spec, task.endpointSpec], [service.spec.task, service.spec.endpoint]),
+    nodeClosed: node.spec.availability === 'drain' || reason === 'Left' || reason === 'Restored',
+    engineLost: !node.description.runtimes.includes(task.spec.runtime),
+    takenOver: hasStandIn && (isFenced || isUnique(before, task) || downMs >= SHORT_OUTAGE_MS),
+    leaseOver: isFenced && downMs >= 13 * (before.cluster?.spec.heartbeatMs ?? Infinity),
+    gang: isGang(service),
+    endReported:
+      task.finished === true &&
+      (isJob(service) || (service.launch ?? service.spec.unreachableGraceMs) !== undefined),
+    scheduledRunOver: isGlobal(service) && service.scheduleStatus !== undefined,
+  };
+}

@@ -1,0 +1,163 @@
+/** With default settings, a node that returns keeps its containers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { assignedTask, endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { goneAt } from '../../../../../src/manager/planning/replacement/claims.ts';
+import { isDesired, isServing } from '../../../../../src/model/task-state.ts';
+import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
+
+const WEEK_MS = 7 * 86_400_000;
+
+function site(spec = {}) {
+  const cluster = currentCluster(3);
+  cluster.create({ mode: replicated(1), ...spec });
+  cluster.advance(60_000);
+  const serving = () =>
+    cluster
+      .tasks()
+      .filter(isServing)
+      .map(({ id }) => id);
+  const originals = serving();
+  const task = () => cluster.store.get('task', originals[0]);
+  const { nodeId } = task();
+  const started = new Set(originals);
+  cluster.afterApply = () => serving().forEach((id) => started.add(id));
+  const stay = (state, ms) => {
+    const node = cluster.node(nodeId);
+    const object = { ...node, status: { ...node.status, state, since: cluster.nowMs } };
+    cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+    cluster.advance(ms);
+  };
+  const assertKept = () => {
+    assert.deepEqual(serving(), originals);
+    assert.equal(cluster.tasks().length, originals.length);
+  };
+  return { cluster, task, stay, serving, assertKept, standIns: () => started.size - originals.length };
+}
+
+const mounting = (mount, placement = {}) => ({
+  task: makeTaskSpec({ placement, container: { mounts: [{ target: '/data', readOnly: false, ...mount }] } }),
+});
+const job = { mode: { kind: 'replicated-job', totalCompletions: 1, maxConcurrent: 1 } };
+const pinned = { task: makeTaskSpec({ placement: { constraints: ['node.id==n2'] } }) };
+const fenced = { task: makeTaskSpec({ whenCutOff: 'stop' }) };
+
+const short = {
+  'a replica': [{ mode: replicated(3) }, 1],
+  'a user of a socket': [mounting({ type: 'bind', source: '/run/docker.sock' }), 1],
+  'a writer of a directory': [mounting({ type: 'bind', source: '/srv' }), 0],
+  'a writer of a volume': [mounting({ type: 'volume', source: 'data' }), 0],
+  'a task with an identity': [{ identity: { start: 'parallel' } }, 0],
+  'a job': [job, 0],
+};
+for (const [name, [spec, count]] of Object.entries(short)) {
+  test(`${name} outlasts 29 s and a new leader, with ${count} stand-ins`, () => {
+    const { cluster, stay, assertKept, standIns } = site(spec);
+    stay('down', 29_000);
+    cluster.failOver();
+    stay('ready', 5_000);
+    assertKept();
+    assert.equal(standIns(), count);
+  });
+
+  test(`${name} stops after an hour in which another took over`, () => {
+    const { task, stay, standIns } = site(spec);
+    stay('down', 3_600_000);
+    stay('ready', 0);
+    assert.deepEqual([task().status.state, standIns()], ['shutdown', 1]);
+  });
+}
+
+const bound = {
+  'a pinned task': pinned,
+  'a pinned job': { ...job, ...pinned },
+  'a global task': { mode: { kind: 'global' } },
+  'a task with required data': mounting({ type: 'volume', source: 'data' }, { volumeAffinity: 'required' }),
+  'one of a task per node': {
+    mode: replicated(3),
+    task: makeTaskSpec({ placement: { maxReplicasPerNode: 1 } }),
+  },
+  'a task that is never restarted': { task: makeTaskSpec({ restart: { condition: 'none' } }) },
+  'a pinned task with a grace': { ...pinned, unreachableGraceMs: 5_000 },
+};
+for (const [name, spec] of Object.entries(bound))
+  test(`${name} outlasts a week`, () => {
+    const { cluster, task, stay, assertKept, standIns } = site(spec);
+    const { desiredState } = task();
+    stay('down', WEEK_MS);
+    assert.equal(assignedTask(cluster.store, task()).desiredState, desiredState);
+    stay('ready', 0);
+    assertKept();
+    assert.equal(standIns(), 0);
+  });
+
+test('a task outlasts stand-ins that cannot start, as when only its node has the image', () => {
+  const { cluster, stay, assertKept } = site();
+  cluster.fate = () => 'rejected';
+  stay('down', 120_000);
+  cluster.fate = () => 'run';
+  stay('ready', 0);
+  assertKept();
+});
+
+test('a stand-in stays if the node returns without the container', () => {
+  const { cluster, task, stay, serving } = site();
+  stay('down', 10_000);
+  const before = serving();
+  stay('ready', 2_000);
+  cluster.report(task(), 'failed');
+  cluster.advance(60_000);
+  assert.deepEqual(serving(), before);
+});
+
+const changes = {
+  'an update': (cluster) => cluster.updateImage('new'),
+  'a scale-down': (cluster) => cluster.scale(0),
+  'a drain': (cluster) => cluster.setNode('n2', 'down', 'drain'),
+};
+for (const [name, change] of Object.entries(changes))
+  test(`${name} during the outage holds`, () => {
+    const { cluster, task, stay } = site(pinned);
+    stay('down', 1_000);
+    change(cluster);
+    cluster.settle();
+    assert.ok(!isDesired(assignedTask(cluster.store, task())));
+  });
+
+test('a fenced task goes on within its fence, and is given up in the log before its successor starts', () => {
+  const { cluster, task, stay, assertKept, standIns } = site(fenced);
+  stay('down', 10_000);
+  stay('ready', 0);
+  assertKept();
+  stay('down', 0);
+  const nowMs = cluster.nowMs + WEEK_MS;
+  const isGone = (committedIndex) => goneAt(cluster.store, task(), { nowMs, committedIndex }) <= nowMs;
+  assert.ok(!isGone(Infinity));
+  cluster.advance(120_000);
+  const { version } = task().meta;
+  assert.deepEqual([isGone(version - 1), isGone(version), standIns()], [false, true, 1]);
+});
+
+test('a link that flaps for ten minutes causes one stand-in', () => {
+  for (const upMs of [2_000, 8_000, 25_000]) {
+    const { cluster, stay, assertKept, standIns } = site({ mode: replicated(3) });
+    for (let ms = 0; ms < 600_000; ms += 4_000 + upMs) {
+      stay('down', 4_000);
+      stay('ready', upMs);
+    }
+    cluster.advance(5_000);
+    assertKept();
+    assert.equal(standIns(), 1);
+  }
+});
+
+test('a silent task keeps its traffic only while no other could take it', () => {
+  const hasTraffic = (spec) => {
+    const { cluster, task, stay } = site(spec);
+    stay('down', 1_000);
+    return endpointOf(cluster.store, task())?.serviceId === task().serviceId;
+  };
+  const specs = [pinned, mounting({ type: 'volume', source: 'data' }), {}, { mode: { kind: 'global' } }];
+  assert.deepEqual(specs.map(hasTraffic), [true, true, false, false]);
+});
