@@ -18,6 +18,12 @@ function logNote(log: Logger, note: Note): void {
     case 'quorum-lost':
       log.warn('raft leader stepped down: no response from a quorum', { term: note.term });
       return;
+    case 'entries-lost':
+      log.warn(
+        'the raft log is an older copy, and catches up from the leader; if the leader runs a version before 0.4.0, run "systemctl restart swarmd" there',
+        { missing: note.index },
+      );
+      return;
     case 'config-switched':
       log.info('raft configuration changed', { ...note.config });
       return;

@@ -41,6 +41,7 @@ import { SnapshotReceiver, SnapshotSender } from './snapshot/transfer.ts';
 import { prepareStorage, type Started } from './startup.ts';
 import type { RaftStorage } from './storage/interface.ts';
 import type { RaftEnvironment, RaftNodeOptions } from './types.ts';
+import { VoteGuard } from './core/vote-guard.ts';
 
 export interface RaftDriverDependencies extends RaftEnvironment {
   /** Sends a message to the node. */
@@ -53,6 +54,7 @@ export class RaftDriver {
   readonly #deps: RaftDriverDependencies;
   readonly #storage: RaftStorage;
   readonly #core: RaftCore;
+  readonly #votes: VoteGuard;
   readonly #members: MemberTable;
   readonly #writer: LogWriter;
   readonly #proposals: Proposals;
@@ -111,6 +113,7 @@ export class RaftDriver {
     this.#proposals = new Proposals((ids, outcome) => this.#notCommitted(ids, outcome));
     const initial = { hardState, config: stable.snapshotConfig() };
     this.#core = new RaftCore(coreConfig(options, applied), stable, initial, deps.random);
+    this.#votes = new VoteGuard(this.#core.state);
     this.#writer = new LogWriter(
       { storage, stable, hardState, monotonicMs: () => deps.clock.monotonicMs() },
       {
@@ -241,7 +244,8 @@ export class RaftDriver {
     if (frame.kind === 'snapshot-ack') this.#snapshotSender.onAck(frame.ack);
     else if (frame.kind === 'contacts') this.#members.learn(frame.list.contacts, frame.list.index);
     else if (frame.kind === 'snapshot-chunk') this.#onChunk(frame.chunk);
-    else if (frame.message.type !== 'snapshot') this.#core.receive(frame.message);
+    else if (frame.message.type !== 'snapshot' && this.#votes.admits(frame.message))
+      this.#core.receive(frame.message);
   }
 
   #countRefused(reason: keyof RefusedFrames): void {
@@ -385,6 +389,7 @@ export class RaftDriver {
     const { electionTicks, tickMs } = this.#options;
     for (let tick = 0; tick < passed; tick++) {
       this.#core.tick();
+      this.#votes.tick();
       this.#snapshotSender.tick(electionTicks);
       this.#reads.tick(electionTicks);
     }

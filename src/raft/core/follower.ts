@@ -47,13 +47,30 @@ export function onLeaderMessage(member: Member, received: Message): void {
   if (received.type === 'append') {
     onAppend(member, received);
   } else if (received.type === 'heartbeat') {
-    member.log.commit(received.commit);
-    // On a heartbeat, `reject` means that the leader needs no response.
-    if (!received.reject) member.send('heartbeat-response', from, { context: received.context });
+    onHeartbeat(member, received);
   } else {
     if (snapshot !== null) onSnapshot(member, snapshot);
     member.sendWhenDurable('append-response', from, { index: member.log.committed });
   }
+}
+
+/**
+ * A heartbeat commits only what this member has acknowledged. If the log lacks that entry, the disk was put
+ * back to an older copy, and the leader has to find the end of the common prefix again (ADR 138).
+ */
+function onHeartbeat(member: Member, { from, commit, rejectHint, reject, context }: Message): void {
+  const { log } = member;
+  const isHeld = rejectHint === 0 ? commit <= log.lastIndex() : log.term(commit) === rejectHint;
+  if (commit > log.committed && !isHeld) {
+    if (!member.hasLostEntries) member.notes.push({ kind: 'entries-lost', index: commit });
+    member.hasLostEntries = true;
+    member.send('heartbeat-response', from, { reject: true, index: commit });
+    return;
+  }
+  member.hasLostEntries = false;
+  log.commit(commit);
+  // On a heartbeat, `reject` means that the leader needs no response.
+  if (!reject) member.send('heartbeat-response', from, { context });
 }
 
 /** The AppendEntries receiver of Raft figure 2. */

@@ -79,7 +79,7 @@ export function receiveAsLeader(member: Member, leader: Leader, received: Messag
   const replica = leader.replicas.get(received.from);
   if (replica === undefined) return 'ok';
   if (type === 'append-response') onAppendResponse(member, leader, replica, received);
-  else if (type === 'heartbeat-response') onHeartbeatResponse(member, leader, replica, received.context);
+  else if (type === 'heartbeat-response') onHeartbeatResponse(member, leader, replica, received);
   else if (type === 'transfer-leader') startTransfer(member, leader, replica);
   return 'ok';
 }
@@ -136,7 +136,9 @@ function onAppendResponse(member: Member, leader: Leader, replica: Replica, resp
 }
 
 /** Raft §5.5: the leader retries indefinitely. Heartbeat responses are its retry timer. */
-function onHeartbeatResponse(member: Member, leader: Leader, replica: Replica, round: number): void {
+function onHeartbeatResponse(member: Member, leader: Leader, replica: Replica, response: Message): void {
+  const round = response.context;
+  if (response.reject) replica.onEntryLost(response.index);
   replica.active = true;
   replica.stopWaiting();
   const mayLag = replica.matchIndex < member.log.lastIndex() || replica.mode.kind === 'probing';

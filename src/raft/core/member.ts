@@ -89,6 +89,8 @@ export class Member {
   idleTicks = 0;
   /** The election timeout, randomized so that split votes are rare (Raft §5.2). */
   electionDueTicks = 0;
+  /** Whether the last heartbeat named an acknowledged entry that the log lacks. */
+  hasLostEntries = false;
   /** Messages that may leave at once. */
   outbox: Message[] = [];
   /** Messages held until all earlier changes to the log and the hard state are on disk. */

@@ -1,7 +1,7 @@
 /**
  * The leader's record of one member's log, and the flow control for sending to it (Raft §5.3, thesis §10.2.2).
  *
- * Invariants: `matchIndex < nextIndex`, and `matchIndex` never decreases.
+ * Invariants: `matchIndex < nextIndex`, and `matchIndex` decreases only if the member's disk lost entries.
  */
 import type { CoreConfig } from './config.ts';
 import { type ConfigChange, memberIds } from './membership.ts';
@@ -144,6 +144,13 @@ export class Replica {
     this.#rewind(Math.min(index, hint + 1));
     this.stopWaiting();
     return true;
+  }
+
+  /** Forgets every acknowledgement of a member that has lost the entry at `index`. A repeat is ignored. */
+  onEntryLost(index: number): void {
+    if (index > this.matchIndex) return;
+    this.onStreamBroken();
+    this.matchIndex = 0;
   }
 
   /** Resumes at `nextIndex`, but never inside the acknowledged prefix. */

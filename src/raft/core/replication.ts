@@ -49,7 +49,8 @@ export function sendHeartbeats(member: Member, leader: Leader): void {
     const commit = Math.min(log.committed, matchIndex);
     const isCurrent = replica.active && replica.mode.kind === 'streaming' && matchIndex === log.lastIndex();
     const needsNoResponse = config.quietHeartbeats && isCurrent && context === 0 && id !== leader.transferee;
-    member.send('heartbeat', id, { commit, context, reject: needsNoResponse });
+    const rejectHint = log.term(commit) ?? 0;
+    member.send('heartbeat', id, { commit, rejectHint, context, reject: needsNoResponse });
     replica.commitSent = commit;
   }
 }

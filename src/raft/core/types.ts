@@ -84,6 +84,7 @@ export type Outcome = 'ok' | 'dropped';
 export type Note =
   | { readonly kind: 'became'; readonly role: Role; readonly term: number; readonly leader: number }
   | { readonly kind: 'quorum-lost'; readonly term: number }
+  | { readonly kind: 'entries-lost'; readonly index: number }
   | { readonly kind: 'config-switched'; readonly config: ConfigState }
   | { readonly kind: 'config-refused'; readonly reason: string }
   | { readonly kind: 'snapshot-restored'; readonly index: number; readonly term: number }
@@ -127,7 +128,10 @@ export interface Message {
   readonly vote: number;
   /** Marks a rejection. On a heartbeat: the leader needs no response. */
   readonly reject: boolean;
-  /** In an append rejection: the highest index at which the logs may match. In a vote request: the term at `commit`. */
+  /**
+   * In an append rejection: the highest index at which the logs may match. In a vote request or a heartbeat:
+   * the term at `commit`, or 0 if the sender does not tell.
+   */
   readonly rejectHint: number;
   /** Identifies a batch of reads or a heartbeat round. In a vote request: {@link FORCED_CAMPAIGN} or 0. */
   readonly context: number;

@@ -117,8 +117,12 @@ export class MessageSender {
   /** A new or lagging member may lack the configuration change that holds the sender's address. */
   #needsContacts(sent: Message): boolean {
     if (sent.type === 'vote' || sent.type === 'pre-vote') return true;
-    const match = this.#state.replicas.get(sent.to)?.matchIndex;
-    return match !== undefined && match < this.#members.index;
+    const { roleState, replicas, config } = this.#state;
+    const replica = replicas.get(sent.to);
+    if (replica === undefined || roleState.kind !== 'leader') return false;
+    // A silent member may have been put back to a disk from before this leader joined.
+    const isSilent = !replica.active && roleState.ticksSinceCheck > config.electionTicks / 2;
+    return replica.matchIndex < this.#members.index || (isSilent && sent.type === 'heartbeat');
   }
 
   #contactList(to: number): Uint8Array {

@@ -153,11 +153,10 @@ describe('regressions: commitment', () => {
     network.tick(1, 3);
     assert.equal(committed(network, 1), 6);
     assert.equal(committed(network, 3), 1, 'the heartbeats said no more than it acknowledged');
-    // A log that did lose its tail is detected and stops the member: continuing would forge an acknowledgement.
-    assert.throws(
-      () => network.core(3).receive(from(1, 'heartbeat', 3, { term: 1, commit: 6 })),
-      /commit 6 is past the end 1: the log was lost/,
-    );
+    // A log that did lose its tail commits nothing, and withdraws its acknowledgement.
+    network.core(3).receive(from(1, 'heartbeat', 3, { term: 1, commit: 6 }));
+    assert.equal(committed(network, 3), 1);
+    assert.partialDeepStrictEqual(network.core(3).ready().messages, [{ reject: true, index: 6 }]);
   });
 
   test('redisraft-14: a failover lost everything, as followers did not apply what they received', async () => {

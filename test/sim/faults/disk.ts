@@ -7,8 +7,7 @@
  *    every lost entry is a normal one that a majority holds without it. Otherwise it is removed and rejoins as a new
  *    member, as an operator would do after losing a disk.
  *
- * Within these limits every invariant holds on every member, except that the affected one may exit when its leader
- * reveals that it forgot entries.
+ * Within these limits every invariant holds on every member.
  */
 import type { Entry } from '../../../src/raft/core/types.ts';
 import { type DiskImage, imageOf, lastIndexOf } from '../world/disk.ts';
@@ -100,7 +99,6 @@ export class DiskFaults {
     const now = imageOf(host.disk.memory);
     const harmless = images.filter((image) => this.#isHarmless(host, image, now));
     const unnoticed = dice.chance(700) ? dice.pick(harmless) : undefined;
-    // The member may detect the rollback, and is then lost.
     if (unnoticed !== undefined && this.#membership.mayLose(host)) {
       note(
         `${host.name}: disk set back from entry ${lastIndexOf(now)} to ${lastIndexOf(unnoticed)}, unnoticed`,

@@ -74,11 +74,6 @@ export class SimDisk {
     return this.lied.length > 0;
   }
 
-  /** Whether the disk was ever rolled back, losing acknowledged writes. */
-  get wasSetBack(): boolean {
-    return this.forgottenTo > 0;
-  }
-
   /** Whether its member may be about to exit or be lost. */
   get isDoubtful(): boolean {
     return this.lies || this.damage !== null || lastIndexOf(this.memory) < this.forgottenTo;

@@ -226,13 +226,10 @@ export class ManagerHost {
 
   #onFatal(process: Process, error: Error): void {
     if (!process.alive) return;
-    // A member whose disk was rolled back may learn from its leader that it lost entries.
-    const noticed = this.disk.wasSetBack && error.message.includes('the log was lost');
-    if (!noticed && (error instanceof AssertionError || !isInjected(error)))
+    if (error instanceof AssertionError || !isInjected(error))
       this.#world.violation(`${this.name} ended itself: ${error.stack ?? error.message}`);
     this.#world.note(`${this.name} ended itself: ${error.message}`);
     this.crash();
-    if (noticed) this.#world.onLogLost(this, error.message);
   }
 
   /** Kills the process at once. */
