@@ -14,6 +14,7 @@ import { clusterMetrics, stateMetrics } from './cluster-metrics.ts';
 import type { Change } from '../state/actions.ts';
 import type { StoreStateMachine } from '../state/state-machine.ts';
 import { volumeMetrics } from '../controllers/volumes/core/reports.ts';
+import { hasFailed } from '../../model/task-state.ts';
 
 export interface ManagerMetricsDependencies {
   readonly clock: Clock;
@@ -75,7 +76,7 @@ export class ManagerMetrics {
     if (before.status.state === state) return;
     if (state === 'running') {
       this.#schedulingDelays.observe(this.#dependencies.clock.nowMs() - after.meta.createdAt);
-    } else if (state === 'failed' || state === 'rejected') {
+    } else if (hasFailed(after)) {
       this.#failures.set(after.serviceId, (this.#failures.get(after.serviceId) ?? 0) + 1);
     }
   }

@@ -14,6 +14,7 @@ import {
   type FilterReason,
   filtersIn,
   isNodeChangedError,
+  isStoppedByFence,
   progressIn,
   type RecordedWait,
   waitIn,
@@ -280,9 +281,10 @@ function stateCondition(status: Task['status'], waitsFor?: string): TaskConditio
         : { type: 'Failed', reason: 'Rejected', message: error };
     case 'orphaned':
       return { type: 'Evicted', reason: 'NodeLost', message: error || message };
+    case 'shutdown':
+      return isStoppedByFence(status) ? { type: 'Evicted', reason: 'NodeLost', message: error } : null;
     case 'running':
     case 'complete':
-    case 'shutdown':
     case 'remove':
       return null;
   }

@@ -132,6 +132,22 @@ export function isNodeChangedError(error: string): boolean {
   return error.startsWith(NODE_CHANGED);
 }
 
+/** The reason with which a worker reports a task as failed when its fence has stopped it. */
+export const PARTITIONED_VERDICT = 'the node lost all managers';
+const FENCED_ERROR = `stopped by swarmd: ${PARTITIONED_VERDICT}`;
+
+/** A worker's report as the managers store it: a stop by the fence is a shutdown, whatever the exit code. */
+export function storedStatus(reported: TaskStatus): TaskStatus {
+  const { state, error } = reported;
+  if (state !== 'failed' && state !== 'rejected') return reported;
+  if ((exitIn(error)?.reason ?? error.replace(/^task: /, '')) !== PARTITIONED_VERDICT) return reported;
+  return { ...reported, state: 'shutdown', message: 'shutdown', error: FENCED_ERROR };
+}
+
+export function isStoppedByFence({ error }: Pick<TaskStatus, 'error'>): boolean {
+  return error === FENCED_ERROR;
+}
+
 /** The status of a task whose claim outlasts its node. */
 export const NODE_REMOVED_MESSAGE = 'its node was removed, and may still run it';
 

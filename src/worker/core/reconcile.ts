@@ -11,7 +11,7 @@ import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 import { announcesVolumes, compareTaskStates, hasEnded } from '../../model/task-state.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
-import { EXIT_UNCONFIRMED, progressText } from '../../model/status/texts.ts';
+import { EXIT_UNCONFIRMED, PARTITIONED_VERDICT, progressText } from '../../model/status/texts.ts';
 import {
   DRAIN_MS,
   UNROUTED_WAIT_MS,
@@ -27,9 +27,6 @@ import { reportedStatus, wasUp } from './resume.ts';
 import { advance, afterFailure } from './task-step.ts';
 import { waitingForOthers } from './sharing.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
-
-/** The error of a task that was stopped on a partition, as its service requires. */
-export const PARTITIONED_VERDICT = 'the node lost all managers';
 
 export function initialWorkerState(): WorkerState {
   return { tasks: new Map(), complete: false, leaving: false, sequence: 0 };

@@ -30,7 +30,7 @@ import type { Task } from '../../model/objects.ts';
 import { stopTimeMs } from '../../model/pod.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 import { splitPod } from '../core/pod.ts';
-import { PARTITIONED_VERDICT } from '../core/reconcile.ts';
+import { PARTITIONED_VERDICT } from '../../model/status/texts.ts';
 import { isAlive, type ProcessIdentity, readBootId, readStat, sendSignal } from '../runtime/process/shim.ts';
 import { WATCHDOG_SCRIPT } from './script.ts';
 import { type Target, type Watchdog, WATCHDOG_DELAY_MS, type WatchdogTargets } from './types.ts';

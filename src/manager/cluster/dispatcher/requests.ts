@@ -27,6 +27,7 @@ import { openObject } from '../../../model/validation/schema.ts';
 import type { Action } from '../../state/actions.ts';
 import { NODE_CONDITIONS } from '../../../model/status/node-conditions.ts';
 import { type OverlayReport, PATH_KINDS } from '../../../model/network/overlay-report.ts';
+import { storedStatus } from '../../../model/status/texts.ts';
 
 /** Characters kept of a status message or error; the task's logs have the rest. */
 const STATUS_TEXT_MAX = 1_024;
@@ -247,7 +248,12 @@ export function parseReports(nodeId: NodeId, params: unknown): TaskReport[] {
   return updates.map((update: unknown): TaskReport => {
     const { data } = statusUpdate.safeParse(update);
     if (data === undefined) throw new SwarmdError('INVALID_ARGUMENT', 'a status report is malformed');
-    const report = { kind: 'report-task', id: data.taskId as TaskId, nodeId, status: data.status } as const;
+    const report = {
+      kind: 'report-task',
+      id: data.taskId as TaskId,
+      nodeId,
+      status: storedStatus(data.status),
+    } as const;
     return data.output === undefined ? report : { ...report, output: outputTail(data.output) };
   });
 }

@@ -11,6 +11,7 @@ import { eachService, finishPlan, newPlanBuilder, type PlanBuilder, updateServic
 import { stopTask } from '../replacement/replace.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
+import { isStoppedByFence } from '../../../model/status/texts.ts';
 
 export function planLaunches(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -64,6 +65,7 @@ function outcomeOf(
   if (isTerminalState(state) && state !== 'orphaned') {
     const exit = container?.exitCode === undefined ? {} : { exitCode: container.exitCode };
     if (killed !== null) return { ...killed, ...exit };
+    if (isStoppedByFence(task.status)) return { ...lost, message: error };
     return { state: state === 'complete' ? 'finished' : 'failed', message: error || message, ...exit };
   }
   if (state === 'orphaned' || (isLost(view.get('node', launch.nodeId)) && !awaitsNode(task))) return lost;

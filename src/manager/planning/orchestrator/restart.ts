@@ -18,13 +18,14 @@ import { isDue } from '../../state/deadline.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
+import { isStoppedByFence } from '../../../model/status/texts.ts';
 
 /** Why the task needs a successor; null when it does not. A task without a node waits for the scheduler. */
 export function restartCause(view: StateView, task: Task): StopCause | null {
   if (task.removedAt !== undefined) return 'request';
   switch (taskPhase(task)) {
     case 'ended':
-      return 'ended';
+      return isStoppedByFence(task.status) ? 'node-lost' : 'ended';
     case 'unreachable':
       return null;
     case 'starting':

@@ -34,7 +34,7 @@ const PLAIN: Rule = {
 export const rules = {
   /** It failed or exited. */
   ended: { ...PLAIN, policy: 'attempt', delay: 'restart' },
-  /** Its node is down or was removed. */
+  /** Its node is down or was removed, or its fence stopped it. */
   'node-lost': { ...PLAIN, policy: 'condition' },
   drain: { ...PLAIN, together: 'group', isBudgeted: true, overlap: 'if-harmless', policy: 'condition' },
   /** Its node no longer suits it: labels, taints, runtimes or resources changed. */

@@ -6,7 +6,12 @@ import { isRollback, type Service, type Task, type TaskStatus } from '../../../.
 import { constraintsHold } from '../../../../model/placement/constraint.ts';
 import { isGlobal, isJob } from '../../../../model/workload/service-mode.ts';
 import type { TaskOrigin } from '../../../../model/status/task-origin.ts';
-import { exitIn, isNodeChangedError, NODE_CHANGED } from '../../../../model/status/texts.ts';
+import {
+  exitIn,
+  isNodeChangedError,
+  isStoppedByFence,
+  NODE_CHANGED,
+} from '../../../../model/status/texts.ts';
 import { isUpToDate } from '../../../../model/task-currency.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -52,6 +57,8 @@ export function endCause(
     return { kind: 'constraint', message: `${where} no longer${error.slice(NODE_CHANGED.length)}` };
   if (state === 'failed' || state === 'rejected')
     return { kind: 'task-failed', message: `${name} failed on ${where} (${failureText(error)})` };
+  if (isStoppedByFence({ error }))
+    return { kind: 'node-down', message: `${where} lost all managers, so swarmd stopped ${name}` };
   if (state === 'orphaned') return { kind: 'node-down', message: `${where} down for too long` };
   const message =
     state === 'complete' ? `${name} exited on ${where} (exit code 0)` : `${name} stopped by ${where}`;

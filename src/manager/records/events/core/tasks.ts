@@ -12,6 +12,7 @@ import {
   exitIn,
   isExitUnconfirmed,
   isOutOfMemoryError,
+  isStoppedByFence,
   withoutNodeCounts,
 } from '../../../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isTerminalState } from '../../../../model/task-state.ts';
@@ -184,7 +185,7 @@ function waitOf(task: Task): { readonly reason: string; readonly message: string
 function endEvent(entry: Entry, subject: Subject, { status, eviction }: Task): void {
   const { name, nodeName: where = 'no node' } = subject;
   const { state, error } = status;
-  if (state === 'shutdown' || eviction !== undefined)
+  if ((state === 'shutdown' && !isStoppedByFence(status)) || eviction !== undefined)
     return emit(entry, subject, 'stopped', `${name} stopped on ${where}`);
   const { kind, message } = endCause(name, where, status);
   if (kind === 'task-failed') {

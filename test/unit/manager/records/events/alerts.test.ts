@@ -4,7 +4,11 @@ import { test } from 'node:test';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import type { UpdateConfig } from '../../../../../src/model/spec.ts';
 import { FAILURE_WINDOW_MS } from '../../../../../src/model/status/service-conditions.ts';
-import { RESTARTING_MESSAGE } from '../../../../../src/model/status/texts.ts';
+import {
+  PARTITIONED_VERDICT,
+  RESTARTING_MESSAGE,
+  storedStatus,
+} from '../../../../../src/model/status/texts.ts';
 import { aServiceSpec, aTaskSpec } from '../../../../support/fixtures/builders.ts';
 import { target } from '../../../../support/fixtures/stack-cluster.ts';
 import { EventCluster, replicas } from './event-cluster.ts';
@@ -158,4 +162,31 @@ test('a crash loop begins with the condition CrashLoop, and ends after a window 
   assert.deepEqual(await crashAfter(FAILURE_WINDOW_MS / 2), [1, true]);
   assert.deepEqual(await crashAfter(FAILURE_WINDOW_MS), [1, false]);
   assert.deepEqual(await crashAfter(0), [2, true]);
+});
+
+async function fence(cluster: EventCluster, prefix: string): Promise<void> {
+  const error = prefix + PARTITIONED_VERDICT;
+  cluster.report('web', storedStatus({ state: 'failed', at: cluster.log.nowMs, message: 'failed', error }));
+  await cluster.run(1);
+}
+
+test('stops by the fence raise no alert, use no restart attempt and fail no update', async () => {
+  const cluster = new EventCluster();
+  await cluster.create('web', {}, { restart: { ...aTaskSpec().restart, maxAttempts: 1 } });
+  await cluster.setImage('web', 'next');
+  await cluster.run(2);
+  for (const prefix of ['task: non-zero exit (137): ', 'task: ', '']) await fence(cluster, prefix);
+  await cluster.run(10);
+  assert.deepEqual([cluster.alerts(), cluster.messages('failed')], [[], []]);
+  assert.equal(cluster.running('web').length, 1);
+  assert.equal(cluster.service('web').updateStatus?.state, 'completed');
+  assert.match(cluster.messages('evicted')[0] ?? '', /lost all managers, so swarmd stopped web.1/);
+});
+
+test('a service that is not restarted after its fence has neither failed nor completed', async () => {
+  const cluster = new EventCluster();
+  await cluster.create('web', {}, { restart: { ...aTaskSpec().restart, condition: 'none' } });
+  await fence(cluster, 'task: ');
+  const { conditions } = await cluster.call('service.inspect', { ref: 'web' });
+  assert.partialDeepStrictEqual(conditions, [{ type: 'Unavailable', reason: 'NodeDown' }]);
 });
