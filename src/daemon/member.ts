@@ -291,6 +291,7 @@ export class Member {
             queueing,
           ),
         taskApi: this.#dependencies.taskApi,
+        readSyncs: async (signal) => await this.#manager?.metrics.logWrites(signal),
         clusterImages: this.images,
         sessionStreams: { [STEP_METHOD]: this.#volumes.serveStep },
         warnings: () => [...this.#watcher.warnings, ...this.#volumes.hooks.warnings, ...clockWarnings(clock)],

@@ -66,6 +66,7 @@ import type { OverlayReport } from '../model/network/overlay-report.ts';
 import { canonical, deviceWith, hostAddresses } from './host-addresses.ts';
 import { hostMetrics } from '../worker/core/host-metrics.ts';
 import { isLoopback } from '../model/network/ip-address.ts';
+import { type ReadSyncs, SlownessMonitor } from '../worker/slowness-monitor.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -74,6 +75,7 @@ export interface WorkerAssemblyDependencies {
   readonly taskApi?: TaskApi;
   readonly clusterImages?: NodeImages;
   readonly sessionStreams?: RpcHandlers['streams'];
+  readonly readSyncs?: ReadSyncs;
   /** The problems of the node's other parts. */
   warnings?(): readonly string[];
   connect(
@@ -102,6 +104,7 @@ export class WorkerAssembly {
   readonly #capabilities: NetworkCapabilities;
   readonly #monitor: OverlayMonitor;
   readonly #host: HostMonitor;
+  readonly #slowness: SlownessMonitor;
   readonly #dataPlane: DataPlane;
   readonly #resolvers: TaskResolvers;
   readonly #agent: Agent;
@@ -203,6 +206,7 @@ export class WorkerAssembly {
     ];
     const directories = (): string[] => this.#runtimes.flatMap((runtime) => runtime.directories?.() ?? []);
     this.#host = new HostMonitor(options.dataDir, directories, clock);
+    this.#slowness = new SlownessMonitor(clock, dependencies.readSyncs);
     const overlay = capabilities.mode === 'overlay';
     const commands = systemCommands();
     const executor = kernelExecutor(commands);
@@ -322,11 +326,13 @@ export class WorkerAssembly {
           const description = await describe();
           this.#hadEngine ||= description.runtimes.includes('docker');
           await this.#host.refresh();
+          const slowness = await this.#slowness.read();
           const conditions = [...this.#host.conditions, ...this.#monitor.conditions];
           const { report } = this.#monitor;
           return {
             ...description,
             ...(conditions.length === 0 ? {} : { conditions }),
+            ...(slowness.length === 0 ? {} : { slowness }),
             ...(Object.keys(report).length === 0 ? {} : { overlay: report }),
             warnings: [...conditions.map(({ message }) => message), ...(description.warnings ?? [])],
             fencedRuntimes: this.#runtimes
@@ -389,6 +395,7 @@ export class WorkerAssembly {
     }
     await this.#agent.start();
     this.#predecessors.start();
+    this.#slowness.start();
   }
 
   /** What `swarmd doctor` needs to know. `networks` are the overlay networks that are built here. */
@@ -512,6 +519,7 @@ export class WorkerAssembly {
   }
 
   async #close(): Promise<void> {
+    this.#slowness.stop();
     await this.#predecessors.close();
     await this.#monitor.close();
     if (this.#capabilities.mode === 'overlay') await this.vxlanProbe.clear();

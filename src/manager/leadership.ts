@@ -45,6 +45,7 @@ import { VolumeController } from './controllers/volumes/controller.ts';
 import type { LogClock } from './state/log-clock.ts';
 import type { PlanTime } from './state/planner.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
+import { NodeNoter } from './controllers/nodes/noter.ts';
 
 /** The part of the Raft node that the leader uses to change membership. */
 export interface RaftCluster {
@@ -160,6 +161,7 @@ export class Leadership {
       }),
       new ImageKeeper({ ...dependencies, view: store, connectionOf }),
       new WebhookSender(this.stacks, dependencies),
+      new NodeNoter(this.stacks, clock, raft.status()),
       new VolumeAlerter(this.stacks, dependencies),
       new CanaryAnalyzer({ ...dependencies, view: store, sampler }),
       this.volumes,

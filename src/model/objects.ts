@@ -194,6 +194,8 @@ export interface NodeDescription {
   readonly warnings?: readonly string[];
   /** Absent if there are none, and before 0.3.0. */
   readonly conditions?: readonly NodeCondition[];
+  /** Absent before feature level 9. */
+  readonly slowness?: readonly Slowness[];
   /** Ids of attached containers that no longer exist; the managers detach them. */
   readonly goneContainers?: readonly string[];
   /** Digest of the root that signed the node's certificate, as in join tokens. */
@@ -229,6 +231,10 @@ export interface ClusterNode {
   /** The log's next index when it joined, and when it entered its state. Absent before feature level 8. */
   readonly joinIndex?: number;
   readonly stateIndex?: number;
+  /** When it last came back from a silence, unless it has stayed down since. Absent before feature level 9. */
+  readonly returnedAt?: number;
+  /** Absent before feature level 9. */
+  readonly election?: Election;
   /** The host:port of the node's RPC server, as reported by the node. */
   readonly rpcAddress?: string;
   /** Set while a node with an expired certificate asks to return, or may. Absent before feature level 8. */
@@ -566,6 +572,7 @@ export const tableNames = [
 ] as const satisfies TableName[];
 
 export { STACK_LABEL } from './meta.ts';
+import type { Election, Slowness } from './status/slowness.ts';
 
 /** Whether the node may be running tasks: its daemon is connected or restarting. */
 export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {

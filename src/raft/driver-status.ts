@@ -9,7 +9,7 @@ export function driverStatus(
   members: MemberTable,
   refusedFrames: RefusedFrames,
 ): DriverStatus {
-  const { role, term, leader, isLearner, log } = state;
+  const { role, term, leader, isLearner, log, succession } = state;
   const shown = role === 'pre-candidate' ? 'candidate' : role;
   return {
     role: shown === 'follower' && isLearner ? 'learner' : shown,
@@ -21,6 +21,7 @@ export function driverStatus(
     expelled: members.expelled,
     reach: members.reach,
     refusedFrames,
+    ...(role === 'leader' && succession !== null && { succession }),
   };
 }
 

@@ -213,7 +213,8 @@ export class RaftNode {
   }
 
   status(): RaftStatus {
-    const { role, term, leaderId, memberId, commitIndex, members, expelled } = this.#driverStatus();
+    const { role, term, leaderId, memberId, commitIndex, members, expelled, succession } =
+      this.#driverStatus();
     return {
       role,
       term,
@@ -223,6 +224,7 @@ export class RaftNode {
       appliedIndex: this.#applied,
       members,
       expelled,
+      ...(succession && { succession }),
     };
   }
 

@@ -9,6 +9,7 @@ import type { DurationCounts } from '../base/duration-stats.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { RaftStorage } from './storage/interface.ts';
+import type { Succession } from './core/types.ts';
 
 /** One replica of the replicated state. */
 export interface StateMachine {
@@ -64,6 +65,8 @@ export interface RaftStatus {
   readonly members: readonly RaftMember[];
   /** The ids of force-removed members, whose messages are ignored. */
   readonly expelled: readonly number[];
+  /** Set on a leader that other voters elected. */
+  readonly succession?: Succession;
 }
 
 export interface RaftMetrics {

@@ -12,7 +12,13 @@ import { Engine } from './lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
 
 /** These depend on the machine that runs the tests. */
-const OF_THE_MACHINE = new Set(['host.clock', 'host.disk', 'host.cgroups']);
+const OF_THE_MACHINE = new Set([
+  'cluster.slowness',
+  'cluster.elections',
+  'host.clock',
+  'host.disk',
+  'host.cgroups',
+]);
 const TIMEOUT = { timeoutMs: 120_000 };
 
 let bed: TestBed;

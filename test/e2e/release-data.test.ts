@@ -28,7 +28,15 @@ type Objects = Readonly<Record<string, object>>;
 /** Omits what a node reports again at each start, and what an upgrade adds: the feature level, and the users and affinities of volumes. */
 function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Objects {
   const node = tables.node.map(
-    ({ meta: _meta, status: _status, stateIndex: _ofStatus, description: _description, ...rest }) => rest,
+    ({
+      meta: _meta,
+      status: _status,
+      stateIndex: _ofStatus,
+      returnedAt: _returned,
+      election: _election,
+      description: _description,
+      ...rest
+    }) => rest,
   );
   const cluster = tables.cluster.map(({ meta: _meta, featureLevel: _level, ...rest }) => rest);
   const volume = tables.volume.map(({ meta, name, user, required: _required, ...rest }) => ({

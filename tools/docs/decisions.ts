@@ -24,7 +24,7 @@ const SUBJECTS: Subjects = {
   'Compose and Docker': [39, 49, 50, 96, 97, 98, 99, 100],
   Kubernetes: [116, 117, 118, 122, 123, 124],
   'Access and security': [15, 53, 54, 55, 56, 58, 61, 62, 109, 131],
-  'History, metrics and alerts': [19, 57, 59, 60, 79],
+  'History, metrics and alerts': [19, 57, 59, 60, 79, 138],
   'The dashboard': [21, 77, 78, 80, 94],
   'Installation and outside connections': [28, 29, 30, 102],
 };

@@ -7,6 +7,7 @@
 import { errorMessage, hasCode, invalidArgument, SwarmdError } from '../../base/errors.ts';
 import { MTU_OPTION } from '../../model/defaults.ts';
 import {
+  type Check,
   type ClusterExamination,
   DOCTOR_NODES_MAX,
   type ExamineRequest,
@@ -22,6 +23,12 @@ import type { NodeApiContext } from '../calls/context.ts';
 import type { Handlers } from './handler.ts';
 import { moveAdvice, networkOverlaps } from '../planning/allocator/pool-checks.ts';
 import { dataChecks } from '../controllers/volumes/core/reports.ts';
+import {
+  EPISODE_MS,
+  explainElection,
+  explainSlowness,
+  type Explanation,
+} from '../../model/status/slowness.ts';
 
 type Examined = Extract<NodeResult, { kind: 'examined' }>;
 type Call = (node: ClusterNode, method: string, params: unknown, timeoutMs: number) => Promise<unknown>;
@@ -59,7 +66,13 @@ function selectNodes(
   const all = [...context.view.all('node')];
   if (refs.length === 0) {
     const rank = ({ status, manager, description }: ClusterNode): number =>
-      status.state !== 'ready' ? 3 : manager !== undefined ? 0 : description.warnings?.[0] ? 1 : 2;
+      status.state !== 'ready'
+        ? 3
+        : manager !== undefined
+          ? 0
+          : description.warnings?.[0] || description.slowness
+            ? 1
+            : 2;
     const nodes = all.toSorted((a, b) => rank(a) - rank(b)).slice(0, DOCTOR_NODES_MAX);
     return { nodes, omitted: all.length - nodes.length };
   }
@@ -116,8 +129,31 @@ async function examine(
     message,
     remedy: `The nodes on that network cannot reach machines in its subnet; ${moveAdvice(network)}.`,
   }));
-  const checks = [...dataChecks(context.view, context.nowMs()), ...overlaps];
+  const checks = [
+    ...dataChecks(context.view, context.nowMs()),
+    ...overlaps,
+    ...troubleChecks(nodes, context.nowMs()),
+  ];
   return { nodes: nodes.map(resultOf), omitted, ...(checks.length > 0 && { checks }) };
+}
+
+/** Never faults: a busy machine still works. */
+export function troubleChecks(nodes: readonly ClusterNode[], nowMs: number): Check[] {
+  const warning = (id: string, { message, remedy }: Explanation): Check => ({
+    id,
+    status: 'warning',
+    message,
+    remedy,
+  });
+  return nodes.flatMap(({ description: { hostname, slowness = [] }, status, election }) => {
+    const checks = (status.state === 'down' ? [] : slowness).map((one) => {
+      const { message, remedy } = explainSlowness(one);
+      return warning('cluster.slowness', { message: `${hostname}: ${message}`, remedy });
+    });
+    if (election !== undefined && election.count > 0 && nowMs - election.at < EPISODE_MS)
+      checks.push(warning('cluster.elections', explainElection(hostname, election)));
+    return checks;
+  });
 }
 
 /** Runs `work` for all nodes at once, and separates results from errors. */

@@ -4,7 +4,7 @@
  * Invariant: only the leader counts cluster-wide events, so that a sum over all managers counts nothing twice.
  */
 import type { Clock } from '../../base/clock.ts';
-import { DurationHistogram } from '../../base/duration-stats.ts';
+import { type DurationCounts, DurationHistogram } from '../../base/duration-stats.ts';
 import type { AutoscaleView } from '../../model/api.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
@@ -79,6 +79,10 @@ export class ManagerMetrics {
     } else if (hasFailed(after)) {
       this.#failures.set(after.serviceId, (this.#failures.get(after.serviceId) ?? 0) + 1);
     }
+  }
+
+  async logWrites(signal: AbortSignal): Promise<DurationCounts | undefined> {
+    return (await this.#dependencies.measure(signal))?.logWrites;
   }
 
   /** The current values. The Raft driver's are omitted if it does not respond before `signal` aborts. */

@@ -1,4 +1,5 @@
 /** The status of a node, which the dispatcher writes. */
+import { EPISODE_MS } from './slowness.ts';
 
 /**
  * `unknown`: it never had a session. `disconnected`: its daemon is restarting; it keeps its tasks and gets no new ones.
@@ -26,4 +27,20 @@ export interface NodeStatus extends DownReason {
   readonly message: string;
   /** Address of the node as other nodes reach it (no port). */
   readonly address: string;
+}
+
+/** Whether the node is silent again soon after its return. The alert of its first loss covers that. */
+export function isFlapping({
+  status,
+  returnedAt,
+}: {
+  readonly status: NodeStatus;
+  readonly returnedAt?: number;
+}): boolean {
+  return isSilent(status) && (status.since ?? 0) - (returnedAt ?? -Infinity) < EPISODE_MS;
+}
+
+/** Whether the node is down without having announced anything. */
+export function isSilent({ state, reason }: NodeStatus): boolean {
+  return state === 'down' && reason === undefined;
 }

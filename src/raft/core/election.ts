@@ -7,7 +7,7 @@
  */
 import { startLeading } from './leader.ts';
 import type { Candidate, Member, PreCandidate } from './member.ts';
-import { isVoter, memberIds } from './membership.ts';
+import { isVoter, memberIds, soleVoter } from './membership.ts';
 import { tally } from './quorum.ts';
 import { FORCED_CAMPAIGN, type Message, NOBODY } from './types.ts';
 
@@ -45,6 +45,8 @@ function requestVotes(member: Member, ballot: Ballot): void {
   if (!isPreVote) {
     member.term = term;
     member.vote = member.id;
+    const isAlone = soleVoter(membership) === member.id;
+    member.succession = isAlone ? null : { formerId: member.lastLeader, isHandover: ballot === 'transfer' };
   }
   member.enter({ kind: isPreVote ? 'pre-candidate' : 'candidate', votes: new Map() });
   const { commit, commitTerm } = commitPoint(member);

@@ -44,6 +44,7 @@ export function onLeaderMessage(member: Member, received: Message): void {
   if (member.roleState.kind === 'follower') member.roleState.leader = from;
   else member.follow(from);
   member.idleTicks = 0;
+  member.lastLeader = from;
   if (received.type === 'append') {
     onAppend(member, received);
   } else if (received.type === 'heartbeat') {

@@ -42,6 +42,7 @@ export function startLeading(member: Member): void {
     reads: { deferred: [], unconfirmed: [], lastRound: 0, acknowledged: new Map() },
   };
   member.enter(leader);
+  member.lastLeader = member.id;
   // Raft §8: inherited entries commit only through an entry of this term, so add one at once.
   propose(member, leader, [NO_OP]);
 }

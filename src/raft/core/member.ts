@@ -15,13 +15,14 @@ import { trace, traceMessage } from './trace.ts';
 import {
   type ConfigState,
   type HardState,
-  type Message,
   message,
+  type Message,
   type MessageFields,
   NOBODY,
   type Note,
   type ReadState,
   type Role,
+  type Succession,
   type WireMessageType,
 } from './types.ts';
 
@@ -91,6 +92,10 @@ export class Member {
   electionDueTicks = 0;
   /** Whether the last heartbeat named an acknowledged entry that the log lacks. */
   hasLostEntries = false;
+  /** The last leader that it followed, or itself. */
+  lastLeader: number = NOBODY;
+  /** Of its last candidacy; null if it was the only voter. */
+  succession: Succession | null = null;
   /** Messages that may leave at once. */
   outbox: Message[] = [];
   /** Messages held until all earlier changes to the log and the hard state are on disk. */

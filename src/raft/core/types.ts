@@ -64,6 +64,14 @@ export interface Snapshot {
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
+/** How a leader came into office. */
+export interface Succession {
+  /** The last leader that it knew, or {@link NOBODY}. */
+  readonly formerId: number;
+  /** Whether that leader asked for the election. */
+  readonly isHandover: boolean;
+}
+
 /** The volatile state that a driver may publish. */
 export interface SoftState {
   readonly leader: number;

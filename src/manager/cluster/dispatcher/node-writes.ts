@@ -5,8 +5,9 @@ import type { ClusterNode } from '../../../model/objects.ts';
 import type { Action, Proposer } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { removed } from './responses.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
+import { isSilent } from '../../../model/status/node-status.ts';
 
 /** Limit on attempts after version conflicts. */
 const ATTEMPTS_MAX = 20;
@@ -52,8 +53,7 @@ export class NodeWrites {
       if (node === undefined) throw removed(nodeId);
       const next = change(node);
       if (next === null) return;
-      const isOrdered = next.status.state !== node.status.state && clusterLevel(this.#view) >= LEVEL_0_3;
-      const object = isOrdered ? { ...next, stateIndex: this.#view.index + 1 } : next;
+      const object = withTransition(this.#view, node, next);
       const action: Action = { kind: 'update', table: 'node', object, expect: node.meta.version };
       const result = await this.#proposer.propose([action], signal);
       if (result.kind === 'applied') return;
@@ -63,4 +63,13 @@ export class NodeWrites {
     }
     throw new SwarmdError('UNAVAILABLE', `the state of node ${nodeId} changes too fast to be written`);
   }
+}
+
+/** Adds what a node records of a change of its state. */
+export function withTransition(view: StateView, before: ClusterNode, after: ClusterNode): ClusterNode {
+  const { state, since } = after.status;
+  const level = clusterLevel(view);
+  if (state === before.status.state || level < LEVEL_0_3) return after;
+  const isBack = level >= LEVEL_0_4 && isSilent(before.status) && since !== undefined;
+  return { ...after, stateIndex: view.index + 1, ...(isBack && { returnedAt: since }) };
 }

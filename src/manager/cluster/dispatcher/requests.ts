@@ -28,6 +28,7 @@ import type { Action } from '../../state/actions.ts';
 import { NODE_CONDITIONS } from '../../../model/status/node-conditions.ts';
 import { type OverlayReport, PATH_KINDS } from '../../../model/network/overlay-report.ts';
 import { storedStatus } from '../../../model/status/texts.ts';
+import { SLOWNESS_KINDS } from '../../../model/status/slowness.ts';
 
 /** Characters kept of a status message or error; the task's logs have the rest. */
 const STATUS_TEXT_MAX = 1_024;
@@ -141,6 +142,7 @@ const description = openObject<NodeDescription>({
   certificateAuthority: truncated(ROOT_DIGEST_DIGITS).catch('').optional(),
   goneContainers: list(text).optional(),
   warnings: list(longText),
+  slowness: ifValid(validItems(z.object({ kind: z.enum(SLOWNESS_KINDS), delayMs: amount }))),
   conditions: ifValid(
     validItems(z.object({ type: z.enum(NODE_CONDITIONS), reason: text, message: longText })),
   ),

@@ -12,6 +12,7 @@ export function nextDescription(
   // An older manager would show the stale names to callers who may not see them.
   const volumes = level >= LEVEL_0_4 && nextVolumes(stored.volumes, reported.volumes);
   const next = { ...reported, ...(volumes && { volumes }) };
+  if (level < LEVEL_0_4) delete next.slowness;
   if (reported.isEngineAwaited !== true) return next;
   // The pods that wait for the engine would be replaced for a changed file, or for a constraint.
   const { rewritesFiles, engineLabels } = stored;

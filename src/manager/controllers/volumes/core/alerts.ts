@@ -9,6 +9,7 @@ import { openOperationOf } from '../../../state/managed-volumes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { GRACE_MS_MAX, type Risk, targetRisks, volumeRisks } from '../../../state/volume-conditions.ts';
 import { put } from './records.ts';
+import { isFlapping } from '../../../../model/status/node-status.ts';
 
 /** The others follow in the next round. */
 const ACTIONS_MAX = 200;
@@ -32,6 +33,9 @@ export function planAlerts(view: StateView, nowMs: number): { actions: Action[];
     if (object !== target) actions.push(put('backupTarget', object));
   }
   for (const volume of view.all('managedVolume')) {
+    // Otherwise each flap of a link would begin a condition anew.
+    const nodes = [volume, ...volume.copies].flatMap(({ nodeId }) => view.get('node', nodeId) ?? []);
+    if (nodes.some(isFlapping)) continue;
     const object = noted(
       volume,
       volumeRisks(view, volume, nowMs).map((risk) => afterFirstAttempt(view, volume, risk)),

@@ -2,12 +2,13 @@
 import { chain, roughDuration } from '../../../../model/history/event.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import type { Labels } from '../../../../model/spec.ts';
-import { type DownReason } from '../../../../model/status/node-status.ts';
+import { type DownReason, isFlapping } from '../../../../model/status/node-status.ts';
 import { announcedRestart } from '../../../../model/status/texts.ts';
 import { changedKeys } from './spec-changes.ts';
 import { brief, emit, type Entry, type Subject } from './entry.ts';
 import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
+import { explainElection, explainSlowness, type Explanation } from '../../../../model/status/slowness.ts';
 
 export function hostnameOf({ id, description }: ClusterNode): string {
   return description.hostname || id;
@@ -38,7 +39,11 @@ export function nodeEvents(entry: Entry, before: ClusterNode | null, after: Clus
   else if (after === null) emit(entry, subject, 'removed', `${name} removed`);
   else {
     if (before.status.state !== after.status.state) stateEvent(entry, subject, before, after);
+    else if (isFlapping(before) && after.returnedAt === undefined)
+      emit(entry, subject, 'down', `${name} stays down`, { alert: 'node-lost' });
     conditionEvents(entry, subject, before, after);
+    slownessEvents(entry, subject, before, after);
+    electionEvent(entry, subject, before, after);
     if (before.spec.availability !== availability)
       emit(entry, subject, availabilityActions[availability], `${name} ${availabilityActions[availability]}`);
     if (before.spec.role !== role) {
@@ -72,7 +77,32 @@ function conditionEvents(entry: Entry, subject: Subject, before: ClusterNode, af
   }
 }
 
-function stateEvent(entry: Entry, subject: Subject, before: ClusterNode, { status }: ClusterNode): void {
+function withRemedy({ message, remedy }: Explanation): string {
+  return remedy === '' ? message : `${message}. ${remedy}`;
+}
+
+function slownessEvents(entry: Entry, subject: Subject, before: ClusterNode, after: ClusterNode): void {
+  for (const slowness of after.description.slowness ?? []) {
+    const { kind, delayMs } = slowness;
+    if (before.description.slowness?.some((one) => one.kind === kind && one.delayMs === delayMs)) continue;
+    const text = `${subject.name}: ${withRemedy(explainSlowness(slowness))}`;
+    emit(entry, subject, kind, text, { attributes: { delayMs: String(delayMs) } });
+  }
+}
+
+/** Beyond this many elections of one node in an episode, only each doubling is an event. */
+const ELECTIONS_LISTED = 4;
+
+function electionEvent(entry: Entry, subject: Subject, before: ClusterNode, { election }: ClusterNode): void {
+  if (election === undefined || election.term === before.election?.term) return;
+  const { count, term, former } = election;
+  if (count > ELECTIONS_LISTED && !Number.isInteger(Math.log2(count))) return;
+  const attributes = { term: String(term), ...(former && { former }) };
+  emit(entry, subject, 'elected', withRemedy(explainElection(subject.name, election)), { attributes });
+}
+
+function stateEvent(entry: Entry, subject: Subject, before: ClusterNode, after: ClusterNode): void {
+  const { status } = after;
   const { name } = subject;
   const { state, reason, silentMs, message } = status;
   if (state === 'ready') {
@@ -90,6 +120,9 @@ function stateEvent(entry: Entry, subject: Subject, before: ClusterNode, { statu
   } else if (state === 'down' && reason === 'Left') emit(entry, subject, 'left', downText(name, status));
   else if (state === 'down') {
     const attributes = silentMs === undefined ? undefined : { silentMs: String(silentMs) };
-    emit(entry, subject, 'down', downText(name, status), { attributes, alert: 'node-lost' });
+    emit(entry, subject, 'down', downText(name, status), {
+      attributes,
+      alert: isFlapping(after) ? undefined : 'node-lost',
+    });
   }
 }
