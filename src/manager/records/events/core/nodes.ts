@@ -62,8 +62,9 @@ function conditionEvents(entry: Entry, subject: Subject, before: ClusterNode, af
   const [former = [], current = []] = [before.description.conditions, after.description.conditions];
   for (const { type, reason, message } of current) {
     if (former.some((one) => one.type === type && [reason, 'Exhausted'].includes(one.reason))) continue;
+    const isOfFlap = type === 'NetworkUnavailable' && isFlapping(before);
     // An older manager could not send a queued alert of this kind.
-    const alert = clusterLevel(entry.view) >= LEVEL_0_3 ? 'node-unhealthy' : undefined;
+    const alert = clusterLevel(entry.view) >= LEVEL_0_3 && !isOfFlap ? 'node-unhealthy' : undefined;
     emit(entry, subject, 'unhealthy', `${subject.name}: ${message}`, {
       attributes: { condition: type, reason },
       alert,

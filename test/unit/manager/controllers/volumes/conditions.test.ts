@@ -335,3 +335,15 @@ test('a refill is one alert, which names the earlier data', async (t) => {
   assert.deepEqual(alerts(), ['refilled']);
   assert.match(events.at(-1)?.message ?? '', /kept as volume old; .* normal work$/);
 });
+
+test('a volume on a flapping node is lost once', async (t) => {
+  const { cluster, put, pass, alerts } = await setUp(t, HOURLY);
+  const { status } = aNode(N1);
+  for (let flap = 0; flap < 3; flap++) {
+    put('node', N1, { status: { ...status, state: 'down', since: cluster.log.nowMs } });
+    await pass(1);
+    put('node', N1, { status, returnedAt: cluster.log.nowMs });
+    await pass(1);
+  }
+  assert.deepEqual(alerts(), ['lost']);
+});

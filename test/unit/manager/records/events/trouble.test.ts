@@ -74,3 +74,13 @@ test('slowness is an event for each figure and a warning, but no alert', () => {
   assert.equal(cluster.messages('stalled').length, 2);
   assert.deepEqual([findings(cluster), cluster.alerts()], [['warning cluster.slowness'], []]);
 });
+
+test('a dead overlay that a node reports as it returns from a flap is no alert', () => {
+  const cluster = new EventCluster(LEVEL_0_4);
+  for (const state of ['down', 'ready', 'down'] as const) stay(cluster, state, 30_000);
+  change(cluster, ({ status, description }) => ({
+    status: { ...status, state: 'ready' },
+    description: { ...description, conditions: [{ type: 'NetworkUnavailable', reason: '', message: '' }] },
+  }));
+  assert.deepEqual([cluster.messages('unhealthy').length, cluster.alerts().length], [1, 1]);
+});
