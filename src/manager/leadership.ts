@@ -23,6 +23,7 @@ import { CertificateKeeper } from './controllers/certificates/keeper.ts';
 import { acmeOrdering } from './controllers/certificates/ordering.ts';
 import { ControlLoop } from './planning/control-loop.ts';
 import { managerNodes } from './cluster/dispatcher/core/manager-nodes.ts';
+import { notLeading } from './cluster/dispatcher/responses.ts';
 import { type DispatcherDependencies, DispatcherServer } from './cluster/dispatcher/server.ts';
 import { Following } from './controllers/follow/following.ts';
 import type { Repositories } from './calls/repositories.ts';
@@ -47,9 +48,10 @@ import type { PlanTime } from './state/planner.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
 import { NodeNoter } from './controllers/nodes/noter.ts';
 
-/** The part of the Raft node that the leader uses to change membership. */
+/** The part of the Raft node that the leader uses to confirm its term and to change membership. */
 export interface RaftCluster {
   status(): RaftStatus;
+  readIndex(signal: AbortSignal): Promise<number>;
   addMember(member: RaftMember, signal: AbortSignal): Promise<void>;
   removeMember(id: number, signal: AbortSignal): Promise<void>;
   /** Resolves once another voter is the leader. */
@@ -115,7 +117,12 @@ export class Leadership {
     const { stateMachine } = dependencies;
     const { store } = stateMachine;
     this.#dependencies = dependencies;
-    this.dispatcher = new DispatcherServer({ ...dependencies, store });
+    const confirmLeadership = async (signal: AbortSignal): Promise<void> => {
+      await dependencies.raft.readIndex(signal);
+      // A follower can read too.
+      if (dependencies.raft.status().term !== term) throw notLeading();
+    };
+    this.dispatcher = new DispatcherServer({ ...dependencies, store, confirmLeadership });
     const { proposer, random, clock, withLocks } = dependencies;
     const recording = recordingRollbacks({ view: store, proposer, random, nowMs: () => clock.nowMs() });
     const onPlanned = (index: number): void => this.frameworks.planned(index);

@@ -87,7 +87,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
     if (manager.relay.relays(context.connection))
       return await manager.relay.callLeader(method, params, context);
     const dispatcher = dispatcherFor(context);
-    if (method === 'dispatcher.heartbeat') return dispatcher.heartbeat(params, context);
+    if (method === 'dispatcher.heartbeat') return await dispatcher.renew(params, context);
     if (method === 'dispatcher.status') return await dispatcher.status(params, context);
     if (method === 'dispatcher.restart') return await dispatcher.restart(params, context);
     if (method === 'dispatcher.leave') return await dispatcher.leave(params, context);

@@ -107,8 +107,8 @@ export const CERTIFICATE_LIFETIME_MS_MAX = 90 * 24 * 3_600_000;
 export const HEARTBEATS_MISSED_MAX = 3;
 
 /**
- * Heartbeat periods without a leader after which a worker stops its `whenCutOff: 'stop'` tasks. Longer than an
- * election, so that a change of leader does not stop them.
+ * Heartbeat periods without a leader after which a worker stops its `whenCutOff: 'stop'` tasks, unless its lease
+ * has a floor (session/lease.ts).
  */
 export const PARTITIONED_HEARTBEATS = 6;
 /**

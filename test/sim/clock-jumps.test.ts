@@ -44,6 +44,6 @@ for (const jumpMs of [HOUR, -HOUR])
       await cluster.until('the successor', () => released() !== undefined);
       assert.notEqual(cluster.leader, leader);
       const waitedMs = cluster.time.nowMs - (cluster.downAtMs.get(name) as number);
-      assert.ok(waitedMs >= 27_000 && waitedMs < 30_000, `it was released after ${waitedMs} ms`);
+      assert.ok(waitedMs >= 44_000 && waitedMs < 47_000, `it was released after ${waitedMs} ms`);
     });
   });

@@ -174,13 +174,14 @@ export const faultKinds = [
   'runtime-hangs',
   'runtime-outage',
   'reboot-worker',
+  'freeze',
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
 /** Groups of faults that find more bugs together than mixed with all the others. */
 const themes: readonly (readonly FaultKind[])[] = [
   ['partition', 'asymmetric', 'bridge', 'isolate', 'clog', 'break-connections'],
-  ['pause', 'isolate', 'starve-ticks', 'clock-jump'],
+  ['pause', 'freeze', 'isolate', 'starve-ticks', 'clock-jump'],
   ['crash-manager', 'crash-in-write', 'crash-at-commit', 'crash-loop', 'crash-all'],
   ['fsync-error', 'disk-full', 'disk-hang', 'slow-leader-disk', 'slow-majority-disk', 'crash-in-write'],
   ['fsync-lie', 'set-back-disk', 'damage-disk', 'wipe-disk', 'crash-manager', 'isolate'],

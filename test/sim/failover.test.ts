@@ -100,7 +100,7 @@ test('a leader that hangs is down after an election and about ten periods', asyn
 test('the check catches 0.1.0, which dials one manager at a time within a grace period of five heartbeats', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { problems } = await runScript(LOSS, { seed, ranks: [2, 0, 1], Link, skipsProbes: true });
-    if (problems.some((problem) => problem.endsWith('lost its task'))) return;
+    if (problems.some((problem) => problem.endsWith('was marked down'))) return;
   }
-  assert.fail('no healthy node lost its task in 20 seeds');
+  assert.fail('no healthy node was marked down in 20 seeds');
 });

@@ -223,6 +223,9 @@ export type SessionMessage =
       readonly leaderId?: string | undefined;
       readonly sessionId: string;
       readonly heartbeatMs: number;
+      /** As in {@link HeartbeatResponse}. */
+      readonly leaseFloorMs?: number | undefined;
+      readonly watch?: string | undefined;
       /** The address from which the leader sees the node. Absent before 0.3.0. */
       readonly observedAddress?: string;
       readonly managers: readonly ManagerPeer[];
@@ -262,9 +265,13 @@ export interface HeartbeatRequest {
   readonly sessionId: string;
   /** The latest `withdrawal` that this node's routes reflect. */
   readonly withdrawal?: number;
+  /** The leader may have been frozen and replaced. It must hear from a quorum before it renews the lease. */
+  readonly needsQuorum?: true;
 }
 
 export interface HeartbeatResponse {
+  /** The least lease that this response and the keepalive bytes after it give (lease.ts). Absent: none. */
+  readonly leaseFloorMs?: number;
   /** Time between heartbeats. */
   readonly heartbeatMs: number;
   /** When to send the next heartbeat; longer than `heartbeatMs` only while a keepalive connection is open. */
@@ -332,4 +339,5 @@ export interface JoinResponse {
   readonly labels: Labels;
 }
 
+export type Welcome = Extract<SessionMessage, { readonly kind: 'welcome' }>;
 export type AssignmentMessage = Extract<SessionMessage, { readonly kind: 'assignments' }>;

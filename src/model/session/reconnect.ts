@@ -33,17 +33,21 @@ export function retryCapMs(backlogMs: number): number {
   return Math.max(RECONNECT_CAP_MS, backlogMs / BACKLOG_MS_PER_NODE);
 }
 
-/** Time for the response to a heartbeat; shorter once there is a reason to suspect the leader. */
+/** Time until a heartbeat is overdue; shorter once there is a reason to suspect the leader. */
 export function heartbeatTimeoutMs(heartbeatMs: number, isSuspected: boolean): number {
   return Math.max(1_000, isSuspected ? heartbeatMs : 2 * heartbeatMs);
 }
 
-/**
- * How long a session's connection goes without pings. A large cluster relies on heartbeats alone: a ping a second from
- * each node would cost the leader more than they do, and one stall of 3 s would end every session.
- */
+const STALL_PERIODS = 10;
+
+/** How long one end of a session waits for a stalled daemon at the other end (ADR 136). */
+export function stallAllowanceMs(heartbeatMs: number, backlogMs: number): number {
+  return STALL_PERIODS * heartbeatMs + backlogMs;
+}
+
+/** How long a session's connection goes without pings, whose timeout would cut the allowance short. */
 export function unpingedMs(heartbeatMs: number, backlogMs: number): number {
-  return backlogMs === 0 ? 0 : heartbeatMs + heartbeatTimeoutMs(heartbeatMs, false);
+  return heartbeatMs + heartbeatTimeoutMs(heartbeatMs, false) + stallAllowanceMs(heartbeatMs, backlogMs);
 }
 
 /** Time for the response to a keepalive byte. The leader reads them once a period. */

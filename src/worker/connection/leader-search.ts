@@ -209,7 +209,7 @@ export class LeaderSearch<Opened> {
 }
 
 /** The leader's address, as a manager that does not lead reports it. */
-function redirectOf(error: SwarmdError): string | null {
+export function redirectOf(error: SwarmdError): string | null {
   const leader = error.details['leaderAddress'];
   return typeof leader === 'string' && leader !== '' ? leader : null;
 }

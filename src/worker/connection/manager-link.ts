@@ -10,8 +10,7 @@ import { sleep, type Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
-import type { Liveness } from '../../model/session/liveness.ts';
-import { leaseEndMs, RESTART_PERIODS_MAX } from '../../model/session/lease.ts';
+import { RESTART_PERIODS_MAX } from '../../model/session/lease.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../../model/session/reconnect.ts';
@@ -19,6 +18,7 @@ import { ALL_BUCKETS, DIGESTS_NEEDED, type Inventory } from '../../model/session
 import type { SessionMessage, SessionRequest } from '../../model/session/messages.ts';
 import type { Queueing, RpcConnection, RpcHandlers } from '../../rpc/types.ts';
 import { type Found, LeaderSearch, RECONNECT_BASE_MS, retryDelayMs } from './leader-search.ts';
+import { type Inquiry, learnsOfSuccessor } from './leader-inquiry.ts';
 import { LivenessNotices } from './liveness-notices.ts';
 import { REPORT_DELAY_MS, RESTART_NOTICE_MS, Session, type SessionDependencies } from './session.ts';
 import { StandbyConnections } from './standby-connections.ts';
@@ -76,6 +76,8 @@ export class ManagerLink {
   #claimed: Inventory | null = null;
   /** How long this node may have to queue at a manager, as its last leader said. */
   #backlogMs = 0;
+  /** The address by which the managers know the session's leader. */
+  #leaderAddress = '';
   #reopen = false;
   /** Null once it has ended. */
   #leaseEndMs: number | null = null;
@@ -290,24 +292,21 @@ export class ManagerLink {
       ...(this.#claimed && { inventory: this.#claimed.claim(listed) }),
       ...(relayTo === null ? {} : { relayTo }),
     };
-    const onLiveness = (liveness: Liveness, heartbeatMs: number): void =>
-      this.#setLease(leaseEndMs(liveness, heartbeatMs));
+    const others = (): string[] => this.#addresses.filter((other) => other !== address);
     const notices = new LivenessNotices({
-      addresses: () => this.#addresses.filter((other) => other !== address),
+      addresses: others,
       dial: (other) => this.#dial(other, signal),
       clock,
       log,
       signal,
     });
-    const session = new Session(
-      connection,
-      request,
-      this.#dependencies,
-      signal,
-      onLiveness,
+    const session = new Session(connection, request, this.#dependencies, signal, {
+      onLease: (endMs) => this.#setLease(endMs),
       notices,
-      () => this.#backlogMs,
-    );
+      backlogMs: () => this.#backlogMs,
+      inquire: (sessionId, until) =>
+        others().map((other) => learnsOfSuccessor(other, this.#inquiry(sessionId), until)),
+    });
     try {
       const first = await session.next();
       if (first === null) throw new SwarmdError('UNAVAILABLE', 'the manager ended the session at once');
@@ -316,6 +315,18 @@ export class ManagerLink {
       session.destroy();
       throw error;
     }
+  }
+
+  #inquiry(sessionId: string): Inquiry {
+    return {
+      sessionId,
+      leaderAddress: this.#leaderAddress,
+      backlogMs: this.#backlogMs,
+      standby: (address) => this.#standby.peek(address),
+      dial: (address) => this.#dial(address, this.#abort.signal, this.#backlogMs),
+      clock: this.#dependencies.clock,
+      random: this.#dependencies.random,
+    };
   }
 
   /** Runs sessions on the connection until one fails. Returns the leader's address if it is unreachable. */
@@ -380,7 +391,10 @@ export class ManagerLink {
         }
         if (message.kind === 'trust') this.#standby.trust(message.rootsPem);
         if (message.kind === 'welcome') {
-          session.welcome(message.sessionId, message.heartbeatMs);
+          const leaderId = message.leaderId ?? peer?.nodeId;
+          this.#leaderAddress = message.managers.find((one) => one.nodeId === leaderId)?.address ?? address;
+          // A keepalive connection cannot be relayed.
+          session.welcome(leaderId === peer?.nodeId ? message : { ...message, watch: undefined });
           this.#previousSession = message.sessionId;
           log.info('session with the leader opened', { address });
           // The description may have changed while the request was in flight.

@@ -3,7 +3,7 @@ import * as z from 'zod';
 import { isObject } from '../../base/is-object.ts';
 import { ok, type Result, refuse } from '../../base/result.ts';
 import { readTask, type SparseTask } from '../../model/shared-parts.ts';
-import type { ManagerPeer, SessionMessage } from '../../model/session/messages.ts';
+import type { HeartbeatResponse, ManagerPeer, SessionMessage } from '../../model/session/messages.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { parse } from '../../model/validation/schema.ts';
 import { decompressValue } from '../../rpc/message-pack.ts';
@@ -22,6 +22,8 @@ const controlMessage: z.ZodType<SessionMessage> = z.discriminatedUnion('kind', [
     backlogMs,
     sessionId: z.string(),
     heartbeatMs: z.number().positive(),
+    leaseFloorMs: z.number().positive().optional(),
+    watch: z.string().optional(),
     observedAddress: z.string().exactOptional(),
   }),
   z.object({ kind: z.literal('managers'), managers, backlogMs }),
@@ -93,4 +95,19 @@ export function parseSessionMessage(value: unknown): Result<SessionMessage> {
   return z.validate(assignments, message)
     ? ok(message as unknown as SessionMessage)
     : refuse('a set of assignments is malformed');
+}
+
+/** The valid fields of a heartbeat response. */
+export function parseHeartbeatResponse(response: unknown): Partial<HeartbeatResponse> {
+  const { heartbeatMs, nextMs, watch, shortBeats, leaseFloorMs } = (response ?? {}) as Readonly<
+    Record<string, unknown>
+  >;
+  const isPositive = (value: unknown): value is number => typeof value === 'number' && value > 0;
+  return {
+    ...(isPositive(heartbeatMs) ? { heartbeatMs } : {}),
+    ...(isPositive(nextMs) ? { nextMs } : {}),
+    ...(isPositive(leaseFloorMs) ? { leaseFloorMs } : {}),
+    ...(typeof watch === 'string' ? { watch } : {}),
+    ...(isPositive(shortBeats) ? { shortBeats: Math.floor(shortBeats) } : {}),
+  };
 }

@@ -5,29 +5,32 @@
  */
 import { type NeededNames, NEEDS_METHOD } from '../../model/session/needs.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { errorMessage, hasCode, SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { WAKE_METHOD } from '../../model/routes/traffic.ts';
 import { type Liveness, idleTimeoutMs, withoutKeepalive } from '../../model/session/liveness.ts';
+import { leaseEndMs, type Renewal, RENEWAL_GAP_MS } from '../../model/session/lease.ts';
 import {
+  CONNECT_TIMEOUT_MS,
   heartbeatTimeoutMs,
   keepaliveTimeoutMs,
   noticeDelayMs,
+  stallAllowanceMs,
   unpingedMs,
   WELCOME_TIMEOUT_MS,
 } from '../../model/session/reconnect.ts';
 import type {
-  HeartbeatResponse,
   HeartbeatRequest,
   SessionMessage,
   SessionRequest,
   StatusReport,
   StatusResponse,
+  Welcome,
 } from '../../model/session/messages.ts';
 import type { RpcConnection, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import type { LivenessNotices } from './liveness-notices.ts';
-import { parseSessionMessage } from './session-message.ts';
+import { parseHeartbeatResponse, parseSessionMessage } from './session-message.ts';
 import { SessionKeepalive } from './session-keepalive.ts';
 
 export interface SessionDependencies {
@@ -40,6 +43,17 @@ export interface SessionDependencies {
   onAcknowledged(updates: StatusReport['updates'], response: StatusResponse): void;
 }
 
+/** What a session needs from the link that outlasts it. */
+export interface SessionLink {
+  onLease(endMs: number): void;
+  readonly notices: LivenessNotices;
+  backlogMs(): number;
+  /** For each other manager, whether it learns of a new leader before `signal` aborts. */
+  inquire(sessionId: string, signal: AbortSignal): readonly Promise<boolean>[];
+}
+
+/** How often a node decides whether to go on waiting for an overdue heartbeat. */
+const OVERDUE_CHECK_MS = 500;
 /** Status changes are batched for this long before they are reported. */
 export const REPORT_DELAY_MS = 100;
 /** Delay before a failed report is retried. */
@@ -62,18 +76,19 @@ export class Session {
   #isMachineSilent = false;
   /** Whether the leader responded through another manager, but not to the heartbeat in flight. */
   #isReachedIndirectly = false;
-  readonly #notices: LivenessNotices;
-  readonly #backlogMs: () => number;
+  readonly #link: SessionLink;
+  /** Set while the heartbeat in flight is overdue. */
+  #overdue: AbortController | null = null;
   /** Set from a heartbeat until its response. */
   #notice: Timer | null = null;
   readonly #messages: AsyncIterator<unknown>;
   readonly #connection: RpcConnection;
   readonly #dependencies: SessionDependencies;
   readonly #signal: AbortSignal;
-  readonly #onLiveness: (liveness: Liveness, heartbeatMs: number) => void;
   readonly #keepalive: SessionKeepalive;
   /** A lower bound on when the leader last heard from this node: the send time of the last answered request. */
   #liveness: Liveness;
+  #renewal: Renewal;
   #heartbeatTimer: Timer | null = null;
   #report: Timer | null = null;
   #watchdog: Timer | null;
@@ -101,14 +116,11 @@ export class Session {
     request: SessionRequest,
     dependencies: SessionDependencies,
     signal: AbortSignal,
-    onLiveness: (liveness: Liveness, heartbeatMs: number) => void,
-    notices: LivenessNotices,
-    backlogMs: () => number = () => 0,
+    link: SessionLink,
   ) {
     const { clock, log, openKeepalive } = dependencies;
-    this.#onLiveness = onLiveness;
-    this.#notices = notices;
-    this.#backlogMs = backlogMs;
+    this.#link = link;
+    this.#renewal = { sentMs: clock.monotonicMs(), floorMs: 0 };
     this.#liveness = { lastSeenMs: clock.monotonicMs(), keepaliveGraceMs: 0 };
     this.#keepalive = new SessionKeepalive({
       open: (token, abort) =>
@@ -123,7 +135,9 @@ export class Session {
     this.#messages = this.stream[Symbol.asyncIterator]();
     this.#dependencies = dependencies;
     this.#signal = signal;
-    this.#watchdog = dependencies.clock.setTimer(WELCOME_TIMEOUT_MS + backlogMs(), () =>
+    const welcomeMs = WELCOME_TIMEOUT_MS + link.backlogMs();
+    connection.allowSilence(welcomeMs);
+    this.#watchdog = clock.setTimer(welcomeMs, () =>
       this.#fail(new SwarmdError('TIMEOUT', 'the manager did not begin the session in time')),
     );
   }
@@ -142,20 +156,33 @@ export class Session {
     throw new SwarmdError('CORRUPT', `manager ${remoteAddress} sent an invalid message: ${message.reason}`);
   }
 
-  welcome(id: string, heartbeatMs: number): void {
+  welcome({ sessionId, heartbeatMs, leaseFloorMs = 0, watch }: Welcome): void {
     this.#watchdog?.cancel();
     this.#watchdog = null;
-    this.id = id;
+    this.id = sessionId;
     this.#heartbeatMs = this.#intervalMs = heartbeatMs;
-    this.#onLiveness(this.#liveness, heartbeatMs);
+    this.#renewal = { ...this.#renewal, floorMs: leaseFloorMs };
+    this.#reportLease();
     this.#lastResponseMs = this.#dependencies.clock.monotonicMs();
-    if (this.#backlogMs() > 0) this.#allowSilence(0);
+    this.#allowSilence(0);
+    if (watch !== undefined) this.#keepalive.request(watch);
     this.#scheduleHeartbeat(heartbeatMs);
     this.reportIn(0);
   }
 
+  #reportLease(): void {
+    this.#link.onLease(leaseEndMs(this.#liveness, this.#heartbeatMs, this.#renewal));
+  }
+
+  /** A leader that wakes from a freeze answers for a moment before it notices that it has been replaced. */
+  get #needsQuorum(): boolean {
+    return this.#dependencies.clock.monotonicMs() - this.#renewal.sentMs > this.#intervalMs + RENEWAL_GAP_MS;
+  }
+
   #allowSilence(silenceMs: number): void {
-    this.#connection.allowSilence(Math.max(silenceMs, unpingedMs(this.#heartbeatMs, this.#backlogMs())));
+    this.#connection.allowSilence(
+      Math.max(0, silenceMs) + unpingedMs(this.#heartbeatMs, this.#link.backlogMs()),
+    );
   }
 
   /** Whether the network path to this session's manager seems to be lost. */
@@ -229,7 +256,7 @@ export class Session {
     this.#heartbeatTimer?.cancel();
     this.#notice?.cancel();
     this.#report?.cancel();
-    this.#watchdog?.cancel();
+    this.#stopWaiting();
   }
 
   #fail(error: unknown): void {
@@ -241,30 +268,61 @@ export class Session {
   #withoutKeepalive(silentMs: number): void {
     this.#liveness = withoutKeepalive(this.#liveness, this.#dependencies.clock.monotonicMs() - silentMs);
     this.#intervalMs = Math.min(this.#intervalMs, this.#heartbeatMs);
-    this.#onLiveness(this.#liveness, this.#heartbeatMs);
+    this.#reportLease();
   }
 
   /** Either side may now suspect that the other is down; an immediate heartbeat settles it. */
   #onKeepaliveLost(silentMs: number): void {
     this.#withoutKeepalive(silentMs);
-    this.#allowSilence(0);
+    if (this.#overdue === null) this.#allowSilence(0);
     this.#isSuspected = true;
     this.#isMachineSilent = silentMs > 0;
-    if (this.#sentMs !== null && this.#isMachineSilent) this.#shortenTimeout(this.#sentMs);
+    if (this.#sentMs !== null && this.#isMachineSilent) this.#awaitResponse(this.#sentMs);
     if (this.#sentMs !== null) this.#scheduleNotice();
     if (this.#heartbeatTimer === null) return;
     this.#heartbeatTimer.cancel();
     this.#scheduleHeartbeat(0);
   }
 
-  /** Gives the heartbeat in flight the shorter timeout that applies after the keepalive connection is lost. */
-  #shortenTimeout(sentMs: number): void {
+  /** Sets the time at which the heartbeat in flight is overdue. */
+  #awaitResponse(sentMs: number): void {
+    if (this.#overdue !== null || this.#closed) return;
     const { clock } = this.#dependencies;
-    const leftMs = sentMs + heartbeatTimeoutMs(this.#heartbeatMs, true) - clock.monotonicMs();
+    const leftMs = sentMs + heartbeatTimeoutMs(this.#heartbeatMs, this.#isSuspected) - clock.monotonicMs();
     this.#watchdog?.cancel();
-    this.#watchdog = clock.setTimer(Math.max(0, leftMs), () =>
-      this.#fail(new SwarmdError('TIMEOUT', "the leader's machine does not respond")),
-    );
+    this.#watchdog = clock.setTimer(Math.max(0, leftMs), () => this.#onOverdue());
+  }
+
+  /**
+   * Lateness alone does not end the session (ADR 136). It ends if the leader's kernel does not acknowledge
+   * the heartbeat, another manager leads, the leader answers only through a follower, or the allowance is over.
+   */
+  #onOverdue(): void {
+    this.#overdue = new AbortController();
+    const isWatched = this.#connection.setTcpTimeout?.(CONNECT_TIMEOUT_MS) === true;
+    const giveUp = (why: string): void => this.#fail(new SwarmdError('TIMEOUT', why));
+    // Counting the checks, and not the time, leaves out the stalls of this process.
+    const check = (leftMs: number): void => {
+      if (isWatched ? this.#isReachedIndirectly : this.isPathLost)
+        return giveUp('the path to the leader is lost');
+      if (leftMs <= 0) return giveUp('the leader does not answer heartbeats');
+      if (this.#link.backlogMs() === 0 && !this.#keepalive.isOpen) this.#sendNotice();
+      this.#watchdog = this.#dependencies.clock.setTimer(OVERDUE_CHECK_MS, () =>
+        check(leftMs - OVERDUE_CHECK_MS),
+      );
+    };
+    check(stallAllowanceMs(this.#heartbeatMs, this.#link.backlogMs()));
+    if (this.#failure !== null) return;
+    for (const answer of this.#link.inquire(this.id ?? '', this.#overdue.signal))
+      void answer.then((isReplaced) => isReplaced && giveUp('another manager leads'));
+  }
+
+  #stopWaiting(): void {
+    this.#watchdog?.cancel();
+    if (this.#overdue === null) return;
+    this.#overdue.abort();
+    this.#overdue = null;
+    this.#connection.setTcpTimeout?.();
   }
 
   #scheduleHeartbeat(delayMs: number): void {
@@ -277,7 +335,7 @@ export class Session {
 
   /** Sends a keepalive ping, which costs the leader a tenth of an RPC heartbeat. False if a full one is needed. */
   async #sendPing(): Promise<boolean> {
-    if (this.#pingsLeft === 0 || this.#withdrawal !== this.#confirmed) return false;
+    if (this.#pingsLeft === 0 || this.#needsQuorum || this.#withdrawal !== this.#confirmed) return false;
     const sentMs = this.#dependencies.clock.monotonicMs();
     const isAnswered = await this.#keepalive.ping(keepaliveTimeoutMs(this.#heartbeatMs));
     if (this.#closed) return true;
@@ -291,13 +349,14 @@ export class Session {
   }
 
   /** Records a response to the heartbeat sent at `sentMs`. The next one is due in `delayMs`. */
-  #onResponse(sentMs: number, delayMs: number): void {
+  #onResponse(sentMs: number, delayMs: number, floorMs = this.#renewal.floorMs): void {
     this.#notice?.cancel();
     this.#notice = null;
     this.#isReachedIndirectly = false;
     this.#intervalMs = delayMs;
     this.#liveness = { lastSeenMs: sentMs, keepaliveGraceMs: Math.max(0, delayMs - this.#heartbeatMs) };
-    this.#onLiveness(this.#liveness, this.#heartbeatMs);
+    this.#renewal = { sentMs, floorMs };
+    this.#reportLease();
     this.#lastResponseMs = this.#dependencies.clock.monotonicMs();
   }
 
@@ -305,54 +364,55 @@ export class Session {
   #scheduleNotice(): void {
     if (this.#notice !== null) return;
     // In a large cluster, one stall of the leader would make every node dial every manager (ADR 83).
-    if (this.#backlogMs() > 0 && this.#keepalive.isOpen) return;
+    if (this.#link.backlogMs() > 0 && this.#keepalive.isOpen) return;
     const delayMs = noticeDelayMs(this.#heartbeatMs, this.#pingsLeft > 0 && this.#keepalive.isOpen);
-    const notice = this.#dependencies.clock.setTimer(delayMs, () =>
-      this.#notices.send(this.id ?? '', () => {
-        if (this.#notice === notice) this.#isReachedIndirectly = true;
-      }),
-    );
-    this.#notice = notice;
+    this.#notice = this.#dependencies.clock.setTimer(delayMs, () => this.#sendNotice());
+  }
+
+  #sendNotice(): void {
+    const renewal = this.#renewal;
+    this.#link.notices.send(this.id ?? '', () => {
+      if (this.#renewal === renewal) this.#isReachedIndirectly = true;
+    });
   }
 
   async #sendHeartbeat(): Promise<void> {
     this.#scheduleNotice();
     if (await this.#sendPing()) return;
-    const timeoutMs = heartbeatTimeoutMs(this.#heartbeatMs, this.#isSuspected);
     const sentMs = this.#dependencies.clock.monotonicMs();
     try {
-      const options = { signal: this.#signal, timeoutMs };
+      const options = { signal: this.#signal };
       const withdrawal = this.#withdrawal;
-      const request: HeartbeatRequest = { sessionId: this.id ?? '', withdrawal };
+      const request: HeartbeatRequest = {
+        sessionId: this.id ?? '',
+        withdrawal,
+        ...(this.#needsQuorum && { needsQuorum: true }),
+      };
+      this.#awaitResponse(sentMs);
       this.#sentMs = sentMs;
       const response = await this.#connection.call('dispatcher.heartbeat', request, options);
       // A late response must not move the partition deadline that the next session has set.
       if (this.#closed) return;
       this.#sentMs = null;
-      this.#watchdog?.cancel();
+      this.#stopWaiting();
       const {
         heartbeatMs = this.#heartbeatMs,
         nextMs = heartbeatMs,
         watch,
         shortBeats = 0,
+        leaseFloorMs = 0,
       } = parseHeartbeatResponse(response);
       this.#heartbeatMs = heartbeatMs;
       this.#isSuspected = this.#isMachineSilent = false;
       const delayMs = this.#keepalive.isOpen ? nextMs : Math.min(nextMs, heartbeatMs);
       this.#pingsLeft = this.#keepalive.isOpen ? shortBeats : 0;
       this.#allowSilence(idleTimeoutMs(delayMs, this.#pingsLeft, heartbeatMs));
-      this.#onResponse(sentMs, delayMs);
+      this.#onResponse(sentMs, delayMs, leaseFloorMs);
       this.#confirmed = withdrawal;
       this.#scheduleHeartbeat(this.#withdrawal === withdrawal ? delayMs : CONFIRM_DELAY_MS);
       if (watch !== undefined) this.#keepalive.request(watch);
     } catch (error) {
-      // After a stall of this process, timers fire before responses are read: the timeout says nothing about the leader.
-      const wasStalled = this.#dependencies.clock.monotonicMs() - sentMs > timeoutMs + SILENCE_MS;
-      const isTimeout = hasCode(error, 'TIMEOUT');
-      if (wasStalled && isTimeout && !this.#isSuspected) {
-        this.#isSuspected = true;
-        this.#scheduleHeartbeat(0);
-      } else this.#fail(error);
+      this.#fail(error);
     }
   }
 
@@ -376,16 +436,4 @@ export class Session {
     }
     if (retry) this.reportIn(REPORT_RETRY_MS);
   }
-}
-
-/** The valid fields of a heartbeat response. */
-function parseHeartbeatResponse(response: unknown): Partial<HeartbeatResponse> {
-  const { heartbeatMs, nextMs, watch, shortBeats } = (response ?? {}) as Readonly<Record<string, unknown>>;
-  const isPositive = (value: unknown): value is number => typeof value === 'number' && value > 0;
-  return {
-    ...(isPositive(heartbeatMs) ? { heartbeatMs } : {}),
-    ...(isPositive(nextMs) ? { nextMs } : {}),
-    ...(typeof watch === 'string' ? { watch } : {}),
-    ...(isPositive(shortBeats) ? { shortBeats: Math.floor(shortBeats) } : {}),
-  };
 }

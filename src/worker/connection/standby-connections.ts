@@ -62,6 +62,11 @@ export class StandbyConnections {
     for (const connection of this.#ready.values()) connection.close(ROOTS_CHANGED);
   }
 
+  /** The open connection to `address`, which stays here. */
+  peek(address: string): RpcConnection | undefined {
+    return this.#ready.get(address);
+  }
+
   /** Hands over the open connections by address, and dials no more. The caller closes them. */
   take(): ReadonlyMap<string, RpcConnection> {
     const taken = this.#ready;

@@ -23,7 +23,7 @@ import { deploy, disruptions, type Repair, type Scene } from './disruptions.ts';
 const DISRUPTIONS_PER_ROUND_MAX = 3;
 const GAP_MS_MAX = 4_000;
 /** Faults end before, around and after the time at which a fenced task is replaced. */
-const HOLD_MS_MAX = 45_000;
+const HOLD_MS_MAX = 70_000;
 
 const { values } = parseArgs({
   options: {

@@ -157,6 +157,8 @@ export class Faults {
         if (process !== null && process !== undefined) process.pausedUntilMs = time.nowMs + dice.below(5_000);
         return;
       }
+      case 'freeze':
+        return this.#freeze();
       case 'partition':
       case 'asymmetric':
       case 'bridge':
@@ -238,6 +240,15 @@ export class Faults {
   #anyHost(): string {
     const { managers, workers } = this.#machines;
     return (this.#world.dice.pick([...managers, ...workers]) as ManagerHost | WorkerHost).name;
+  }
+
+  /** Containers and watchdogs go on: a fence promises nothing for a machine that is frozen past its lease. */
+  #freeze(): void {
+    const { dice, network } = this.#world;
+    const { managers, workers } = this.#machines;
+    const name = (dice.chance(400) ? this.#machines.leader()?.name : undefined) ?? this.#anyHost();
+    const processes = [...managers, ...workers].flatMap((host) => (host.name === name ? host.process : []));
+    network.freeze(name, processes, dice.oneOf(2_000, 5_000, 10_000, 20_000));
   }
 
   #crashInWrite(host: ManagerHost): void {

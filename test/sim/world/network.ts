@@ -34,6 +34,8 @@ export class Network<Served> {
   readonly #cut = new Set<string>();
   /** Hosts that no packet reaches or leaves. */
   readonly unplugged = new Set<string>();
+  /** The time until which each frozen host's kernel is silent. */
+  readonly #frozen = new Map<string, number>();
   /** Recent frames, for replay. */
   readonly #recent: Recent[] = [];
   /** Recent snapshot chunks, for replay. */
@@ -69,15 +71,27 @@ export class Network<Served> {
     this.#clogged.set(`${from}>${to}`, untilMs);
   }
 
+  /** Stops a machine's kernel and these processes, as a snapshot or a live migration does. */
+  freeze(host: string, processes: readonly (Process | null)[], durationMs: number): void {
+    const untilMs = this.time.nowMs + durationMs;
+    this.#frozen.set(host, untilMs);
+    for (const process of processes) if (process !== null) process.pausedUntilMs = untilMs;
+  }
+
+  #isSilent(host: string): boolean {
+    return this.unplugged.has(host) || (this.#frozen.get(host) ?? 0) > this.time.nowMs;
+  }
+
   /** Repairs every link. */
   repair(): void {
     this.#cut.clear();
     this.unplugged.clear();
+    this.#frozen.clear();
     this.#clogged.clear();
   }
 
   passes(from: string, to: string): boolean {
-    if (from !== to && (this.unplugged.has(from) || this.unplugged.has(to))) return false;
+    if (from !== to && (this.#isSilent(from) || this.#isSilent(to))) return false;
     return !this.#cut.has(`${from}>${to}`);
   }
 

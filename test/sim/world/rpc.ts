@@ -88,6 +88,7 @@ class End implements RpcConnection {
   #resolveClosed: (reason: string) => void = () => {};
   /** A message was lost in a reset. As in TCP, no later one arrives. */
   #hasGap = false;
+  #tcpTimeoutMs = Infinity;
   readonly #queue: { label: string; atMs: number; sinceMs: number; deliver: () => void }[] = [];
 
   constructor(
@@ -144,7 +145,9 @@ class End implements RpcConnection {
       return;
     }
     if (!passes) {
-      if (time.nowMs - head.sinceMs > STALL_MS) {
+      const isTimedOut = time.nowMs - head.sinceMs > this.#tcpTimeoutMs;
+      if (isTimedOut) time.after(0, this.process, `connection lost ${this.host}`, () => this.lose());
+      if (isTimedOut || time.nowMs - head.sinceMs > STALL_MS) {
         this.#queue.length = 0;
         this.breakDown();
       } else this.#pumpAt(time.nowMs + RETRY_MS);
@@ -272,6 +275,11 @@ class End implements RpcConnection {
 
   /** Simulated connections detect failures without pings. */
   allowSilence(): void {}
+
+  setTcpTimeout(timeoutMs = Infinity): boolean {
+    this.#tcpTimeoutMs = timeoutMs;
+    return true;
+  }
 
   notifyNow(method: string, messages: readonly Uint8Array[]): void {
     for (const data of messages) this.notify(method, data);

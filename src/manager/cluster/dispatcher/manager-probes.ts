@@ -1,5 +1,5 @@
 /**
- * TCP probes from a new leader to the managers that have not opened a session.
+ * TCP probes from a new leader to the managers that have not opened a session, and to late nodes.
  *
  * A manager whose port accepts a connection is alive, and gets the full time to reconnect. Any other keeps the short grace
  * period, so the tasks of a leader whose machine was lost are replaced soon.
@@ -35,4 +35,18 @@ export function probeManagers(
     core.managerListens(node, clock.monotonicMs());
   };
   for (const node of view.all('node')) if (node.manager !== undefined) void probe(node, node.manager.address);
+}
+
+/** Tells a stalled daemon, whose port accepts a connection, from a dead daemon or a silent machine. */
+export function probeSuspects(
+  view: StateView,
+  core: DispatcherCore,
+  { clock, isListening }: ProbeDependencies,
+  signal: AbortSignal,
+): void {
+  for (const nodeId of core.takeSuspects(clock.monotonicMs())) {
+    const address = view.get('node', nodeId)?.rpcAddress;
+    if (address === undefined) continue;
+    void isListening(address, signal).then((accepts) => accepts && core.machineResponds(nodeId));
+  }
 }

@@ -259,3 +259,8 @@ export function parseReports(nodeId: NodeId, params: unknown): TaskReport[] {
     return data.output === undefined ? report : { ...report, output: outputTail(data.output) };
   });
 }
+
+/** @see HeartbeatRequest.needsQuorum */
+export function needsQuorum(params: unknown): boolean {
+  return (params as { readonly needsQuorum?: unknown } | null)?.needsQuorum === true;
+}

@@ -13,6 +13,7 @@ import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { randomBase36, type Random } from '../../../base/random.ts';
+import { leaseFloorMs } from '../../../model/session/lease.ts';
 import { idleTimeoutMs } from '../../../model/session/liveness.ts';
 import { defaultClusterSpec } from '../../../model/defaults.ts';
 import type { NodeId } from '../../../model/ids.ts';
@@ -21,7 +22,7 @@ import { type DownReason } from '../../../model/status/node-status.ts';
 import { RESTARTING_MESSAGE } from '../../../model/status/texts.ts';
 import type { NeededNames } from '../../../model/session/needs.ts';
 import type { HeartbeatResponse, SessionRequest, StatusResponse } from '../../../model/session/messages.ts';
-import { unpingedMs } from '../../../model/session/reconnect.ts';
+import { backlogMsOf, unpingedMs } from '../../../model/session/reconnect.ts';
 import { compareTaskStates } from '../../../model/task-state.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../../rpc/types.ts';
 import { trustOf } from '../membership/root-trust.ts';
@@ -45,7 +46,7 @@ import { neededAmong } from './core/needed-names.ts';
 import { DispatcherCore } from './core/sessions.ts';
 import { StallTimer } from './stall-timer.ts';
 import { type Directions, directionsOf, hasRoomForKeepalive, scanIntervalMs } from './core/cluster-size.ts';
-import { type ListenProbe, probeManagers } from './manager-probes.ts';
+import { type ListenProbe, probeManagers, probeSuspects } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
 import { Flusher } from './flusher.ts';
 import { cleanStatus } from '../../access/hidden-values.ts';
@@ -54,6 +55,7 @@ import { KeptOutputs } from './kept-outputs.ts';
 import { KeepaliveResponder } from './keepalives.ts';
 import { type OpenSession, SessionWriter } from './session-writer.ts';
 import {
+  needsQuorum,
   parseNeededNames,
   parseReports,
   parseSessionRequest,
@@ -75,8 +77,10 @@ export interface DispatcherDependencies {
   readonly socketsMax?: number;
   /** The node of this leader. */
   readonly ownNode?: NodeId;
-  /** Probes other managers' ports. If omitted, none is probed. */
+  /** Probes other nodes' ports. If omitted, none is probed. */
   readonly isListening?: ListenProbe;
+  /** Resolves once a quorum has confirmed this term's leader. If omitted, nobody can replace it. */
+  readonly confirmLeadership?: (signal: AbortSignal) => Promise<void>;
   /** Whether this machine has just lost the address at which nodes reach it. */
   readonly isUnaddressed?: () => boolean;
 }
@@ -202,8 +206,8 @@ export class DispatcherServer {
   }
 
   #allowSilence(connection: RpcConnection, silenceMs: number): void {
-    const { backlogMs = 0 } = this.#directions;
-    connection.allowSilence(Math.max(silenceMs, unpingedMs(this.#core.heartbeatMs, backlogMs)));
+    const backlogMs = backlogMsOf(this.#dependencies.store.count('node'));
+    connection.allowSilence(silenceMs + unpingedMs(this.#core.heartbeatMs, backlogMs));
   }
 
   /** Serves one session until the worker, a newer session or this leader ends it. */
@@ -212,6 +216,8 @@ export class DispatcherServer {
     const request = parseSessionRequest(params);
     this.#core.requested(nodeId, this.#dependencies.clock.monotonicMs());
     this.#arm();
+    this.#allowSilence(context.connection, 0);
+    if (this.#core.hasFollowers) await this.#dependencies.confirmLeadership?.(context.signal);
     if (this.#flusher.preparing !== null) await this.#flusher.preparing;
     await rejectDuplicate(this, this.#dependencies.store, params, context);
     const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
@@ -263,12 +269,14 @@ export class DispatcherServer {
     };
     this.#sendPeers();
     this.#sessions.set(nodeId, session);
-    if (this.#directions.backlogMs !== undefined) this.#allowSilence(session.connection, 0);
+    this.#allowSilence(session.connection, 0);
     this.#writer.send(session, {
       kind: 'welcome',
       ...(ownNode !== undefined && { leaderId: ownNode }),
       sessionId: session.id,
       heartbeatMs: this.#core.heartbeatMs,
+      ...this.#leaseFloor(),
+      ...(this.#core.offersKeepalive(clock.monotonicMs()) && this.#keepaliveOffer(session)),
       observedAddress: hostOf(session.connection.remoteAddress),
       ...this.#directions,
     });
@@ -283,29 +291,53 @@ export class DispatcherServer {
     return session;
   }
 
+  #leaseFloor(): Pick<HeartbeatResponse, 'leaseFloorMs'> {
+    const floorMs = leaseFloorMs(this.#core.heartbeatMs, clusterLevel(this.#dependencies.store));
+    return floorMs === 0 ? {} : { leaseFloorMs: floorMs };
+  }
+
+  #keepaliveOffer(session: OpenSession | undefined): Pick<HeartbeatResponse, 'watch'> {
+    const { store, socketsMax, random } = this.#dependencies;
+    if (session === undefined || !hasRoomForKeepalive(store, this.#keepaliveCount, socketsMax)) return {};
+    // An earlier offer may be in use by a connection that has not arrived yet.
+    session.keepaliveToken ??= randomBase36(random, 25);
+    return { watch: `${session.nodeId}.${session.keepaliveToken}` };
+  }
+
+  /** The leader's own node freezes with it, and its heartbeats are too far apart to reveal that. */
+  #alwaysNeedsQuorum(nodeId: NodeId): boolean {
+    return nodeId === this.#dependencies.ownNode && this.#core.hasFollowers;
+  }
+
+  /** Answers a heartbeat, and so renews the node's lease. A leader that may have been replaced must not. */
+  async renew(params: unknown, context: RpcContext): Promise<HeartbeatResponse> {
+    const response = { ...this.heartbeat(params, context), ...this.#leaseFloor() };
+    if (this.#alwaysNeedsQuorum(requirePeer(context)) || (needsQuorum(params) && this.#core.hasFollowers)) {
+      await this.#dependencies.confirmLeadership?.(context.signal);
+    }
+    return response;
+  }
+
   heartbeat(params: unknown, context: RpcContext): HeartbeatResponse {
     const nodeId = requirePeer(context);
-    const { clock, random } = this.#dependencies;
+    const { clock } = this.#dependencies;
     const next = this.#core.heartbeat(nodeId, sessionIdOf(params), clock.monotonicMs());
     if (next === null) throw sessionOver();
     if (this.#core.confirm(nodeId, withdrawalOf(params))) this.#flusher.soon();
     const { heartbeatMs } = this.#core;
     const { nextMs, extraSilenceMs, offersKeepalive, allowsKeepaliveBytes } = next;
     const session = this.#sessions.get(nodeId);
-    const shortBeats = allowsKeepaliveBytes
-      ? this.#keepalives.expect(nodeId, session?.keepalive, nextMs, heartbeatMs)
-      : 0;
+    const shortBeats =
+      allowsKeepaliveBytes && !this.#alwaysNeedsQuorum(nodeId)
+        ? this.#keepalives.expect(nodeId, session?.keepalive, nextMs, heartbeatMs)
+        : 0;
     if (shortBeats > 0) {
-      context.connection.allowSilence(idleTimeoutMs(nextMs, shortBeats, heartbeatMs));
+      this.#allowSilence(context.connection, idleTimeoutMs(nextMs, shortBeats, heartbeatMs));
       return { heartbeatMs, nextMs, shortBeats };
     }
     this.#allowSilence(context.connection, extraSilenceMs);
     if (allowsKeepaliveBytes) return { heartbeatMs, nextMs: nextHeartbeat(clock.monotonicMs(), nextMs) };
-    const { store, socketsMax } = this.#dependencies;
-    const hasRoom = hasRoomForKeepalive(store, this.#keepaliveCount, socketsMax);
-    if (!offersKeepalive || !hasRoom || session === undefined) return { heartbeatMs, nextMs };
-    session.keepaliveToken = randomBase36(random, 25);
-    return { heartbeatMs, nextMs, watch: `${nodeId}.${session.keepaliveToken}` };
+    return { heartbeatMs, nextMs, ...(offersKeepalive && this.#keepaliveOffer(session)) };
   }
 
   /** Handles a liveness notice: the node's heartbeats get no response, and it may be about to reconnect. */
@@ -465,6 +497,9 @@ export class DispatcherServer {
   }
 
   #armExactly(): void {
+    const { store, clock, isListening } = this.#dependencies;
+    if (isListening !== undefined)
+      probeSuspects(store, this.#core, { clock, isListening }, this.#abort.signal);
     this.#timer.set((nowMs) => {
       const nextMs = this.#abort.signal.aborted ? null : this.#core.nextExpiryMs(nowMs);
       // Only a late timer reveals a stall, so it fires at least once a period.
@@ -478,6 +513,7 @@ export class DispatcherServer {
     const nowMs = this.#dependencies.clock.monotonicMs();
     for (const nodeId of this.#core.expire(nowMs, this.#dependencies.isUnaddressed)) {
       const silentMs = this.#core.silenceMs(nodeId, nowMs);
+      this.connectionOf(nodeId)?.allowSilence(0);
       this.#end(nodeId, null);
       void this.#nodes.serially(nodeId, () => this.#markDown(nodeId, silentMs));
       this.#flusher.soon();

@@ -5,7 +5,7 @@
  * named is in office. Only a manager may act for another node.
  */
 import { invalidArgument, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
-import { LIVENESS_METHOD, type RelayRequest } from '../../../model/session/reconnect.ts';
+import { LIVENESS_METHOD, type RelayRequest, unpingedMs } from '../../../model/session/reconnect.ts';
 import type { HeartbeatResponse } from '../../../model/session/messages.ts';
 import type { RaftMember } from '../../../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../rpc/types.ts';
@@ -104,6 +104,7 @@ export class SessionRelay {
     if (method !== 'dispatcher.heartbeat') return response;
     // The node cannot open a keepalive connection to a leader that it does not reach.
     const { watch: _token, ...rest } = response as HeartbeatResponse;
+    context.connection.allowSilence(unpingedMs(rest.heartbeatMs, 0));
     return rest;
   }
 

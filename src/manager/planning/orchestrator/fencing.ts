@@ -8,7 +8,12 @@
 import { defaultClusterSpec, FENCE_MARGIN_MS } from '../../../model/defaults.ts';
 import { type ClusterNode, stateSince, type Task } from '../../../model/objects.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
-import { LEASE_PERIODS_MAX, leasePeriodMs, RESTART_PERIODS_MAX } from '../../../model/session/lease.ts';
+import {
+  LEASE_PERIODS_MAX,
+  leaseFloorMs,
+  leasePeriodMs,
+  RESTART_PERIODS_MAX,
+} from '../../../model/session/lease.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
@@ -27,7 +32,8 @@ export function fenceMs(view: StateView, task: Pick<Task, 'spec'>, sinceMs = 0, 
   const periodMs = cluster === undefined ? defaultClusterSpec.heartbeatMs : leasePeriodMs(cluster, sinceMs);
   const restartedAt = node === undefined ? sinceMs : (node.status.restartedAt ?? Number.NEGATIVE_INFINITY);
   const restartLeftMs = RESTART_PERIODS_MAX * periodMs - Math.max(0, sinceMs - restartedAt);
-  return Math.max(LEASE_PERIODS_MAX * periodMs, restartLeftMs) + stopTimeMs(task.spec) + FENCE_MARGIN_MS;
+  const leaseMs = Math.max(LEASE_PERIODS_MAX * periodMs, leaseFloorMs(periodMs, cluster?.featureLevel));
+  return Math.max(leaseMs, restartLeftMs) + stopTimeMs(task.spec) + FENCE_MARGIN_MS;
 }
 
 /** The wall time from which a fenced task on a node that is down has certainly stopped; null if nothing proves that. */

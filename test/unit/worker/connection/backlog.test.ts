@@ -87,9 +87,9 @@ it('redials a dead manager at most every four seconds', async (t) => {
   assert.ok(redials > 1 && redials <= BUSY_MS / 4_000, String(redials));
 });
 
-it('is not pinged between heartbeats, however far apart, unless the cluster is small', () => {
+it('is not pinged within the allowance for a stall, which includes the backlog', () => {
   assert.deepEqual(
     [unpingedMs(60_000, backlogMsOf(600)), unpingedMs(60_000, backlogMsOf(500))],
-    [180_000, 0],
+    [792_800, 780_000],
   );
 });

@@ -143,29 +143,42 @@ test('the return of the former leader ends a relayed session, but not one with i
   }
 });
 
-test('a heartbeat that times out while this process is stalled is retried once before the session is closed', async (t) => {
-  const leader = new FakeManager('m1');
-  let heartbeats = 0;
-  const { link, clock } = startLink(t, ['m1'], async (_address, handlers, signal) => ({
-    ...(await leader.connect(handlers, signal)),
-    call: (_method, _params, { timeoutMs = 0 }) =>
-      new Promise((_resolve, reject) => {
-        heartbeats++;
-        clock.setTimer(timeoutMs, () => reject(new SwarmdError('TIMEOUT', 'no response')));
-      }),
-  }));
-  const pass = async (stallMs: number, runMs: number): Promise<void> => {
-    clock.stall(stallMs);
-    clock.advance(runMs);
-    await settle();
-  };
+/** A link whose leader m1 has stopped answering. The other manager refuses each call with `details`. */
+async function withStalledLeader(t: TestContext, details: () => Record<string, unknown>) {
+  const leader = Object.assign(new FakeManager('m1'), { heartbeatMs: 1_000, silent: true });
+  const other = Object.assign(new FakeManager('m2'), { notLeader: { leaderAddress: null } });
+  const call = () => Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'no', { details: details() }));
+  const { link, clock } = startLink(t, ['m1', 'm2'], async (address, handlers, signal) =>
+    address === 'm1'
+      ? leader.connect(handlers, signal)
+      : { ...(await other.connect(handlers, signal)), call },
+  );
   await settle();
-  await pass(0, leader.heartbeatMs);
-  await pass(60_000, 0);
-  await pass(0, 0);
-  assert.deepEqual([link.connected, heartbeats], [true, 2]);
-  await pass(60_000, 0);
-  assert.equal(link.connected, false);
+  const keepsSession = async (ms: number): Promise<boolean> => {
+    for (let left = ms; left > 0; left -= 100) {
+      clock.advance(100);
+      await settle();
+    }
+    return link.connected && leader.requests.length === 1;
+  };
+  return { clock, keepsSession };
+}
+
+for (const news of [{ reason: 'unknown-session' }, { leaderAddress: 'm3' }])
+  test(`a node leaves a stalled leader when a manager answers ${JSON.stringify(news)}`, async (t) => {
+    let details: Record<string, unknown> = { leaderAddress: null };
+    const { keepsSession } = await withStalledLeader(t, () => details);
+    assert.equal(await keepsSession(5_000), true);
+    details = news;
+    assert.equal(await keepsSession(RECONNECT_CAP_MS), false);
+  });
+
+test('a session outlasts an overdue heartbeat by ten periods, not counting stalls of the node', async (t) => {
+  const { clock, keepsSession } = await withStalledLeader(t, () => ({ leaderAddress: 'm1' }));
+  await keepsSession(4_000);
+  clock.stall(60_000);
+  assert.equal(await keepsSession(8_000), true);
+  assert.equal(await keepsSession(1_000), false);
 });
 
 for (const [outcome, expected] of [

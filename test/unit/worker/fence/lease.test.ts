@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { statusOf } from '../../../../src/manager/cluster/dispatcher/responses.ts';
@@ -140,6 +141,15 @@ function leaseEnd(node: ClusterNode, downMs: number, own = cluster): number | nu
 test('the leader relies only on a node that says it enforces the fence', () => {
   assert.equal(leaseEnd(makeNode('n'), 0), 13_000);
   assert.equal(leaseEnd(makeNode('n', { description: { fencedRuntimes: [] } }), 0), null);
+});
+
+test('the floor applies once no older manager can lead, and neither stretches nor multiplies a set period', () => {
+  const waits = (featureLevel: number) =>
+    [200, 1_000, 5_000].map((heartbeatMs) =>
+      leaseEnd(makeNode('n'), 0, { ...cluster, featureLevel, spec: { ...cluster.spec, heartbeatMs } }),
+    );
+  assert.deepEqual(waits(LEVEL_0_3), [2_600, 13_000, 65_000]);
+  assert.deepEqual(waits(LEVEL_0_4), [2_600, 30_000, 65_000]);
 });
 
 test("the leader waits for a restart's lease, even if the node had a session since", () => {

@@ -2,8 +2,6 @@
 import { type Liveness, aliveUntil } from '../../../../model/session/liveness.ts';
 import { HEARTBEATS_MISSED_MAX } from '../../../../model/defaults.ts';
 import {
-  BACKLOG_MS_PER_NODE,
-  BACKLOG_NODES_MIN,
   CONNECT_TIMEOUT_MS,
   heartbeatTimeoutMs,
   noticeDelayMs,
@@ -90,12 +88,4 @@ const QUEUE_BACKLOGS_MAX = 4;
 export function queueMovesUntil(startedMs: number, nowMs: number, backlogMs: number): number {
   const isQueued = nowMs - startedMs < QUEUE_BACKLOGS_MAX * backlogMs;
   return isQueued ? nowMs + retryCapMs(backlogMs) + CONNECT_TIMEOUT_MS : 0;
-}
-
-/**
- * How much longer the leader waits when `overdue` of its `nodes` have missed their deadlines. In a large cluster, the more
- * are overdue, the likelier the fault is the leader's, and replacing their tasks would only add to its load.
- */
-export function holdMs(overdue: number, nodes: number): number {
-  return nodes < BACKLOG_NODES_MIN ? 0 : overdue * BACKLOG_MS_PER_NODE;
 }

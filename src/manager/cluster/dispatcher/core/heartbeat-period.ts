@@ -80,7 +80,7 @@ const OFFERS_PER_SECOND = 100;
 
 /** A token bucket for keepalive offers. It allows a one-second burst, since heartbeats arrive in groups. */
 export class KeepaliveOffers {
-  #nextMs = 0;
+  #nextMs = -Infinity;
 
   take(nowMs: number): boolean {
     const earliestMs = Math.max(this.#nextMs, nowMs - 1_000);

@@ -22,6 +22,8 @@ export interface Session {
   readonly level: number;
   liveness: Liveness;
   hasKeepalive: boolean;
+  /** The start of the silence in which its port was last probed. */
+  probedMs?: number;
   /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
   keepalive: { readonly everyMs: number; readonly dueMs: number } | null;
   /** Managers send every period: they are few, and a new leader must soon know if its predecessor is down. */

@@ -10,6 +10,8 @@
  * Exceptions to expiry:
  * - With a keepalive connection, heartbeats may be further apart (heartbeat-period.ts). Losing that connection does not
  *   expire a node before a heartbeat is due.
+ * - Without one, a node whose port accepts a connection has the same time: only its daemon is stalled.
+ * - A leader that is slow, or misses many nodes, waits longer (self-doubt.ts).
  * - No node expires during a reconnect storm (grace-period.ts). A restarting node has `RESTART_PERIODS_MAX`.
  * - A new or stalled leader waits for the slowest possible reconnect (model/session/reconnect.ts).
  * - No node expires before its liveness notice could arrive through a follower, and one that sent a notice gets time to
@@ -23,6 +25,7 @@ import {
   KEEPALIVE_LAG_MS,
   NOTICE_INTERVAL_MS,
   reconnectBoundMs,
+  stallAllowanceMs,
   WELCOME_TIMEOUT_MS,
 } from '../../../../model/session/reconnect.ts';
 import type { AssignmentMessage, InventoryClaim } from '../../../../model/session/messages.ts';
@@ -45,10 +48,10 @@ import {
   expiryOf,
   noticeDeadline,
   graceUntil,
-  holdMs,
   queueMovesUntil,
   unreachableManagerMs,
 } from './grace-period.ts';
+import { SelfDoubt } from './self-doubt.ts';
 import { sentFiles } from './assignments.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import { HEARTBEAT_PERIODS_MAX, RESTART_PERIODS_MAX } from '../../../../model/session/lease.ts';
@@ -62,6 +65,17 @@ export interface DispatcherCoreOptions {
   readonly ownNode?: NodeId | undefined;
 }
 
+/** A heartbeat is late by this part of a period before the leader takes note. */
+const LATE_PERIODS = 0.25;
+/** Ports that are probed in one scan. */
+const PROBES_MAX = 32;
+
+function isLate({ liveness, keepalive, hasKeepalive, heartbeatMs }: Session, nowMs: number): boolean {
+  // A keepalive byte waits up to a period to be read.
+  const fromMs = hasKeepalive && keepalive !== null ? keepalive.dueMs : liveness.lastSeenMs;
+  return nowMs > fromMs + (1 + LATE_PERIODS) * heartbeatMs;
+}
+
 /** The dispatcher's state. One for each term of leadership. */
 export class DispatcherCore {
   readonly #sessions = new Map<NodeId, Session>();
@@ -72,8 +86,7 @@ export class DispatcherCore {
   readonly #lastSeen = new Map<NodeId, number>();
   /** No node expires before this time. */
   #graceUntilMs = 0;
-  /** Set while overdue nodes are not expired yet; see {@link holdMs}. */
-  #hold: { readonly sinceMs: number; readonly untilMs: number } | null = null;
+  readonly #doubt = new SelfDoubt();
   #heartbeatMs: number;
   #managers: number;
   /** How long nodes may queue at this leader, by the cluster's size at its start. */
@@ -138,9 +151,11 @@ export class DispatcherCore {
     if (this.#sessions.get(node.id)?.stalledMs !== 0) {
       const queueUntilMs = queueMovesUntil(this.#startedMs, nowMs, this.#backlogMs);
       this.#graceUntilMs = Math.max(graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs), queueUntilMs);
-      if (queueUntilMs > 0) this.#hold = null;
+      if (queueUntilMs > 0) this.#doubt.reset();
     }
     this.#awaited.delete(node.id);
+    // In a large cluster, a node queues for its complete set and for a keepalive connection.
+    const isQueued = backlogMsOf(view.count('node')) > 0;
     const session: Session = {
       id: sessionId,
       nodeId: node.id,
@@ -151,7 +166,7 @@ export class DispatcherCore {
       keepalive: null,
       isManager: node.spec.role === 'manager',
       stalledMs: 0,
-      grace: null,
+      grace: isQueued ? { fromMs: nowMs, untilMs: nowMs + stallAllowanceMs(this.#heartbeatMs, 0) } : null,
       dialsConcurrently: node.description.dialsConcurrently === true,
       heartbeatMs: this.#heartbeatMs,
       sequence: 1,
@@ -167,6 +182,11 @@ export class DispatcherCore {
 
   get heartbeatMs(): number {
     return this.#heartbeatMs;
+  }
+
+  /** Whether another manager could replace this leader. */
+  get hasFollowers(): boolean {
+    return this.#managers > 1;
   }
 
   /** Changes the heartbeat period. Each session keeps its old period until its next heartbeat response. */
@@ -192,8 +212,13 @@ export class DispatcherCore {
     session.keepalive = allowsKeepaliveBytes ? { everyMs: nextMs, dueMs: nowMs + nextMs } : null;
     session.stalledMs = 0;
     session.heartbeatMs = heartbeatMs;
-    const offersKeepalive = keepalivesHelp(heartbeatMs) && !session.hasKeepalive && this.#offers.take(nowMs);
+    const offersKeepalive = !session.hasKeepalive && this.offersKeepalive(nowMs);
     return { nextMs, extraSilenceMs, offersKeepalive, allowsKeepaliveBytes };
+  }
+
+  /** Whether one more node may open a keepalive connection now. */
+  offersKeepalive(nowMs: number): boolean {
+    return keepalivesHelp(this.#heartbeatMs) && this.#offers.take(nowMs);
   }
 
   /** Records a keepalive byte. Returns the periods between the node's heartbeats; 0 without a session. */
@@ -258,7 +283,7 @@ export class DispatcherCore {
     const ownMs = session.nodeId === this.#ownNode ? session.heartbeatMs * RESTART_PERIODS_MAX : 0;
     const { keepalive, dialsConcurrently } = session;
     // A notice needs another manager, and nodes of 0.1.0 send none.
-    const mayNotify = keepalive !== null && dialsConcurrently && this.#managers > 1;
+    const mayNotify = keepalive !== null && dialsConcurrently && this.hasFollowers;
     const noticeMs = mayNotify ? noticeDeadline(session, keepalive.dueMs) : 0;
     return Math.max(expiryOf(session), session.liveness.lastSeenMs + ownMs, noticeMs);
   }
@@ -267,6 +292,29 @@ export class DispatcherCore {
   keepaliveOpened(nodeId: NodeId): void {
     const session = this.#sessions.get(nodeId);
     if (session !== undefined) session.hasKeepalive = true;
+    this.machineResponds(nodeId);
+  }
+
+  /** The node's kernel has answered for its daemon, so the current silence is at worst a stall. */
+  machineResponds(nodeId: NodeId): void {
+    const session = this.#sessions.get(nodeId);
+    if (session === undefined) return;
+    session.liveness = {
+      ...session.liveness,
+      keepaliveGraceMs: keepaliveExtraSilenceMs(session.heartbeatMs),
+    };
+  }
+
+  /** The late nodes for which no keepalive connection speaks, each once in a silence. */
+  takeSuspects(nowMs: number): NodeId[] {
+    const suspects = this.#sessions
+      .values()
+      .filter((one) => !one.hasKeepalive && keepalivesHelp(one.heartbeatMs) && isLate(one, nowMs))
+      .filter((one) => one.probedMs !== one.liveness.lastSeenMs)
+      .take(PROBES_MAX)
+      .toArray();
+    for (const session of suspects) session.probedMs = session.liveness.lastSeenMs;
+    return suspects.map(({ nodeId }) => nodeId);
   }
 
   /**
@@ -304,22 +352,23 @@ export class DispatcherCore {
   /** Ends the sessions of expired nodes and returns their ids, each only once. `isUnaddressed`: the silence may be the leader's fault. */
   expire(nowMs: number, isUnaddressed?: () => boolean): NodeId[] {
     if (nowMs < this.#graceUntilMs) return [];
-    const gone: NodeId[] = [];
+    const overdue = new Map<NodeId, number>();
     // An abandoned session request must not expire the session that the node already has.
     for (const [nodeId, until] of this.#awaited)
       if (nowMs >= until && this.#sessions.has(nodeId)) this.#awaited.delete(nodeId);
+    for (const [nodeId, until] of this.#awaited) if (nowMs >= until) overdue.set(nodeId, until);
+    let late = overdue.size;
     for (const session of this.#sessions.values()) {
-      if (!this.#awaited.has(session.nodeId) && nowMs >= this.#expiryOf(session)) gone.push(session.nodeId);
+      const expiryMs = this.#expiryOf(session);
+      if (!this.#awaited.has(session.nodeId) && nowMs >= expiryMs) overdue.set(session.nodeId, expiryMs);
+      if (isLate(session, nowMs)) late++;
     }
-    for (const [nodeId, until] of this.#awaited) if (nowMs >= until) gone.push(nodeId);
-    if (gone.length > 0 && isUnaddressed?.() === true) {
+    if (overdue.size > 0 && isUnaddressed?.() === true) {
       this.#graceUntilMs = nowMs + this.#reconnectMs(true, 1);
       return [];
     }
-    const sinceMs = this.#hold?.sinceMs ?? nowMs;
-    const untilMs = sinceMs + holdMs(gone.length, this.#sessions.size + this.#awaited.size);
-    this.#hold = nowMs < untilMs ? { sinceMs, untilMs } : null;
-    if (this.#hold !== null) return [];
+    const nodes = this.#sessions.size + this.#awaited.size;
+    const gone = this.#doubt.expired(overdue, { nodes, late, heartbeatMs: this.#heartbeatMs }, nowMs);
     for (const nodeId of gone) {
       const seenMs = this.#sessions.get(nodeId)?.liveness.lastSeenMs ?? this.#lastSeen.get(nodeId);
       this.forget(nodeId);
@@ -335,6 +384,7 @@ export class DispatcherCore {
 
   /** Extends heartbeat deadlines after this process stalled for `pausedMs`. */
   compensateForPause(pausedMs: number, nowMs: number): void {
+    this.#doubt.stalled(pausedMs, nowMs);
     for (const session of this.#sessions.values()) {
       const reconnectMs = this.#reconnectMs(session.dialsConcurrently, 1);
       Object.assign(session, afterPause(session, { pausedMs, nowMs }, reconnectMs));
@@ -356,7 +406,7 @@ export class DispatcherCore {
     }
     for (const at of this.#awaited.values()) if (next === null || at < next) next = at;
     // Wake up during the grace period too: only a late timer reveals that the leader stalled.
-    const untilMs = Math.max(this.#graceUntilMs, this.#hold?.untilMs ?? 0);
+    const untilMs = Math.max(this.#graceUntilMs, this.#doubt.untilMs);
     const graceMs = Math.min(untilMs, nowMs + this.#heartbeatMs / 4);
     return next === null ? null : Math.max(next, graceMs);
   }

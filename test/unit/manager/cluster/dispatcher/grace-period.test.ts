@@ -83,6 +83,42 @@ describe('a new leader', () => {
   });
 });
 
+describe('a stalled daemon', () => {
+  it('has ten periods as soon as its keepalive connection is open', () => {
+    const core = withSession(worker);
+    core.keepaliveOpened(n1);
+    assert.deepEqual(core.takeSuspects(2_000), []);
+    assertExpiresAt(core, 10_000);
+  });
+
+  it('has them without that connection if its port accepts the one probe', () => {
+    const core = withSession(worker);
+    assert.deepEqual(
+      [1_000, 1_500, 2_500].map((nowMs) => core.takeSuspects(nowMs)),
+      [[], [n1], []],
+    );
+    core.machineResponds(n1);
+    assertExpiresAt(core, 10_000);
+  });
+});
+
+it('a leader waits ten periods longer if it loses most of its nodes, and at least three', () => {
+  for (const [length, lost, expectedMs] of [
+    [3, 2, 3_000],
+    [6, 3, 3_000],
+    [5, 3, 13_000],
+  ] as const) {
+    const nodes = Array.from({ length }, (_, index) => aNode(`n${index}`, { description }));
+    const store = makeStore({ nodes });
+    const core = new DispatcherCore(store, { heartbeatMs: 1_000, nowMs: 0 });
+    for (const [index, node] of nodes.entries()) core.open(store, node, 's', 100 * index);
+    let nowMs = 1_000;
+    for (; core.expire(nowMs).length === 0; nowMs += 500)
+      for (const { id } of nodes.slice(lost)) core.heartbeat(id, 's', nowMs);
+    assert.equal(nowMs, expectedMs, `${lost} of ${length}`);
+  }
+});
+
 describe('a leader that stalled', () => {
   it('gives back short pauses, up to three periods in total', () => {
     const core = withSession(worker);
@@ -91,7 +127,17 @@ describe('a leader that stalled', () => {
     for (const nowMs of [2_900, 3_900, 4_900]) core.compensateForPause(900, nowMs);
     assert.equal(core.nextExpiryMs(0), 6_000);
     core.heartbeat(n1, 's', 5_500);
-    assertExpiresAt(core, 8_500);
+    assert.equal(core.nextExpiryMs(0), 8_500);
+  });
+
+  it('waits up to ten periods longer while it is slow, and not once it has recovered', () => {
+    const [slow, recovered] = [withSession(worker), withSession(worker)];
+    for (let nowMs = 1_000; nowMs <= 10_000; nowMs += 1_000)
+      for (const core of [slow, recovered]) core.compensateForPause(900, nowMs);
+    slow.heartbeat(n1, 's', 10_000);
+    assert.deepEqual([slow.expire(13_000), slow.expire(22_999), slow.expire(23_000)], [[], [], [n1]]);
+    recovered.heartbeat(n1, 's', 40_000);
+    assertExpiresAt(recovered, 43_000);
   });
 
   it('is like a new leader if nodes may have given up, even when it then reads an old heartbeat', () => {
@@ -105,7 +151,7 @@ describe('a leader that stalled', () => {
     const core = withSession(worker);
     const expired: NodeId[] = [];
     // It runs for one second in every five.
-    for (let nowMs = 5_000; nowMs <= 60_000; nowMs += 5_000) {
+    for (let nowMs = 5_000; nowMs <= 120_000; nowMs += 5_000) {
       core.compensateForPause(4_000, nowMs);
       expired.push(...core.expire(nowMs));
     }

@@ -79,9 +79,9 @@ it('tells all nodes once when the cluster has grown so that they must expect a q
   assert.deepEqual(told(late), [backlogMsOf(BACKLOG_NODES_MIN)]);
 });
 
-it('stops pinging a node when its session opens, unless the cluster is small', async (t) => {
-  assert.deepEqual((await aLeader(t, BACKLOG_NODES_MIN).open(0)).silences, [3_000]);
-  assert.deepEqual((await aLeader(t, BACKLOG_NODES_MIN - 1).open(0)).silences, []);
+it('stops pinging a node from its request on, and for longer in a large cluster', async (t) => {
+  assert.deepEqual((await aLeader(t, BACKLOG_NODES_MIN).open(0)).silences, [25_800, 25_800]);
+  assert.deepEqual((await aLeader(t, BACKLOG_NODES_MIN - 1).open(0)).silences, [13_000, 13_000]);
 });
 
 it('offers keepalive connections only while every node can still have a session', async (t) => {
@@ -127,8 +127,8 @@ it('waits 25 ms longer for each node that is overdue, and spares those that retu
   // The arrivals postpone all deadlines by 10 s. Then 800 nodes are overdue, which makes 20 s.
   await beatFor(20);
   live.push(...nodes.slice(200, 300));
-  await beatFor(7);
+  await beatFor(9);
   assert.equal(stateOf(999), 'ready');
-  await beatFor(1);
+  await beatFor(2);
   assert.deepEqual([stateOf(299), stateOf(300), stateOf(999)], ['ready', 'down', 'down']);
 });

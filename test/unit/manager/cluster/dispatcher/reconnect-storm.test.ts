@@ -39,7 +39,10 @@ describe('dispatcher: a reconnect storm at a new leader', () => {
     for (let i = 0; i < 200; i++) open(i, 0);
     const lateMs = 10_300 - (core.nextExpiryMs(2_000) as number);
     core.compensateForPause(lateMs, 10_300);
-    assert.deepEqual(core.expire(5_000 + lateMs), ['lost']);
+    assert.deepEqual(core.expire(5_000 + lateMs), []);
+    // With all nodes late, the leader doubts itself for ten periods.
+    for (let i = 0; i < 200; i++) core.heartbeat(`n${i}` as NodeId, 's', 14_000 + lateMs);
+    assert.deepEqual(core.expire(15_000 + lateMs), ['lost']);
   });
 
   it('one node that keeps reopening its session is not a storm', () => {
