@@ -29,7 +29,7 @@ import {
   STEP_MS_MAX,
   startSwarmd,
 } from './lib/many-services.ts';
-import { initSwarm } from './lib/swarm-mode.ts';
+import { initSwarm, joinSwarm } from './lib/swarm-mode.ts';
 
 const { values } = parseArgs({
   options: {
@@ -77,8 +77,7 @@ async function startSwarmMode(): Promise<Managers> {
     json: { ...swarm.Spec, Dispatcher: { HeartbeatPeriod: HEARTBEAT_MS * 1e6 } },
   });
   const address = `${leader.host.address}:2377`;
-  const json = { ListenAddr: '0.0.0.0:2377', RemoteAddrs: [address], JoinToken: swarm.JoinTokens.Manager };
-  for (const engine of others) await engine.call({ method: 'POST', path: '/swarm/join', json });
+  for (const engine of others) await joinSwarm(engine, leader, 'manager');
   const workers = [process.execPath, `${import.meta.dirname}/lib/swarm-mode-workers.ts`];
   await leader.host.run(
     [...workers, address, swarm.JoinTokens.Worker, values.nodes, swarm.TLSInfo.TrustRoot],

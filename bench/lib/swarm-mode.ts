@@ -46,6 +46,22 @@ export async function initSwarm(engine: Engine): Promise<void> {
   await waitForReadyNode(engine);
 }
 
+/** Joins the swarm of `manager`. */
+export async function joinSwarm(engine: Engine, manager: Engine, role: 'manager' | 'worker'): Promise<void> {
+  const { JoinTokens: tokens } = await manager.callJson<{ JoinTokens: Record<'Manager' | 'Worker', string> }>(
+    {
+      method: 'GET',
+      path: '/swarm',
+    },
+  );
+  const json = {
+    ListenAddr: '0.0.0.0:2377',
+    RemoteAddrs: [`${manager.host.address}:2377`],
+    JoinToken: role === 'manager' ? tokens.Manager : tokens.Worker,
+  };
+  await engine.call({ method: 'POST', path: '/swarm/join', json });
+}
+
 /** Waits until the engine, as a manager, calls its node ready. */
 export async function waitForReadyNode(engine: Engine): Promise<void> {
   await waitFor(

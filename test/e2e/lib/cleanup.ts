@@ -99,6 +99,12 @@ function endAll(namespaces: ReadonlySet<string>, directory: string): void {
   }
 }
 
+/** Signals every process of the host with this network namespace and directory, its containers included. */
+export function signalHost(network: string, directory: string, signal: NodeJS.Signals): void {
+  for (const pid of processesWithin(new Set([network]), directory))
+    readOr(() => process.kill(pid, signal), false);
+}
+
 function containerIds(directory: string): string[] {
   return list(directory).flatMap((host) => list(join(directory, host, 'engine/data/containers')));
 }
