@@ -2,15 +2,14 @@
  * Routine changes in a large cluster whose nodes share one overlay, as they do once a port is published: the time until
  * the worker has its task, and the cost to the leader.
  *
- * `node bench/large-overlay.ts [--nodes 1000] [--runs 5]`. Needs only Node; uses the cluster of lib/fleet.ts, with the
- * default heartbeat once all nodes are on the network.
+ * `node bench/large-overlay.ts [--nodes 1000] [--runs 5]`. Needs only Node; uses the cluster of lib/fleet.ts.
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { aNetwork, aServiceSpec, aTaskSpec } from '../test/support/fixtures/builders.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { print, printHeading, cpuSeconds, spreadOf, spreadText } from './lib/results.ts';
-import { Deliveries, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
+import { Deliveries, startManagers, startWorkers } from './lib/fleet.ts';
 
 const { values } = parseArgs({
   options: { nodes: { type: 'string', default: '1000' }, runs: { type: 'string', default: '5' } },
@@ -53,10 +52,7 @@ const create = (replicas: number): Promise<unknown> =>
     spec: aServiceSpec(`s${deliveries.count}`, { task, mode: { kind: 'replicated', replicas } }),
   });
 
-// Each worker decodes the records of all others, and here they share one process.
-await setHeartbeat(leader, 5_000);
 await measure('a task for each node, which joins the network', nodes, () => create(nodes), 1);
-await setHeartbeat(leader, 1_000);
 await measure('a node is lost, its task replaced', 1, async () => await links.pop()?.stop());
 await measure('a service of one task', 1, () => create(1));
 const ref = (await leader.call('node.list', {})).find(({ attachments }) => attachments.length > 0)?.id ?? '';

@@ -136,14 +136,14 @@ async function main(): Promise<void> {
   const { cluster, leader } = managers;
   printHeading(`pipeline: 3 managers, ${nodes.toLocaleString('en')} workers`);
   const links = await startWorkers(leader, nodes, { onAssignments: deliveries.take });
-  // All workers share this machine with the managers, so heartbeats are late through no fault of the product.
-  await setHeartbeat(leader, 60_000);
   const shapes = values.shapes.split(',').filter((text) => text !== '');
   const runs = Array.from({ length: Number(values.runs) }, (_, run) => run);
   print(
     'services x tasks: from the first request until all were received; processor time and memory of the leader',
   );
   for (const shape of shapes) for (const _ of runs) await measure(leader, shape);
+  // The long period keeps the nodes ready without their workers.
+  await setHeartbeat(leader, 60_000);
   await Promise.all(links.map((link) => link.stop()));
   print('until all were assigned; processor time');
   for (const shape of shapes) {

@@ -8,7 +8,7 @@ import { type NodeReport, parseSampleRequest, SAMPLE_METHOD } from '../../src/mo
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { aServiceSpec, aTaskSpec } from '../../test/support/fixtures/builders.ts';
 import { waitFor } from '../../test/support/wait.ts';
-import { type Managers, setHeartbeat, startManagers, startWorkers } from '../lib/fleet.ts';
+import { type Managers, startManagers, startWorkers } from '../lib/fleet.ts';
 
 export interface Size {
   readonly nodes: number;
@@ -69,8 +69,6 @@ function sample(request: unknown): Promise<NodeReport> {
 export async function startBed(size: Size): Promise<Bed> {
   const managers = await startManagers('--dashboard-addr', `127.0.0.1:${DASHBOARD_PORT}`);
   const { leader } = managers;
-  // On one machine, heartbeats would come in bursts, and make equal periods cost different amounts.
-  await setHeartbeat(leader, 600_000);
   let receivedAtMs = 0;
   await startWorkers(leader, size.nodes, {
     onAssignments: () => (receivedAtMs = performance.now()),

@@ -18,7 +18,7 @@ import { WorkerStore } from '../../src/worker/store.ts';
 import { aNetwork, aServiceSpec, aTaskSpec } from '../../test/support/fixtures/builders.ts';
 import { freePort } from '../../test/support/free-port.ts';
 import { waitFor } from '../../test/support/wait.ts';
-import { setHeartbeat, startManagers } from '../lib/fleet.ts';
+import { startManagers } from '../lib/fleet.ts';
 import { ProcessFleet } from '../lib/process-fleet.ts';
 import { cpuSeconds, mebibytes, memoryOf, print, printHeading, printTable } from '../lib/results.ts';
 import type { NetworkRecords, Question, Totals } from './observer.ts';
@@ -36,7 +36,6 @@ const replicas = tasks / networkCount;
 if (!Number.isInteger(replicas)) throw new Error('--tasks must be a multiple of --networks');
 /** Time for the effects of a change to settle, such as the daemon's write to its disk. */
 const AFTERMATH_MS = 2_000;
-const HEARTBEAT_MS = 60_000;
 const WAIT = { timeoutMs: 180_000, everyMs: 25 };
 const count = (value: number): string => Math.round(value).toLocaleString('en');
 
@@ -52,15 +51,13 @@ const daemon = await cluster.join(
   '--dns-addr',
   dnsAddress,
 );
-// A stall of a process that holds hundreds of workers must not count as the loss of their nodes.
-await setHeartbeat(leader, HEARTBEAT_MS);
 const fleet = new ProcessFleet<Question, Totals>(
   new URL('observer.ts', import.meta.url),
   Number(values.processes),
 );
 await fleet.join(leader, nodes);
 // The workers that joined a small cluster are pinged until their next heartbeat.
-await sleep(HEARTBEAT_MS);
+await sleep(AFTERMATH_MS);
 
 const networks: NetworkId[] = [];
 // A network has an address for each task and each of their nodes.

@@ -24,8 +24,7 @@ const RETRIED: readonly ErrorCode[] = [
   'DEADLINE_EXCEEDED',
   'CONFLICT',
 ];
-/** The long heartbeat period keeps a busy machine from having its nodes marked down. */
-const CLUSTER_FLAGS = ['--cert-expiry', '5m', '--task-history-limit', '2', '--dispatcher-heartbeat', '5s'];
+const CLUSTER_FLAGS = ['--cert-expiry', '5m', '--task-history-limit', '2'];
 
 export class SoakCluster {
   readonly bed: TestBed;

@@ -28,7 +28,7 @@ describe('two managers that serve the API over TCP', () => {
   before(async () => {
     cluster = new LocalCluster();
     ports = [await freePort(), await freePort()];
-    leader = await cluster.init('m1', '--dispatcher-heartbeat', '20s', '--api-addr', `127.0.0.1:${ports[0]}`);
+    leader = await cluster.init('m1', '--api-addr', `127.0.0.1:${ports[0]}`);
     const { manager: token } = await leader.call('cluster.tokens', { rotate: null });
     const second = cluster.daemon('m2');
     await second.start(

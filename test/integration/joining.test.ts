@@ -27,8 +27,7 @@ describe('a manager and a worker', () => {
 
   before(async () => {
     cluster = new LocalCluster();
-    // Long enough that a restarted worker is never taken for dead, however busy the machine is.
-    manager = await cluster.init('m1', '--dispatcher-heartbeat', '20s');
+    manager = await cluster.init('m1');
     tokens = await manager.call('cluster.tokens', { rotate: null });
     address = await addressOf(manager);
     worker = await cluster.join('w1', manager, 'worker');

@@ -8,13 +8,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setInterval } from 'node:timers/promises';
 import type { Task } from '../../src/model/objects.ts';
-import {
-  containerOf,
-  eventually,
-  PATIENT_HEARTBEAT,
-  slow,
-  TrialCluster,
-} from '../e2e/formats/trial-cluster.ts';
+import { containerOf, eventually, slow, TrialCluster } from '../e2e/formats/trial-cluster.ts';
 import { type EngineNode, startEngineCluster } from '../e2e/lib/engine-cluster.ts';
 import type { Engine } from '../e2e/lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from '../e2e/lib/hosts.ts';
@@ -63,7 +57,6 @@ before(async () => {
   for (const host of bed.hosts) await enableUfw(host);
   const managers = bed.hosts.map(() => ({ role: 'manager' }) as const);
   cluster = new TrialCluster(await startEngineCluster(bed.hosts, managers));
-  await cluster.swarmd('swarm', 'update', PATIENT_HEARTBEAT);
   engines = cluster.nodes.map(({ engine }) => engine);
 });
 after(() => bed.remove());

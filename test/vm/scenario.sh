@@ -86,7 +86,7 @@ start_other_manager() {
     ip address add 198.51.100.1/24 dev lan1 && ip link set lan1 up &&
     ip -netns other -batch - <<<$'address add 198.51.100.2/24 dev eth0\nlink set eth0 up\nlink set lo up' &&
     nsenter --net=/run/netns/other ./new init --detach --data-dir /root/other --advertise-addr 198.51.100.2 \
-      --engine-host none --availability drain --dispatcher-heartbeat 20s
+      --engine-host none --availability drain
 }
 manager() { ./new --host unix:///root/other/swarmd.sock "$@"; }
 
@@ -108,8 +108,7 @@ first_boot() {
   check 'the host has an address' add_address
   check 'the engine has an image' add_image
   check 'the .deb installs' dpkg --install old.deb
-  # The emulator is too slow for a heartbeat every second.
-  check 'init follows at once' swarmd init --advertise-addr $ADDRESS --dispatcher-heartbeat 20s
+  check 'init follows at once' swarmd init --advertise-addr $ADDRESS
   check 'containers are deployed' swarmd service create --detach --name web --replicas 2 --publish 8080:80 \
     --no-resolve-image web:1 /busybox httpd -f -h /www
   check 'a process task is deployed' swarmd service create --detach --name sleeper --runtime process \

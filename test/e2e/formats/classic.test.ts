@@ -12,7 +12,7 @@ import type { Task } from '../../../src/model/objects.ts';
 import { casesPath } from '../../support/shared-data.ts';
 import { startEngineCluster } from '../lib/engine-cluster.ts';
 import { makeTestBed, type TestBed } from '../lib/hosts.ts';
-import { eventually, PATIENT_HEARTBEAT, TrialCluster } from './trial-cluster.ts';
+import { eventually, TrialCluster } from './trial-cluster.ts';
 
 const cases = casesPath('classic');
 const NODES = [
@@ -105,7 +105,7 @@ async function startCluster(): Promise<void> {
         name,
       ),
     ),
-    cluster.swarmd('swarm', 'update', `--http-port=${ROUTER_PORT}`, PATIENT_HEARTBEAT),
+    cluster.swarmd('swarm', 'update', `--http-port=${ROUTER_PORT}`),
   ]);
 }
 

@@ -11,7 +11,7 @@ import { busyboxEntries, importImage, rootEntries } from '../../../examples/voti
 import { object, podSpec, workload } from '../../support/fixtures/kubernetes.ts';
 import { startEngineCluster } from '../lib/engine-cluster.ts';
 import { makeTestBed } from '../lib/hosts.ts';
-import { containerOf, eventually, PATIENT_HEARTBEAT, TrialCluster } from './trial-cluster.ts';
+import { containerOf, eventually, TrialCluster } from './trial-cluster.ts';
 
 function manifests(data: object, password: string | null, id = 1000): string {
   const volumeMounts = ['app', 'keys', 'data'].map((name) => ({ name, mountPath: `/${name}` }));
@@ -45,7 +45,6 @@ test('files change in place, and a new user and fsGroup can write the old data',
   const entries = [...rootEntries(), ...busyboxEntries()];
   for (const { engine } of cluster.nodes)
     await importImage(engine.socketPath, 'bb:1', entries, { command: ['sh'], environment: { PATH: '/bin' } });
-  await cluster.swarmd('swarm', 'update', PATIENT_HEARTBEAT);
   const deploy = (...args: Parameters<typeof manifests>): Promise<string> => {
     writeFileSync(join(directory, 'app.yaml'), manifests(...args));
     return cluster.swarmd('stack', 'deploy', '-c', join(directory, 'app.yaml'), 'shop');

@@ -8,9 +8,6 @@ import type { EngineNode } from '../lib/engine-cluster.ts';
 /** Many containers start at once, on one machine. */
 export const slow = { timeoutMs: 240_000, everyMs: 250 };
 
-/** With this flag, a node that is busy starting containers does not count as down and lose its tasks. */
-export const PATIENT_HEARTBEAT = '--dispatcher-heartbeat=15s';
-
 /** Repeats `check` until it no longer throws. */
 export async function eventually(what: string, check: () => Promise<void>): Promise<void> {
   await waitFor(what, () => check().then(() => true), slow);

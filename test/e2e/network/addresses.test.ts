@@ -30,7 +30,7 @@ test('a published port crosses IPv6 nodes, also for IPv4 clients and after their
   const [first, second] = bed.hosts as [Host, Host];
   for (const host of bed.hosts) await renumber(host, `${host.address}/24`, `fd77::${host.index}/64`);
   const [manager, worker] = [new Daemon(first, 'node'), new Daemon(second, 'node')];
-  await manager.start('init', '--engine-host', 'none', '--dispatcher-heartbeat', '10s');
+  await manager.start('init', '--engine-host', 'none');
   const [, token = '', remote = ''] =
     /--token (\S+) (\S+)/.exec(await manager.run('join-token', 'worker')) ?? [];
   assert.equal(remote, '[fd77::1]:2377');

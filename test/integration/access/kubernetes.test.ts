@@ -60,7 +60,7 @@ async function* eventsOf(
 }
 
 before(async () => {
-  leader = await cluster.init('m1', '--dispatcher-heartbeat', '20s');
+  leader = await cluster.init('m1');
   const port = await freePort();
   await cluster.join('m2', leader, 'manager', '--kube-api-addr', `127.0.0.1:${port}`);
   to = { host: '127.0.0.1', port, agent, ca: (await leader.call('cluster.inspect', {})).rootCertificatePem };

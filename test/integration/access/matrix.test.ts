@@ -68,7 +68,7 @@ async function subjectOf(stack: string, sinceMs: number): Promise<Subject> {
 before(async () => {
   const engineSocket = join(cluster.place.directory, 'engine.sock');
   engine = await startRecordingEngine(engineSocket, false);
-  leader = await cluster.init('m1', '--dispatcher-heartbeat', '20s');
+  leader = await cluster.init('m1');
   const port = await freePort();
   follower = cluster.daemon('m2');
   await follower.start(

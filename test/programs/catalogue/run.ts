@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { PATIENT_HEARTBEAT, TrialCluster } from '../../e2e/formats/trial-cluster.ts';
+import { TrialCluster } from '../../e2e/formats/trial-cluster.ts';
 import { startEngineCluster } from '../../e2e/lib/engine-cluster.ts';
 import { makeTestBed, type TestBed } from '../../e2e/lib/hosts.ts';
 import { missingFor, thisMachine } from '../../support/needs.ts';
@@ -25,7 +25,6 @@ before(async () => {
   bed = await makeTestBed({ hosts: 3 });
   const roles = [{ role: 'manager' }, { role: 'worker' }, { role: 'worker' }] as const;
   cluster = new TrialCluster(await startEngineCluster(bed.hosts, roles));
-  await cluster.swarmd('swarm', 'update', PATIENT_HEARTBEAT);
 });
 after(() => bed.remove());
 
