@@ -57,3 +57,22 @@ for (const isLarge of [false, true]) {
       });
     });
 }
+
+test("fenced tasks outlast a freeze while all managers' disks take up to 1 s for a write", async () => {
+  const cluster = new FailoverCluster({ seed: 1, ranks: [0, 1, 2], isFenced: true });
+  await cluster.time.rule(async () => {
+    await cluster.start();
+    const { leader } = cluster;
+    for (const { disk } of cluster.machines.managers) disk.state.delayMaxMs = 1_000;
+    for (let round = 0; round < 12; round++) {
+      if (round === 4) cluster.network.freeze('w1', [cluster.workerOf('w1').process], 5_000);
+      const spec = { name: `write-${round}`, labels: {}, data: 'eA==' };
+      await cluster.call(leader, 'config.create', { spec });
+      await cluster.pass(1_000);
+    }
+    await cluster.untilHealthy();
+    cluster.checkTasks();
+  });
+  cluster.problems.delete('healthy node w1 was marked down');
+  assert.deepEqual([...cluster.problems], []);
+});

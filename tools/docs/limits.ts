@@ -146,7 +146,7 @@ import {
   VARIABLE_BYTES_MAX,
 } from '../../src/worker/core/variables/environment.ts';
 import { POD_CONTAINERS_MAX } from '../../src/model/pod.ts';
-import { BACKLOG_NODES_MIN, reconnectBoundMs } from '../../src/model/session/reconnect.ts';
+import { BACKLOG_NODES_MIN, reconnectBoundMs, stallAllowanceMs } from '../../src/model/session/reconnect.ts';
 import { REVISIONS_MAX, STACK_OBJECTS_MAX, STACK_REQUEST_BYTES_MAX } from '../../src/model/stack/limits.ts';
 import { STACK_NAME_LENGTH_MAX } from '../../src/model/stack/definition.ts';
 import { FILE_OBJECT_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../src/model/validation/names.ts';
@@ -628,6 +628,11 @@ const blocks: readonly string[] = [
       [
         'a silent daemon on a responsive machine',
         time(keepaliveExtraSilenceMs(heartbeatMs) + HEARTBEATS_MISSED_MAX * heartbeatMs),
+        'it is marked down',
+      ],
+      [
+        'an overdue node, if the leader is slow or misses most of its nodes',
+        `up to ${time(stallAllowanceMs(heartbeatMs, 0))} more`,
         'it is marked down',
       ],
       [

@@ -1,7 +1,11 @@
 /** Warns of what restarting managers or forcing a new cluster means for tasks that must never run twice. */
 import { keepsRunning } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
-import { leaderlessWarning, recoveryWarnings } from '../../model/workload/fence-warnings.ts';
+import {
+  leaderlessWarning,
+  outlastsRestarts,
+  recoveryWarnings,
+} from '../../model/workload/fence-warnings.ts';
 import { printable } from '../../host/remote/text.ts';
 import { isNeededForQuorum, namesOf } from '../../host/remote/upgrade-order.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
@@ -23,7 +27,7 @@ export async function warnOfRestarts(
       (task) => isFenced(task.spec) && keepsRunning(task) && needed.some(({ id }) => id !== task.nodeId),
     )
     .map(({ serviceAnnotations }) => serviceAnnotations.name);
-  if (names.length === 0) return;
+  if (names.length === 0 || outlastsRestarts(await api.call('cluster.inspect', {}, { signal }))) return;
   const warning = leaderlessWarning(`restarting ${printable(namesOf(needed))}`, [...new Set(names)]);
   printError(cli, `warning: ${warning}`);
 }

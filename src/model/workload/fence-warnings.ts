@@ -1,11 +1,18 @@
 /** What a command says when the managers' absence or loss affects tasks that must never run twice. */
 import { PARTITIONED_HEARTBEATS } from '../defaults.ts';
+import type { Cluster } from '../objects.ts';
+import { leaseFloorMs } from '../session/lease.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { isFenced } from './exclusivity.ts';
 
+/** Whether leases are long enough for a restart of the only manager. */
+export function outlastsRestarts({ spec, featureLevel }: Pick<Cluster, 'spec' | 'featureLevel'>): boolean {
+  return leaseFloorMs(spec.heartbeatMs, featureLevel) > 0;
+}
+
 /** The warning that `restart` leaves no quorum, for the fenced services with these names. */
 export function leaderlessWarning(restart: string, names: readonly string[]): string {
-  return `${restart} leaves the cluster without a leader. If that lasts ${PARTITIONED_HEARTBEATS} heartbeats (${PARTITIONED_HEARTBEATS} s by default), the other nodes stop their tasks of ${names.toSorted().join(', ')} (when-cut-off: stop) until it has one again. Three healthy managers avoid this`;
+  return `${restart} leaves the cluster without a leader. If that lasts ${PARTITIONED_HEARTBEATS} heartbeats, the other nodes stop their tasks of ${names.toSorted().join(', ')} (when-cut-off: stop) until it has one again. Three healthy managers avoid this`;
 }
 
 /** What the operator must ensure after a recovery. `state` names what the cluster continues from. */

@@ -303,7 +303,8 @@ export class Session {
     const giveUp = (why: string): void => this.#fail(new SwarmdError('TIMEOUT', why));
     // Counting the checks, and not the time, leaves out the stalls of this process.
     const check = (leftMs: number): void => {
-      if (isWatched ? this.#isReachedIndirectly : this.isPathLost)
+      // A notice also overtakes a heartbeat for which the leader awaits its quorum.
+      if (isWatched ? this.#isReachedIndirectly && !this.#keepalive.isOpen : this.isPathLost)
         return giveUp('the path to the leader is lost');
       if (leftMs <= 0) return giveUp('the leader does not answer heartbeats');
       if (this.#link.backlogMs() === 0 && !this.#keepalive.isOpen) this.#sendNotice();

@@ -6,7 +6,7 @@
  */
 import { invalidArgument, SwarmdError, toSwarmdError } from '../../../base/errors.ts';
 import { LIVENESS_METHOD, type RelayRequest, unpingedMs } from '../../../model/session/reconnect.ts';
-import type { HeartbeatResponse } from '../../../model/session/messages.ts';
+import type { HeartbeatResponse, SessionMessage } from '../../../model/session/messages.ts';
 import type { RaftMember } from '../../../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../rpc/types.ts';
 import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
@@ -61,6 +61,8 @@ export class SessionRelay {
         for await (const message of route.leader.openStream(RELAY_TO_LEADER, request, { signal })) {
           if (!isOpen) this.#routes.set(request.nodeId, route);
           isOpen = true;
+          const sent = message as SessionMessage;
+          if (sent.kind === 'welcome') context.connection.allowSilence(unpingedMs(sent.heartbeatMs, 0));
           await stream.write(message, signal);
         }
       });

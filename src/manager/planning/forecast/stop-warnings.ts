@@ -6,7 +6,7 @@ import { runSameTasks } from '../../../model/task-currency.ts';
 import { isZero } from '../../../model/workload/rollout-limits.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
-import { leaderlessWarning } from '../../../model/workload/fence-warnings.ts';
+import { leaderlessWarning, outlastsRestarts } from '../../../model/workload/fence-warnings.ts';
 import { nodeMismatch } from '../orchestrator/constraint-enforcer.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { isDrained } from '../orchestrator/node-fit.ts';
@@ -92,7 +92,8 @@ function newFenceWarnings(view: StateView, services: readonly Service[]): string
   const names = services
     .filter((next) => hasFence(next) && !hasFence(view.get('service', next.id)))
     .map(({ spec }) => spec.name);
-  if (names.length === 0 || view.count('node') < 2) return [];
+  if (names.length === 0 || view.count('node') < 2 || [...view.all('cluster')].some(outlastsRestarts))
+    return [];
   const managers = [...view.all('node')].filter(({ spec }) => spec.role === 'manager');
   return managers.length < 3 ? [leaderlessWarning('restarting or upgrading a manager', names)] : [];
 }

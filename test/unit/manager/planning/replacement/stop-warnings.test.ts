@@ -1,7 +1,7 @@
 /** A change that stops tasks which nothing replaces says so. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SUPPORTED_FEATURE_LEVEL } from '../../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../../../../src/base/feature-level.ts';
 import type { Warned } from '../../../../../src/model/api.ts';
 import type { NodeSpec } from '../../../../../src/model/spec.ts';
 import { object, podSpec, workload } from '../../../../support/fixtures/kubernetes.ts';
@@ -33,14 +33,15 @@ test('a constraint that turns a global service off warns once, in a deploy and i
   assert.match(warnings.join(), warning);
 });
 
-for (const [managers, workers, warns] of [
-  [1, 0, false],
-  [1, 1, true],
-  [2, 0, true],
-  [3, 1, false],
+for (const [managers, workers, level, warns] of [
+  [1, 0, LEVEL_0_3, false],
+  [1, 1, LEVEL_0_3, true],
+  [2, 0, LEVEL_0_3, true],
+  [3, 1, LEVEL_0_3, false],
+  [1, 1, SUPPORTED_FEATURE_LEVEL, false],
 ] as const)
-  test(`with ${managers} managers and ${workers} workers, a new fence ${warns ? 'warns once' : 'does not warn'}`, async () => {
-    const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  test(`with ${managers} managers and ${workers} workers at level ${level}, a new fence ${warns ? 'warns once' : 'does not warn'}`, async () => {
+    const cluster = new StackCluster(level);
     for (const { id, meta } of Array.from(cluster.store.all('node')))
       cluster.log.apply([{ kind: 'delete', table: 'node', id, expect: meta.version }]);
     for (let i = 0; i < managers + workers; i++) {
