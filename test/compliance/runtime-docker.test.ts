@@ -80,6 +80,15 @@ describe('docker', () => {
     stop: () => runtime.close(),
     container: (program) => ({ image: BUSYBOX_IMAGE, command: shellCommand(program) }),
   });
+  test('a backup reads the volume that an anonymous volume points to', async () => {
+    const store = engineStore(`unix://${engine.socketPath}`, '', { clock: systemClock(), log: silentLogger });
+    const [pointer, data] = ['swarmd-anonymous-svc-1-ab', 'c'.repeat(64)];
+    const directory = await store.create(data, {});
+    await store.create(pointer, { 'swarmd.adopted-volume': data });
+    assert.deepEqual(await store.find(pointer, signal()), { name: pointer, labels: {}, directory });
+    await store.removeIfEmpty(pointer);
+    assert.equal(await store.find(data, signal()), null);
+  });
   engineTests();
 });
 

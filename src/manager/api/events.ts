@@ -50,7 +50,7 @@ function eventOf(change: Change, nowMs: number): ClusterEvent | null {
 function volumeEvent(before: VolumeLocation | null, after: VolumeLocation | null): ClusterEvent | null {
   if (after?.displaced === undefined || after.displaced.taskId === before?.displaced?.taskId) return null;
   // The abandoned record, which this one replaces, has had the event.
-  if (before === null && isAnonymousRecord(after)) return null;
+  if (before === null && isAnonymousRecord(after) && after.abandoned !== true) return null;
   const { serviceId, service, taskId, nodeId, warning } = after.displaced;
   const attributes = { volume: volumeName(after), 'task.id': taskId, 'node.id': nodeId, warning };
   return {

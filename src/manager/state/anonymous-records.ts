@@ -5,13 +5,14 @@
 import type { ServiceId, VolumeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task, VolumeLocation } from '../../model/objects.ts';
 import { constraintsHold } from '../../model/placement/constraint.ts';
-import { removedId, volumeName } from '../../model/placement/local-volumes.ts';
+import { localVolumes, removedId, volumeName } from '../../model/placement/local-volumes.ts';
 import { requiredOf } from '../../model/placement/requirements.ts';
 import { anonymousPrefix, serviceOfPrefix } from '../../model/stack/project.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
-import { holderOf } from './volume-locations.ts';
+import { hasAbandonedRecord, holderOf } from './volume-locations.ts';
+import { nodesOfMachine } from './volume-index.ts';
 
 const byService = reverseIndex('volume', (record) => {
   const serviceId = serviceOfPrefix(volumeName(record));
@@ -61,12 +62,16 @@ export function isMoveUndone(view: StateView, service: Service, task: Task): boo
   return isMoving(view, service, task) && !isMoving(view, service, { ...task, spec: service.spec.task });
 }
 
+/** Whether the task waits for them without limit. Abandoning a named volume gives them up too. */
+export function requiresAnonymous(view: StateView, task: Task): boolean {
+  const { volumeAffinity } = (view.get('service', task.serviceId)?.spec.task ?? task.spec).placement;
+  return volumeAffinity !== 'preferred' && !hasAbandonedRecord(view, localVolumes(task));
+}
+
 /** Whether the task's node must find the slot's anonymous volumes, and may not create them. */
 export function hasAnonymousData(view: StateView, task: Task): boolean {
-  if (
-    !traitsOf(task.serviceAnnotations).keepsAnonymousVolumes ||
-    task.spec.placement.volumeAffinity === 'preferred'
-  )
-    return false;
-  return view.get('volume', anonymousPrefix(task))?.nodeId === task.nodeId;
+  if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return false;
+  const record = anonymousRecord(view, anonymousPrefix(task));
+  if (record === undefined || record.abandoned === true || !requiresAnonymous(view, task)) return false;
+  return nodesOfMachine(view, record).some((id) => id === task.nodeId);
 }

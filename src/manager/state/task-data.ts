@@ -22,20 +22,13 @@ import { anonymousPrefix } from '../../model/stack/project.ts';
 import { holdsTasks, type ManagedVolume, type OperationKind } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
-import { bindingRecord } from './anonymous-records.ts';
+import { bindingRecord, requiresAnonymous } from './anonymous-records.ts';
 import { anonymousHolders, mayHaveStartedAnew } from './anonymous-volumes.ts';
 import { liveVolumes, liveVolumesOn, openOperationOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
 import { type Doubt, doubtOf } from './volume-doubts.ts';
 import { isRejoined, volumeIndex } from './volume-index.ts';
-import {
-  dataRecord,
-  hasAbandonedRecord,
-  holderOf,
-  isDeleted,
-  recordedVolumes,
-  requiredCopies,
-} from './volume-locations.ts';
+import { dataRecord, holderOf, isDeleted, recordedVolumes, requiredCopies } from './volume-locations.ts';
 
 /** Where the records and reports put the data. */
 export type RecordedPlace =
@@ -95,10 +88,7 @@ export function dataOf(view: StateView, task: Task, nowMs = -Infinity): readonly
     ? recordedVolumes(view, task).map((volume) => dataOnOwnNode(view, task, volume, nowMs))
     : volumes.flatMap((volume) => namedData(view, task, volume, nowMs));
   if (!keepsAnonymousVolumes) return named;
-  const { volumeAffinity } = (service?.spec.task ?? task.spec).placement;
-  // Once a named volume is abandoned, the anonymous ones must not keep the slot waiting.
-  const isRequired = volumeAffinity !== 'preferred' && !hasAbandonedRecord(view, volumes);
-  return [...named, ...anonymousData(view, task, isRequired, isPerNode, nowMs)];
+  return [...named, ...anonymousData(view, task, requiresAnonymous(view, task), isPerNode, nowMs)];
 }
 
 /** The place without any operation or doubt. */

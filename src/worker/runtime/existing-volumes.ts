@@ -5,7 +5,7 @@ import { anonymousPrefix } from '../../model/stack/project.ts';
 
 /** Throws an error that makes the task wait, without using up its restarts, while such a volume is missing. */
 export async function requireExistingVolumes(
-  { existingVolumes = [] }: TaskWithVolumes,
+  { existingVolumes = [] }: Pick<TaskWithVolumes, 'existingVolumes'>,
   exists: (name: string) => Promise<boolean>,
 ): Promise<void> {
   for (const name of existingVolumes) {
@@ -22,5 +22,5 @@ export async function requireAnonymousVolumes(
   exist: (prefix: string) => Promise<boolean>,
 ): Promise<void> {
   if (task.hasAnonymousData === true)
-    await requireExistingVolumes({ ...task, existingVolumes: [anonymousPrefix(task)] }, exist);
+    await requireExistingVolumes({ existingVolumes: [anonymousPrefix(task)] }, exist);
 }

@@ -14,6 +14,9 @@ import { ownerAfter } from '../orchestrator/rejoined.ts';
 import { newTask } from '../replacement/task-factory.ts';
 import { dataOf, homeOf } from '../../state/task-data.ts';
 import { anonymousRecordsOf, recordedHome, bindingRecord } from '../../state/anonymous-records.ts';
+import { keepOrder } from '../orchestrator/scale-down.ts';
+import { slotsOf } from '../orchestrator/slots.ts';
+import { isOccupied } from '../../../model/slots/slot.ts';
 
 /** For a service that is about to be stored. */
 export function leftAnonymousWarnings(view: StateView, next: Service): string[] {
@@ -26,10 +29,11 @@ export function leftAnonymousWarnings(view: StateView, next: Service): string[] 
     .flatMap(({ user }) => user ?? [])
     .filter(({ slot }) => mode.kind === 'replicated' && slot <= mode.replicas);
   const desired = [...view.tasksOfService(next.id)].filter(isDesired);
-  // Scaling down keeps the lowest slots.
-  const slots = [...new Set([...desired, ...recorded].map(({ slot }) => slot))]
-    .sort((a, b) => a - b)
-    .slice(0, mode.kind === 'replicated' ? mode.replicas : undefined);
+  const kept = keepOrder(view, next, slotsOf(view, next).filter(isOccupied)).map(({ number }) => number);
+  const slots = [...new Set([...kept, ...[...desired, ...recorded].map(({ slot }) => slot)])].slice(
+    0,
+    mode.kind === 'replicated' ? mode.replicas : undefined,
+  );
   const left = (slots.length > 0 ? slots : [1]).flatMap((slot) => holdersLeft(view, next, slot));
   if (left.length === 0) return [];
   const hosts = [...new Set(left.map(({ description }) => description.hostname))].sort();

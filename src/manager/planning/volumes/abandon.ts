@@ -4,13 +4,13 @@
  */
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
-import { removedId, volumeName } from '../../../model/placement/local-volumes.ts';
+import { isAnonymousRecord, removedId, volumeName } from '../../../model/placement/local-volumes.ts';
 import { compareTaskStates, isLive } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { holderOf, locatesData, recordedVolumes } from '../../state/volume-locations.ts';
 import { offersVolume } from '../../state/volume-index.ts';
-import { recordEmptyStart, retireRecord } from './records.ts';
+import { emptyStart, recordEmptyStart, retireRecord } from './records.ts';
 import { mountKeys } from '../../state/volume-holds.ts';
 
 /** The volume on one machine. */
@@ -76,10 +76,12 @@ export function planAbandonment(view: StateView, name: string, node: string | nu
   const actions = records.flatMap((record): Action[] => {
     // The slot's current record takes the place of the one from before a rejoin.
     if (superseded.has(record.id)) return [];
+    const end = { removedFrom: hostname, abandoned: true } as const;
+    const [next] = waiting;
+    if (isAnonymousRecord(record))
+      return retireRecord(view, record, { ...end, ...(next && { displaced: emptyStart(record, next) }) });
     const task = waiting.find((one) => recordedVolumes(view, one).some(({ id }) => id === record.id));
-    return task === undefined
-      ? retireRecord(view, record, { removedFrom: hostname, abandoned: true })
-      : [recordEmptyStart(record, task)];
+    return task === undefined ? retireRecord(view, record, end) : [recordEmptyStart(record, task)];
   });
   return ok(actions);
 }

@@ -140,6 +140,7 @@ function isNews(
   if (user?.taskId === task.id && record.nodeId === task.nodeId && abandoned !== true)
     return constraints.some((one) => !user.constraints.includes(one));
   if (isCurrent(view, task)) return user?.taskId !== task.id || abandoned === true;
+  if (abandoned === true && record.displaced?.taskId === task.id) return true;
   const isOnAbandoned = abandoned === true && record.nodeId === task.nodeId;
   return task.meta.createdAt > (isOnAbandoned ? record.meta.updatedAt : placedAt(record));
 }

@@ -106,16 +106,20 @@ function displacement(task: Task, nodeId: NodeId, warning: string): NonNullable<
   };
 }
 
+export function emptyStart(record: VolumeLocation, task: Task): NonNullable<VolumeLocation['displaced']> {
+  const warning = `starts on an empty volume ${volumeName(record)}; its data was abandoned`;
+  return displacement(task, task.nodeId as NodeId, warning);
+}
+
 /** Lets a task that is already on the record's node recreate the volume. */
 export function recordEmptyStart(record: VolumeLocation, task: Task): Action {
-  const nodeId = task.nodeId as NodeId;
-  const warning = `starts on an empty volume ${volumeName(record)}; its data was abandoned`;
+  const displaced = emptyStart(record, task);
   return writeRecord(record, {
     ...record,
-    nodeId,
+    nodeId: displaced.nodeId,
     user: userOf(task),
     unused: true,
-    displaced: displacement(task, nodeId, warning),
+    displaced,
   });
 }
 
@@ -339,7 +343,7 @@ function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: b
 export function retireRecord(
   view: StateView,
   record: VolumeLocation,
-  end: Pick<VolumeLocation, 'removedFrom' | 'machine' | 'abandoned'>,
+  end: Pick<VolumeLocation, 'removedFrom' | 'machine' | 'abandoned' | 'displaced'>,
 ): Action[] {
   if (record.removedFrom !== undefined) return [writeRecord(record, { ...record, ...end })];
   const { displaced: _last, unused: _unknown, ...rest } = record;

@@ -101,6 +101,11 @@ export function engineStore(
   };
   const scratchOf = (one: EngineVolume): Promise<StoredVolume> =>
     stored({ ...one, Options: null }, socketPath !== '');
+  /** The name, and that of the volume that it points to. */
+  const namesOf = async (name: string): Promise<string[]> => {
+    const found = await volumes.find(encodeURIComponent(name), NEVER);
+    return [...new Set([name, found === null ? name : dataNameOf(found)])];
+  };
   const store: VolumeStore = {
     async find(name, signal) {
       const found = await volumes.find(encodeURIComponent(name), signal);
@@ -110,15 +115,15 @@ export function engineStore(
       return data && (await stored({ ...data, Name: name, Labels }, socketPath !== ''));
     },
     async create(name, labels) {
-      const existing = await volumes.find(encodeURIComponent(name), NEVER);
-      await volumes.create(existing === null ? name : dataNameOf(existing), labels, NEVER);
+      for (const one of await namesOf(name)) await volumes.create(one, labels, NEVER);
       const { directory = null, unmovable } = (await store.find(name, NEVER)) ?? {};
       if (directory !== null && unmovable === undefined) return directory;
       throw failedPrecondition(`cannot fill volume ${name}: ${unmovable ?? 'another program removed it'}`);
     },
     async release(name, signal) {
       const all = await engine.json<Container[]>('GET', '/containers/json?all=1', signal);
-      const holders = all.filter(({ Mounts }) => Mounts.some(({ Name }) => Name === name));
+      const names = await namesOf(name);
+      const holders = all.filter(({ Mounts }) => Mounts.some(({ Name = '' }) => names.includes(Name)));
       const foreign = holders.find((one) => one.Labels[TASK_LABEL] === undefined);
       if (foreign !== undefined)
         throw failedPrecondition(
@@ -128,7 +133,8 @@ export function engineStore(
     },
     async removeIfEmpty(name) {
       const directory = (await store.find(name, NEVER))?.directory ?? null;
-      if (directory !== null && (await isEmpty(directory))) await remove(`/volumes/${name}`);
+      if (directory !== null && (await isEmpty(directory)))
+        for (const one of await namesOf(name)) await remove(`/volumes/${one}`);
     },
     async scratch(key) {
       // `docker volume prune` spares volumes with options. These have no effect, because nothing mounts it.

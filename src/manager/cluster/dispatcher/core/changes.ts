@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../../model/objects.ts';
-import { compareTaskStates, hasEnded, isRecallable } from '../../../../model/task-state.ts';
+import { compareTaskStates, hasEnded, holdsPlace, isRecallable } from '../../../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting } from '../../../../model/session/messages.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -27,6 +27,7 @@ import { prepullingNode } from '../../../state/prepulls.ts';
 import { startingSiblings } from './starting-endpoints.ts';
 import { mountKeys } from '../../../state/volume-holds.ts';
 import { absentSiblings } from './last-endpoints.ts';
+import { anonymousPrefix } from '../../../../model/stack/project.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -162,6 +163,9 @@ function serviceChanged(
   after: Service | null,
 ): void {
   sink.records.refreshService(view, id);
+  if (before?.spec.task.placement.volumeAffinity !== after?.spec.task.placement.volumeAffinity)
+    for (const task of view.tasksOfService(id))
+      if (holdsPlace(task)) volumesChanged(sink, view, task.nodeId, new Set([anonymousPrefix(task)]));
   if (!deepEqual(before?.spec.networkPolicy, after?.spec.networkPolicy))
     for (const { nodeId } of view.tasksOfService(id)) if (nodeId !== '') sink.rescope(nodeId);
   if (deepEqual(frontScopes(before), frontScopes(after))) return;

@@ -135,6 +135,9 @@ test('their node is told not to create them, until they are abandoned', () => {
   assert.equal(isGuarded(), true);
   cluster.apply(planAbandonment(cluster.store, PREFIX, null).value);
   assert.equal(isGuarded(), undefined);
+  reportContainer(cluster, current(cluster), 'failed', { exitCode: 1 });
+  cluster.settle();
+  assert.equal(isGuarded(), true, 'what the task wrote before its crash is protected again');
 });
 
 test("a move may replace a stopped slot's outdated copy, but not its current one", () => {
