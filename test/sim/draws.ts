@@ -245,6 +245,13 @@ const anonymousTheme: readonly Feature[] = [
 ];
 /** Nodes go down under tasks that wait for them. */
 export const graceTheme: readonly Feature[] = ['unreachableGrace', 'stopDaemon', 'rejoin'];
+/** Nodes go silent and return, under any features. */
+export const outageDraws: Partial<Draws> = {
+  managers: 1,
+  heartbeatMs: 1_000,
+  faults: new Set(['isolate', 'crash-worker']),
+  faultEveryMs: 4_000,
+};
 
 /**
  * The overrides for a run of the mix. Its promises take tens of seconds to break, so faults last longer, and fewer events
@@ -279,6 +286,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
+    ...(seed % 20 === 9 && outageDraws),
     ...(dice.chance(120) && {
       managers: 3,
       managersWork: true,

@@ -128,6 +128,12 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...ORCHESTRATION, 'manager/planning/update/**', 'manager/admission/spec-checks.ts'],
     pure: true,
   },
+  // A task is recalled only if it is up to date and still has its address.
+  {
+    files: ['manager/planning/orchestrator/recall.ts'],
+    mayImport: [...ORCHESTRATION, ...PLACEMENT, 'manager/planning/update/dirty.ts'],
+    pure: true,
+  },
   // These ask the scheduler where a task would go.
   {
     files: [

@@ -4,6 +4,7 @@ import { awaitsMove } from './homes.ts';
 import { groupOf, linkedServices, providerNames } from './groups.ts';
 import { hasPlatform, meetsConstraints, taintEffects } from './rules.ts';
 import {
+  isGang,
   isGlobal,
   isJob,
   isLost,
@@ -212,6 +213,12 @@ export function graceLimit(state: State, task: Task): number {
   return Math.max(graceEnd(state, task) ?? -Infinity, (state.steadySinceMs ?? -Infinity) + graceMs);
 }
 
+function mustLeave(state: State, task: Task): boolean {
+  const node = nodeOf(state, task);
+  if (!isWanted(task) || task.removedAt !== undefined || node?.spec.availability === 'drain') return true;
+  return isLost(node) && (graceEnd(state, task) ?? -Infinity) <= state.nowMs;
+}
+
 /** The causes, other than time, for which a plan may end a task's wait for its node. */
 export function graceCuts(before: State, after: State, task: Task): Record<string, boolean> {
   const service = serviceOf(after, task);
@@ -238,6 +245,15 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
       (!meetsConstraints(isGlobal(service) ? service.spec.task : spec, node) ||
         !hasPlatform(task.spec, node) ||
         taintEffects(task.spec, node).includes('no-execute')),
+    gangBroken:
+      isGang(service) &&
+      tasksOf(before, task.serviceId).some(
+        (one) =>
+          one.id !== task.id &&
+          ['ready', 'complete'].includes(one.desiredState) &&
+          one.status.state !== 'complete' &&
+          mustLeave(before, one),
+      ),
     taskDeadline: before.nowMs >= (task.activeSince ?? Infinity) + taskDeadlineMs,
     runEnded:
       job?.suspended === true ||

@@ -11,7 +11,7 @@
  */
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { hasEnded, isDesired } from '../../../model/task-state.ts';
+import { hasEnded, hasRun, isDesired } from '../../../model/task-state.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
@@ -19,7 +19,7 @@ import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, updateService, type PlanBuilder } from './plan-builder.ts';
 import { leaveNode, nodeVerdict } from './global.ts';
 import { removeAllTasks } from './replicated.ts';
-import { superviseSlot } from './restart.ts';
+import { restartCause, superviseSlot } from './restart.ts';
 import { isRunning, withRunEnded } from './schedules.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import { planJobRuns } from './job-runs.ts';
@@ -88,6 +88,10 @@ function runsOf(
   for (const [key, tasks] of groups) {
     const active = tasks.filter(isIncomplete).sort(byCreation);
     const completed = tasks.some((task) => task.status.state === 'complete');
+    // A task that was replaced may complete after all. Its successor must not repeat the work.
+    for (const task of completed ? active : [])
+      if (!hasRun(task) || restartCause(view, task) !== null)
+        stopTask(builder, view, task, restartCause(view, task) ?? 'surplus');
     const givenUp = active.length === 0 && tasks.some((task) => task.finished === true);
     runs.set(key, { completed, over: completed || givenUp, active });
   }

@@ -4,7 +4,7 @@ import { emptyPlan } from '../../../../src/manager/state/planner.ts';
 import type { StateView } from '../../../../src/manager/state/view.ts';
 import type { Service } from '../../../../src/model/objects.ts';
 import type { Placement, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
-import { graceTheme } from '../../draws.ts';
+import { graceTheme, outageDraws } from '../../draws.ts';
 import { isGang } from '../../model/state.ts';
 import { planWith, wrapPlanners } from '../../patches.ts';
 import type { Feature } from '../features.ts';
@@ -46,7 +46,7 @@ export const progressMutants = {
     promise: 'settled',
     violation: /^outage: .* without need/,
     patch: () => planWith(['recalls'], { service: (one) => ({ ...one, pendingDelete: true }) }),
-    stake: { theme: graceTheme },
+    stake: outageDraws,
   },
   'budget-never-allows': {
     defect: 'no budget allows a drain to stop a task',

@@ -2,9 +2,10 @@
 import type { StoreContents } from '../../../../src/manager/state/store.ts';
 import { localVolumes } from '../../../../src/model/placement/local-volumes.ts';
 import type { ManagedVolume } from '../../../../src/model/volumes/objects.ts';
-import { ANONYMOUS_PATH, namedVolumes } from '../../world/runtime.ts';
+import { namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run } from '../ledger.ts';
 import { countMeetings, endedOperations } from './data.ts';
+import { parseAnonymous } from '../../../../src/model/stack/project.ts';
 
 export function recoveredData(ledger: Ledger, { tables }: StoreContents): PromiseCheck {
   /** Until a task has started on it. From then on, the other promises cover it. */
@@ -20,6 +21,7 @@ export function recoveredData(ledger: Ledger, { tables }: StoreContents): Promis
   /** Replicas on other nodes have their own volumes of that name, and so has a global service on each further node. */
   function isUser({ record: { task, specs } }: Run, { id, name, nodeId }: ManagedVolume): boolean {
     if (specs[0].mode.kind.startsWith('global')) return !restored.has(id);
+    if (parseAnonymous(name) !== null) return true;
     const own = localVolumes(task).find((one) => one.name === name);
     return tables.volume.some((one) => one.id === own?.id && one.nodeId === nodeId);
   }
@@ -36,11 +38,11 @@ export function recoveredData(ledger: Ledger, { tables }: StoreContents): Promis
         if (kind === 'restore' && phase === 'done') for (const { id } of volumes) restored.add(id);
     },
     started(run) {
-      for (const { source, target } of namedVolumes(run.container)) {
+      for (const { source } of namedVolumes(run.container)) {
         const data = run.machine.engine.volumes.get(source);
         if (data?.isLocal !== true) continue;
         for (const volume of awaited) {
-          if (volume.name !== source || (target !== ANONYMOUS_PATH && !isUser(run, volume))) continue;
+          if (volume.name !== source || !isUser(run, volume)) continue;
           if (data.writers.size === 0)
             ledger.breach(`recovery: ${describeRun(run)} starts on an empty ${source}, which has a backup`, {
               volumeAbandoned: ledger.abandoned.has(source),

@@ -913,6 +913,6 @@ test('up says at once that a task waits for the node with its data', async (t) =
   cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
   assert.match(
     await run(1, 'up', '--resolve-image', 'never', '--timeout', '2s'),
-    /^shop_db: .*far, which has volume/m,
+    /^shop_db: waiting for its node, which is down/m,
   );
 });

@@ -161,3 +161,11 @@ test('a silent task keeps its traffic only while no other could take it', () => 
   const specs = [pinned, mounting({ type: 'volume', source: 'data' }), {}, { mode: { kind: 'global' } }];
   assert.deepEqual(specs.map(hasTraffic), [true, true, false, false]);
 });
+
+test('a job that has completed during the outage is not repeated', () => {
+  const { cluster, task, stay, standIns } = site({ ...job, ...pinned });
+  stay('down', 60_000);
+  cluster.report(task(), 'complete');
+  stay('ready', 60_000);
+  assert.equal(standIns(), 0);
+});
