@@ -63,6 +63,9 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     takenOver: hasStandIn && (isFenced || isUnique(before, task) || downMs >= SHORT_OUTAGE_MS),
     leaseOver: isFenced && downMs >= 13 * (before.cluster?.spec.heartbeatMs ?? Infinity),
     gang: isGang(service),
+    completedElsewhere:
+      isJob(service) &&
+      mates.some((one) => one.jobIteration === task.jobIteration && one.status.state === 'complete'),
     endReported:
       task.finished === true &&
       (isJob(service) || (service.launch ?? service.spec.unreachableGraceMs) !== undefined),

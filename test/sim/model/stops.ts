@@ -56,14 +56,19 @@ function spareTasks(state: State, service: Service | undefined): number {
   return ready - budgetSize(members).required;
 }
 
-/** The task, and those on its node that it shares with. They are drained together. */
+/** The task, its gang, and those that it shares with. They are drained together. */
 export function companions(state: State, task: Task): Task[] {
   const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
+  const isOfGang = (a: Task, b: Task): boolean =>
+    a.serviceId === b.serviceId && isPlaced(b) && isGang(serviceOf(state, a));
   const all = [task];
   for (const one of all)
     all.push(
       ...state.tasks.filter(
-        (other) => isWanted(other) && !all.includes(other) && (uses(one, other) || uses(other, one)),
+        (other) =>
+          isWanted(other) &&
+          !all.includes(other) &&
+          (uses(one, other) || uses(other, one) || isOfGang(one, other)),
       ),
     );
   return all;

@@ -196,7 +196,9 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
     next: Run,
     isAnonymous: boolean,
   ): Conditions {
-    const writtenAt = placements.get(last.container.taskId)?.index ?? 0;
+    // A recovered cluster may place the same task again. Its first run is from before the recovery.
+    const isPlacedAgain = last.container.taskId === next.container.taskId && last.machine !== next.machine;
+    const writtenAt = isPlacedAgain ? 0 : (placements.get(last.container.taskId)?.index ?? 0);
     const { index } = placements.get(next.container.taskId) ?? {};
     const { engineId } = next.machine;
     return {
