@@ -47,6 +47,7 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     (one) => !isEarlier(one) && one.desiredState !== 'ready' && (isPlaced(one) || hasEnded(one)),
   );
   const isFenced = task.spec.whenCutOff === 'stop';
+  const heartbeatMs = before.cluster?.spec.heartbeatMs ?? Infinity;
   const isGone = (id: string): boolean => !after.tasks.some((one) => one.id === id && isKept(one));
   return {
     ...graceCuts(before, after, task),
@@ -61,7 +62,7 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     nodeClosed: node.spec.availability === 'drain' || reason === 'Left' || reason === 'Restored',
     engineLost: !node.description.runtimes.includes(task.spec.runtime),
     takenOver: hasStandIn && (isFenced || isUnique(before, task) || downMs >= SHORT_OUTAGE_MS),
-    leaseOver: isFenced && downMs >= 13 * (before.cluster?.spec.heartbeatMs ?? Infinity),
+    leaseOver: isFenced && downMs >= Math.max(13 * heartbeatMs, heartbeatMs < 1_000 ? 0 : 30_000),
     gang: isGang(service),
     completedElsewhere:
       isJob(service) &&

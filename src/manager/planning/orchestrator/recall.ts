@@ -3,7 +3,7 @@
  * a recallable task, so its container still runs. Its stand-ins are removed.
  * Invariant: a task that must not run twice is recalled only if no stand-in or rival can have started.
  */
-import { OUTAGE_GRACE_MS } from '../../../model/defaults.ts';
+import { FENCE_MARGIN_MS, OUTAGE_GRACE_MS } from '../../../model/defaults.ts';
 import { type ClusterNode, type Service, stateSince, type Task } from '../../../model/objects.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import {
@@ -41,6 +41,7 @@ import {
   wakeBy,
 } from './plan-builder.ts';
 import { isRunning } from './schedules.ts';
+import { stopTimeMs } from '../../../model/pod.ts';
 
 /** A stand-in that serves stays this long after the node's return, which may have been a reboot. */
 const REPORT_MS = 5_000;
@@ -102,8 +103,9 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
   if (hasStoodIn && !mayRunTwice) return 'give-up';
   const sinceMs = stateSince(node);
   if (isLost(node)) {
-    const fenceMs = isFenced(task.spec) ? fenceEndsAt(view, node, task, context) : null;
-    const endMs = hasStoodIn ? surelyDueAt(sinceMs, OUTAGE_GRACE_MS, context) : fenceMs;
+    const goneMs = isFenced(task.spec) ? fenceEndsAt(view, node, task, context) : null;
+    const leaseEndMs = goneMs === null ? null : goneMs - stopTimeMs(task.spec) - FENCE_MARGIN_MS;
+    const endMs = hasStoodIn ? surelyDueAt(sinceMs, OUTAGE_GRACE_MS, context) : leaseEndMs;
     if (endMs !== null && context.nowMs >= endMs) return 'give-up';
     if (endMs !== null) wakeBy(builder, endMs);
     return 'wait';
