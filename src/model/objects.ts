@@ -404,9 +404,9 @@ export interface Task {
   readonly activeSince?: number;
   /**
    * What came of the last time that its node was down. `recallable`: it is replaced, but its node is not told
-   * so yet. `over`: the node returned in time.
+   * so yet. `dormant`: the same, and it gets no traffic in any case. `over`: the node returned in time.
    */
-  readonly outage?: 'waiting' | 'recallable' | 'given-up' | 'over';
+  readonly outage?: 'waiting' | 'recallable' | 'dormant' | 'given-up' | 'over';
   /** Set on a successor that gets its place only once a ready task has stopped: the node that pulls its images first. */
   readonly prepull?: {
     readonly nodeId: NodeId;

@@ -116,7 +116,11 @@ export function awaitsNode(task: Desired & Observed): boolean {
 
 /** Whether the task was shut down with its node, and may still go on when the node returns. */
 export function isRecallable(task: Desired & Observed): boolean {
-  return task.outage === 'recallable' && task.desiredState === 'shutdown' && !hasEnded(task);
+  return (
+    (task.outage === 'recallable' || task.outage === 'dormant') &&
+    task.desiredState === 'shutdown' &&
+    !hasEnded(task)
+  );
 }
 
 /** Whether the task is running, and neither unhealthy nor unreachable. */

@@ -400,6 +400,8 @@ function isPublishedEarly({ serviceAnnotations, status }: Task): boolean {
 
 /** The rank of the desired state that the task's node is told, which must never go back. */
 function toldRank({ desiredState, outage }: Task): number {
-  const isToRun = desiredState === 'complete' || (outage === 'recallable' && desiredState === 'shutdown');
+  const isToRun =
+    desiredState === 'complete' ||
+    ((outage === 'recallable' || outage === 'dormant') && desiredState === 'shutdown');
   return taskStateRank[isToRun ? 'running' : desiredState];
 }

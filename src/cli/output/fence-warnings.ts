@@ -27,7 +27,8 @@ export async function warnOfRestarts(
       (task) => isFenced(task.spec) && keepsRunning(task) && needed.some(({ id }) => id !== task.nodeId),
     )
     .map(({ serviceAnnotations }) => serviceAnnotations.name);
-  if (names.length === 0 || outlastsRestarts(await api.call('cluster.inspect', {}, { signal }))) return;
+  if (names.length === 0 || outlastsRestarts(await api.call('cluster.inspect', {}, { signal }), nodes))
+    return;
   const warning = leaderlessWarning(`restarting ${printable(namesOf(needed))}`, [...new Set(names)]);
   printError(cli, `warning: ${warning}`);
 }

@@ -18,7 +18,9 @@ export function patchedTask(task: Task, patch: TaskPatch, meta: Meta): Task {
   const next = { ...task, ...patch, meta };
   const { desiredState, status } = patch;
   const isRecall =
-    patch.outage === 'over' && task.outage === 'recallable' && task.desiredState === 'shutdown';
+    patch.outage === 'over' &&
+    (task.outage === 'recallable' || task.outage === 'dormant') &&
+    task.desiredState === 'shutdown';
   if (
     !isRecall &&
     desiredState !== undefined &&

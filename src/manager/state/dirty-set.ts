@@ -17,7 +17,7 @@ import {
 } from '../../model/objects.ts';
 import { localVolumeSources } from '../../model/placement/local-volumes.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
-import { hasEnded, hasRun, isTerminalState } from '../../model/task-state.ts';
+import { hasEnded, hasRun, isRecallable, isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
 import { taskPhase } from '../../model/slots/task-phase.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
@@ -322,7 +322,7 @@ export class DirtySet implements Follower, Scope {
     if (movesOnNetworks(before, after)) this.attachments = true;
     if (leavesRoom(before, after)) for (const id of this.#rebalanced) this.services.add(id);
     // The reaper orphans by node, and has spared the task so far.
-    if (after?.outage === 'given-up' && before?.outage === 'recallable')
+    if (after?.outage === 'given-up' && before !== null && isRecallable(before))
       this.nodes.add(after.nodeId as NodeId);
     const left = before === null ? undefined : nodeLeftWithVolumes(before, after);
     if (left !== undefined) this.#dataMayHaveLeft(left);

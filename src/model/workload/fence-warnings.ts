@@ -1,13 +1,20 @@
 /** What a command says when the managers' absence or loss affects tasks that must never run twice. */
 import { PARTITIONED_HEARTBEATS } from '../defaults.ts';
-import type { Cluster } from '../objects.ts';
+import type { Cluster, ClusterNode } from '../objects.ts';
 import { leaseFloorMs } from '../session/lease.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { isFenced } from './exclusivity.ts';
 
 /** Whether leases are long enough for a restart of the only manager. */
-export function outlastsRestarts({ spec, featureLevel }: Pick<Cluster, 'spec' | 'featureLevel'>): boolean {
-  return leaseFloorMs(spec.heartbeatMs, featureLevel) > 0;
+export function outlastsRestarts(
+  { spec, featureLevel = 0 }: Pick<Cluster, 'spec' | 'featureLevel'>,
+  nodes: readonly Pick<ClusterNode, 'description'>[],
+): boolean {
+  const level = nodes.reduce(
+    (least, { description }) => Math.min(least, description.featureLevel ?? 0),
+    featureLevel,
+  );
+  return leaseFloorMs(spec.heartbeatMs, level) > 0;
 }
 
 /** The warning that `restart` leaves no quorum, for the fenced services with these names. */

@@ -134,7 +134,7 @@ export class Replica {
    * stale rejection: one of an index acknowledged since, or of any probe but the latest.
    */
   onRejected(index: number, hint: number): boolean {
-    // This also covers a member whose disk has lost that entry: it would reject the same probe again at once.
+    // A member whose disk has lost that entry says so in a heartbeat response: see `onEntryLost`.
     if (index <= this.matchIndex) return false;
     if (this.mode.kind === 'streaming') {
       this.onStreamBroken();

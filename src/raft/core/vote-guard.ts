@@ -21,6 +21,8 @@ export class VoteGuard {
   /** Lower bounds for the last index and the last term of a log that has every committed entry. */
   #index = 0;
   #term = 0;
+  /** No less than the term of that index. As in Raft, a log of a later term counts whatever its length. */
+  #indexTerm = 0;
 
   constructor(member: Readonly<Member>) {
     this.#member = member;
@@ -38,11 +40,13 @@ export class VoteGuard {
     const { log, term, role } = this.#member;
     const isFromLeader = (type === 'append' || type === 'heartbeat') && received.term >= term;
     if (isFromLeader || role === 'leader') this.#ticksToListen = 0;
-    if (this.#ticksToListen > 0) this.#heard.add(from);
+    // The rejection of a stale term does not tell what is committed.
+    if (this.#ticksToListen > 0 && (commit > 0 || !reject)) this.#heard.add(from);
     const isResponse = type === 'vote-response' || type === 'pre-vote-response';
     if (commit > 0) {
-      this.#index = Math.max(this.#index, commit);
-      this.#term = Math.max(this.#term, isResponse ? received.logTerm : received.rejectHint);
+      const commitTerm = isResponse ? received.logTerm : received.rejectHint;
+      if (commit > this.#index) [this.#index, this.#indexTerm] = [commit, commitTerm || received.term];
+      this.#term = Math.max(this.#term, commitTerm);
     }
     if (type === 'vote' || type === 'pre-vote') {
       // The core rejects a candidate that is behind, and thereby tells it what is committed.
@@ -56,6 +60,7 @@ export class VoteGuard {
   #maySupport(lastIndex: number, lastTerm: number): boolean {
     const { voters } = this.#member.membership;
     const hasHeardAll = voters.length > 1 && voters.every((id) => this.#heard.has(id));
-    return (this.#ticksToListen === 0 || hasHeardAll) && lastIndex >= this.#index && lastTerm >= this.#term;
+    const isLongEnough = lastIndex >= this.#index || lastTerm > this.#indexTerm;
+    return (this.#ticksToListen === 0 || hasHeardAll) && isLongEnough && lastTerm >= this.#term;
   }
 }

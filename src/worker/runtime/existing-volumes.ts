@@ -5,7 +5,7 @@ import { anonymousPrefix } from '../../model/stack/project.ts';
 
 /** Throws an error that makes the task wait, without using up its restarts, while such a volume is missing. */
 export async function requireExistingVolumes(
-  { existingVolumes = [] }: Pick<TaskWithVolumes, 'existingVolumes'>,
+  { existingVolumes = [] }: Partial<TaskWithVolumes>,
   exists: (name: string) => Promise<boolean>,
 ): Promise<void> {
   for (const name of existingVolumes) {

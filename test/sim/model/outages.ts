@@ -1,5 +1,4 @@
 /** No running container is stopped without need (docs/guides/workloads/disruptions.md#waiting-for-a-node). */
-import { isDeepStrictEqual } from 'node:util';
 import type { Task } from '../../../src/model/objects.ts';
 import {
   hasEnded,
@@ -19,7 +18,10 @@ import { graceCuts, isUnique, SHORT_OUTAGE_MS } from './stops.ts';
 /** Whether the task's node is told to keep it. */
 export function isKept(task: Task): boolean {
   return (
-    isWanted(task) || (task.outage === 'recallable' && task.desiredState === 'shutdown' && !hasEnded(task))
+    isWanted(task) ||
+    ((task.outage === 'recallable' || task.outage === 'dormant') &&
+      task.desiredState === 'shutdown' &&
+      !hasEnded(task))
   );
 }
 
@@ -58,11 +60,13 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
     providerGone: task.providers?.some(({ taskId }) => isGone(taskId)) === true,
     outdated:
       task.specVersion !== service.specVersion &&
-      !isDeepStrictEqual([task.spec, task.endpointSpec], [service.spec.task, service.spec.endpoint]),
+      JSON.stringify([task.spec, task.endpointSpec]) !==
+        JSON.stringify([service.spec.task, service.spec.endpoint]),
     nodeClosed: node.spec.availability === 'drain' || reason === 'Left' || reason === 'Restored',
     engineLost: !node.description.runtimes.includes(task.spec.runtime),
     takenOver: hasStandIn && (isFenced || isUnique(before, task) || downMs >= SHORT_OUTAGE_MS),
     leaseOver: isFenced && downMs >= Math.max(13 * heartbeatMs, heartbeatMs < 1_000 ? 0 : 30_000),
+    unhealthy: hasStandIn && !isLost(node) && task.status.healthy === false,
     gang: isGang(service),
     completedElsewhere:
       isJob(service) &&

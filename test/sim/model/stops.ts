@@ -184,12 +184,19 @@ export function isUnique(state: State, task: Task): boolean {
 }
 
 function graceOf(state: State, task: Task): number | undefined {
+  const isCurrent = (state.cluster?.featureLevel ?? 0) >= 9;
+  if (task.spec.whenCutOff === 'stop')
+    return isCurrent && (isJob(serviceOf(state, task)) || task.spec.restart.condition === 'none')
+      ? SHORT_OUTAGE_MS
+      : undefined;
   const stated = serviceOf(state, task)?.spec.unreachableGraceMs;
-  if (stated !== undefined || (state.cluster?.featureLevel ?? 0) < 9) return stated;
-  const backForMs = Math.abs((nodeOf(state, task)?.status.since ?? 0) - task.meta.updatedAt);
+  if (stated !== undefined || !isCurrent) return stated;
+  const backForMs = Math.abs(
+    (nodeOf(state, task)?.status.since ?? 0) - (nodeOf(state, task)?.returnedAt ?? -Infinity),
+  );
   const waits =
     task.outage === 'waiting' ||
-    (task.outage === 'over' && backForMs < SHORT_OUTAGE_MS) ||
+    backForMs < SHORT_OUTAGE_MS ||
     companions(state, task).some((one) => one.spec.whenCutOff !== 'stop' && isUnique(state, one));
   return waits ? SHORT_OUTAGE_MS : undefined;
 }
@@ -207,8 +214,7 @@ export function graceEnd(state: State, task: Task): number | null {
       ? isPlaced(task)
       : task.desiredState !== 'ready' && ['starting', 'running'].includes(task.status.state);
   const isGone = node.status.reason === 'Left' || node.status.reason === 'Restored';
-  if (!hasStarted || isGone || task.spec.whenCutOff === 'stop' || node.spec.availability === 'drain')
-    return null;
+  if (!hasStarted || isGone || node.spec.availability === 'drain') return null;
   return (node.status.since ?? node.meta.updatedAt) + graceMs;
 }
 

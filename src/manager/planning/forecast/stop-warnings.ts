@@ -92,7 +92,11 @@ function newFenceWarnings(view: StateView, services: readonly Service[]): string
   const names = services
     .filter((next) => hasFence(next) && !hasFence(view.get('service', next.id)))
     .map(({ spec }) => spec.name);
-  if (names.length === 0 || view.count('node') < 2 || [...view.all('cluster')].some(outlastsRestarts))
+  if (
+    names.length === 0 ||
+    view.count('node') < 2 ||
+    [...view.all('cluster')].some((one) => outlastsRestarts(one, [...view.all('node')]))
+  )
     return [];
   const managers = [...view.all('node')].filter(({ spec }) => spec.role === 'manager');
   return managers.length < 3 ? [leaderlessWarning('restarting or upgrading a manager', names)] : [];

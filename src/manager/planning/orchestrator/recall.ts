@@ -12,6 +12,7 @@ import {
   isDesired,
   isRecallable,
   isServing,
+  isUp,
   mayHaveStarted,
 } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
@@ -42,6 +43,7 @@ import {
 } from './plan-builder.ts';
 import { isRunning } from './schedules.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
+import { isServed } from '../../state/last-endpoints.ts';
 
 /** A stand-in that serves stays this long after the node's return, which may have been a reboot. */
 const REPORT_MS = 5_000;
@@ -56,6 +58,8 @@ export function planRecalls(view: StateView, context: PlanContext): Plan {
     for (const task of [...view.tasksOfService(service.id)].filter(isRecallable).sort(byCreation)) {
       const verdict = removed.has(task) ? 'wait' : verdictOf(builder, view, task);
       if (verdict === 'give-up') patchTask(builder, task, { outage: 'given-up' });
+      if (verdict === 'wait' && task.outage === 'recallable' && isDispensable(builder, view, service, task))
+        patchTask(builder, task, { outage: 'dormant' });
       if (verdict !== 'recall') continue;
       const standIns = slotMates(view, service, task).filter((one) => byCreation(task, one) < 0);
       recallTask(builder, view, service, task, standIns);
@@ -63,6 +67,15 @@ export function planRecalls(view: StateView, context: PlanContext): Plan {
     }
   }
   return finishPlan(builder);
+}
+
+/** Whether the service has gone on without the task, which must then not become its last endpoint. */
+function isDispensable(builder: PlanBuilder, view: StateView, service: Service, task: Task): boolean {
+  const node = view.get('node', task.nodeId);
+  if (node === undefined || !isLost(node) || !isServed(view, service)) return false;
+  if (isDue(stateSince(node), OUTAGE_GRACE_MS, builder.context.nowMs)) return true;
+  wakeBy(builder, stateSince(node) + OUTAGE_GRACE_MS);
+  return false;
 }
 
 const tasksBySlot = newMemo<ReadonlyMap<string, readonly Task[]>>();
@@ -112,7 +125,8 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
   }
   if (!mayRunTwice && standIns.some((one) => holdsPlace(one) && mayHaveStarted(one))) return 'give-up';
   if (!hasItsPlace(view, service, node, task, standIns)) return 'give-up';
-  if (!standIns.some(isServing) || isDue(sinceMs, REPORT_MS, context.nowMs)) return 'recall';
+  if (!standIns.some(isServing)) return 'recall';
+  if (isDue(sinceMs, REPORT_MS, context.nowMs)) return isUp({ status: task.status }) ? 'recall' : 'give-up';
   wakeBy(builder, sinceMs + REPORT_MS);
   return 'wait';
 }

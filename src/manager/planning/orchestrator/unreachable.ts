@@ -87,14 +87,17 @@ function hasBegun(task: Task): boolean {
   return isReleased(task) && compareTaskStates(task.status.state, first) >= 0;
 }
 
-/** How long the task gets no successor. That of a fenced task is prepared at once, and waits for the fence. */
+/** How long the task gets no successor. */
 function graceOf(view: StateView, task: Task, node: ClusterNode): number {
-  if (isFenced(task.spec)) return 0;
+  if (isFenced(task.spec)) {
+    // Its successor is prepared at once, and waits for the fence. The end of a run could not be taken back.
+    const isFinal = task.desiredState === 'complete' || task.spec.restart.condition === 'none';
+    return isFinal && clusterLevel(view) >= LEVEL_0_4 ? OUTAGE_GRACE_MS : 0;
+  }
   const stated = view.get('service', task.serviceId)?.spec.unreachableGraceMs;
   if (stated !== undefined || clusterLevel(view) < LEVEL_0_4) return stated ?? 0;
   // A link that flaps would otherwise cause a stand-in each time.
-  const hasJustReturned =
-    task.outage === 'over' && !isDue(task.meta.updatedAt, OUTAGE_GRACE_MS, stateSince(node));
+  const hasJustReturned = !isDue(node.returnedAt ?? -Infinity, OUTAGE_GRACE_MS, stateSince(node));
   const waits = (one: Task): boolean => {
     const service = view.get('service', one.serviceId);
     return service !== undefined && !isFenced(one.spec) && !toleratesStandIn(view, service, one);

@@ -146,7 +146,7 @@ export function planVolumeHolds(view: StateView, context: PlanContext): Plan {
     }
     // The orchestrators replace the tasks of a lost node. None may still wait for it once its volume has left.
     if (isLost(view.get('node', operation.fromNode))) {
-      builder.actions.push(...giveUp(view, tasks));
+      builder.actions.push(...giveUp(view, usersOf(view, operation)));
       continue;
     }
     spend(builder.budgets, view, tasks);

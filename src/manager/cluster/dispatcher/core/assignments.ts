@@ -59,7 +59,7 @@ import { servesWhileStarting } from './starting-endpoints.ts';
 import { stopTimeoutOf } from '../../../../model/stack/stop-timeout.ts';
 import { traitsOf } from '../../../../model/workload/traits.ts';
 import { hasAnonymousData } from '../../../state/anonymous-records.ts';
-import { isServed, servesAsLast } from './last-endpoints.ts';
+import { isServed, servesAsLast } from '../../../state/last-endpoints.ts';
 import { runningState } from '../../../../model/workload/service-mode.ts';
 
 /**

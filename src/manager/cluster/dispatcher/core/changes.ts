@@ -26,7 +26,7 @@ import { nodesOfMachine } from '../../../state/volume-index.ts';
 import { prepullingNode } from '../../../state/prepulls.ts';
 import { startingSiblings } from './starting-endpoints.ts';
 import { mountKeys } from '../../../state/volume-holds.ts';
-import { absentSiblings } from './last-endpoints.ts';
+import { absentSiblings } from '../../../state/last-endpoints.ts';
 import { anonymousPrefix } from '../../../../model/stack/project.ts';
 
 /** Receives the effects of changes. A null item is a removal. */

@@ -4,6 +4,8 @@ import { test } from 'node:test';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { mountOf, N1, N2, N3, VolumeRig } from '../../../../support/fixtures/volume-controller.ts';
 import { removeNode } from '../../../../support/fixtures/volumes.ts';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 
 const name = 'data';
 
@@ -89,4 +91,17 @@ test('a task that waits for its node follows its volume to another one', async (
     rig.cluster.active().map(({ nodeId }) => nodeId),
     [N2],
   );
+});
+
+test("a failover takes the traffic from the old owner's task, before a successor runs", async () => {
+  const rig = await backedUp();
+  rig.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  const [{ id }] = rig.cluster.active();
+  const hasTraffic = () => endpointOf(rig.view, rig.view.get('task', id)) !== null;
+  rig.setState(N1, 'down');
+  await rig.pass(60_000);
+  assert.ok(hasTraffic());
+  rig.cluster.fate = () => 'hang';
+  assert.equal((await rig.run({ kind: 'failover', name, to: N2 })).error, '');
+  assert.ok(!hasTraffic());
 });

@@ -6,6 +6,7 @@ import { goneAt } from '../../../../../src/manager/planning/replacement/claims.t
 import { isDesired, isServing } from '../../../../../src/model/task-state.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
+import { withTransition } from '../../../../../src/manager/cluster/dispatcher/node-writes.ts';
 
 const WEEK_MS = 7 * 86_400_000;
 
@@ -25,7 +26,10 @@ function site(spec = {}) {
   cluster.afterApply = () => serving().forEach((id) => started.add(id));
   const stay = (state, ms) => {
     const node = cluster.node(nodeId);
-    const object = { ...node, status: { ...node.status, state, since: cluster.nowMs } };
+    const object = withTransition(cluster.store, node, {
+      ...node,
+      status: { ...node.status, state, since: cluster.nowMs },
+    });
     cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
     cluster.advance(ms);
   };
@@ -50,6 +54,7 @@ const short = {
   'a writer of a volume': [mounting({ type: 'volume', source: 'data' }), 0],
   'a task with an identity': [{ identity: { start: 'parallel' } }, 0],
   'a job': [job, 0],
+  'a fenced gang': [{ ...fenced, mode: { ...job.mode, gang: true } }, 0],
 };
 for (const [name, [spec, count]] of Object.entries(short)) {
   test(`${name} outlasts 29 s and a new leader, with ${count} stand-ins`, () => {
@@ -168,4 +173,21 @@ test('a job that has completed during the outage is not repeated', () => {
   cluster.report(task(), 'complete');
   stay('ready', 60_000);
   assert.equal(standIns(), 0);
+});
+
+test('a task that its service has long done without does not become the last endpoint', () => {
+  const { cluster, task, stay } = site({ mode: { kind: 'global' } });
+  stay('down', 60_000);
+  for (const one of cluster.tasks().filter(isServing)) cluster.report(one, 'failed');
+  assert.equal(endpointOf(cluster.store, task()), null);
+});
+
+test('a stand-in that serves does not yield to a task that is unhealthy', () => {
+  const { cluster, task, stay, serving } = site();
+  stay('down', 10_000);
+  const before = serving();
+  const { id, nodeId, status } = task();
+  cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, healthy: false } }]);
+  stay('ready', 60_000);
+  assert.deepEqual(serving(), before);
 });

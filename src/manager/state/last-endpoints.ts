@@ -2,18 +2,20 @@
  * A silent node may be merely slow, or cut off from the managers alone. So its tasks keep their traffic while
  * no other task could take it (ADR 135).
  */
-import type { Service, Task } from '../../../../model/objects.ts';
-import { awaitsNode, isRecallable, isServing, isUp } from '../../../../model/task-state.ts';
-import type { Change } from '../../../state/actions.ts';
-import { newMemo } from '../../../state/memo.ts';
-import { reverseIndex } from '../../../state/reverse-index.ts';
-import { selectedTasks, selectorsOfTask } from '../../../state/selector-index.ts';
-import type { StateView } from '../../../state/view.ts';
-import type { NodeId } from '../../../../model/ids.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { awaitsNode, isRecallable, isServing, isUp } from '../../model/task-state.ts';
+import type { Change } from './actions.ts';
+import { newMemo } from './memo.ts';
+import { reverseIndex } from './reverse-index.ts';
+import { selectedTasks, selectorsOfTask } from './selector-index.ts';
+import type { StateView } from './view.ts';
+import type { NodeId } from '../../model/ids.ts';
 
 /** Whether the task was up when its node went silent, and may yet go on. */
 function isAbsent(task: Task): boolean {
-  return (awaitsNode(task) || isRecallable(task)) && isUp({ status: task.status });
+  return (
+    (awaitsNode(task) || isRecallable(task)) && task.outage !== 'dormant' && isUp({ status: task.status })
+  );
 }
 
 function isOnDownNode(view: StateView, { nodeId }: Task): boolean {
