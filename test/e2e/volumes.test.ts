@@ -71,6 +71,12 @@ async function expectPs(pattern: RegExp): Promise<void> {
   );
 }
 
+async function untilTaskWaits(): Promise<void> {
+  await waitFor('the task to wait for its node', async () =>
+    (await manager.tasks('s_db')).some(({ outage }) => outage === 'waiting'),
+  );
+}
+
 before(async () => {
   bed = await makeTestBed({ hosts: 2 });
   const machines = bed.hosts.map((host) => ({
@@ -103,8 +109,23 @@ test('a deploy warns once, and not where the volume is required', async () => {
   assert.equal(await deploy('{ placement: { x-volume-affinity: preferred } }'), '');
 });
 
-test('after a network disconnect the database starts on the node with its data, once the old task has stopped', async () => {
+test('the database runs on through a network disconnect that outlasts its wait', async () => {
+  const [task] = await manager.waitForRunning('s_db', 1);
   await bed.router.run(['ip', 'link', 'set', 'port-h2', 'down']);
+  await untilTaskWaits();
+  await expectPs(/waiting up to 5 minutes for node h2, which has volume s_data/);
+  await bed.router.run(['ip', 'link', 'set', 'port-h2', 'up']);
+  await waitFor('the recall', async () => {
+    const desired = (await manager.tasks('s_db')).filter(({ desiredState }) => desiredState === 'running');
+    return desired.length === 1 && desired[0]?.id === task?.id;
+  });
+  await expectLog('start');
+});
+
+test('updated during a disconnect, the database starts on the node with its data, once the old task has stopped', async () => {
+  await bed.router.run(['ip', 'link', 'set', 'port-h2', 'down']);
+  await untilTaskWaits();
+  await manager.run('service', 'update', '-d', '--force', 's_db');
   await expectPs(/waiting up to 5 minutes for node h2, which has volume s_data/);
   await bed.router.run(['ip', 'link', 'set', 'port-h2', 'up']);
   await expectLog('start', 'stop', 'start');
