@@ -390,7 +390,9 @@ function longWait({ service, tasks }: PollResult): string | undefined {
   const held = tasks
     .filter((task) => isLive(task) && !(isGlobal(service) && isUnreachable(task)))
     .flatMap(conditionsOf)
-    .find(({ reason }) => ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown'].includes(reason));
+    .find(({ reason }) =>
+      ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown', 'Retrying'].includes(reason),
+    );
   return (service.dependencyStatus?.wait ?? held)?.message;
 }
 

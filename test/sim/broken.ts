@@ -13,7 +13,8 @@ import { message } from '../../src/raft/core/types.ts';
 import { RaftNode } from '../../src/raft/node.ts';
 import type { Draws, FaultKind } from './draws.ts';
 import { mutantNamed, mutants } from './mix/mutants/all.ts';
-import { patch, planWith } from './patches.ts';
+import { patch, planWith, together } from './patches.ts';
+import { VoteGuard } from '../../src/raft/core/vote-guard.ts';
 
 /** The search parameters for one defect. */
 export interface Hunt {
@@ -88,7 +89,10 @@ export function breakCode(broken: BrokenVariant | null): () => void {
         };
       });
     case 'vote-any-log':
-      return patch(RaftLog.prototype, 'isAheadOf', () => () => false);
+      return together(
+        patch(RaftLog.prototype, 'isAheadOf', () => () => false),
+        patch(VoteGuard.prototype, 'admits', () => () => true),
+      );
     case 'stale-reads':
       return patch(RaftNode.prototype, 'readIndex', (readIndex) => {
         return function (this: RaftNode, signal) {

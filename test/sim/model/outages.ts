@@ -62,6 +62,7 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
       task.specVersion !== service.specVersion &&
       JSON.stringify([task.spec, task.endpointSpec]) !==
         JSON.stringify([service.spec.task, service.spec.endpoint]),
+    dependencyRestarted: task.specVersion < (service.dependencyStatus?.restartVersion ?? 0),
     nodeClosed: node.spec.availability === 'drain' || reason === 'Left' || reason === 'Restored',
     engineLost: !node.description.runtimes.includes(task.spec.runtime),
     takenOver: hasStandIn && (isFenced || isUnique(before, task) || downMs >= SHORT_OUTAGE_MS),

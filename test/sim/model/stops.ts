@@ -251,6 +251,9 @@ export function graceCuts(before: State, after: State, task: Task): Record<strin
       isUpdated(serviceOf(before, task)) || isUpdated(service) || task.jobIteration !== service.jobIteration,
     scaledDown: mode.kind === 'replicated' && (slots.size > mode.replicas || task.slot > mode.replicas),
     surplus: slotMates(before, task).some(isWanted),
+    originalRecalled: slotMates(before, task).some(
+      (one) => !isWanted(one) && after.tasks.some((next) => next.id === one.id && isWanted(next)),
+    ),
     unsuited:
       node !== undefined &&
       (!meetsConstraints(isGlobal(service) ? service.spec.task : spec, node) ||

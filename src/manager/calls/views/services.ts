@@ -105,7 +105,7 @@ export function taskCountsOf(
   for (const task of tasks) {
     if (task.jobIteration !== service.jobIteration) continue;
     if (taskStateRank[task.desiredState] <= taskStateRank[goal] && countsAsRunning(task)) running += 1;
-    if (task.desiredState === goal && !isUnreachable(task)) wanted += 1;
+    if (task.desiredState === goal && (goal === 'complete' || !isUnreachable(task))) wanted += 1;
     if (task.status.state === 'complete') completedSlots.add(isSlotted ? task.slot : task.id);
   }
   let completed = completedSlots.size;

@@ -7,7 +7,7 @@ import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
-import { isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
+import { awaitsNode, isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
@@ -119,8 +119,10 @@ function currentSlots(
   const verdictOf = nodeVerdict(view, service);
   // A node that joined after a scheduled run has no part in it.
   const hasEnded = service.scheduleStatus?.lastRun?.endedAt !== undefined;
+  const mayComplete = (id: string): boolean =>
+    condition === 'completed' && slots.get(id)?.some(awaitsNode) === true;
   const nodes = [...view.all('node')]
-    .filter((node) => (hasEnded ? slots.has(node.id) : verdictOf(node) === 'run'))
+    .filter((node) => (hasEnded ? slots.has(node.id) : verdictOf(node) === 'run' || mayComplete(node.id)))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
   return { slots: nodes.map(({ id }) => slots.get(id) ?? []), needed: nodes.length };
 }

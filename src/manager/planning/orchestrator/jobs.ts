@@ -11,7 +11,7 @@
  */
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { hasEnded, hasRun, isDesired } from '../../../model/task-state.ts';
+import { awaitsNode, hasEnded, hasRun, isDesired } from '../../../model/task-state.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
@@ -134,6 +134,7 @@ function planGlobalJob(
   for (const node of nodes.values()) {
     const run = runs.get(node.id);
     const verdict = verdictOf(node);
+    if (run?.active.some(awaitsNode) === true) isInProgress = true;
     if (verdict === 'stop') leaveNode(builder, view, run?.active ?? [], verdict);
     else if (verdict === 'run' && run !== undefined && (run.over || run.active.length > 0)) {
       if (!run.over && superviseSlot(builder, view, service, run.active)) isInProgress = true;

@@ -110,7 +110,7 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
   const { earlier = [], standIns = [] } = Object.groupBy(slotMates(view, service, task), (one) =>
     byCreation(one, task) < 0 ? 'earlier' : 'standIns',
   );
-  if (earlier.some(isDesired) || !isStillWanted(view, service, task, standIns)) return 'give-up';
+  if (earlier.some(isDesired) || !isStillWanted(service, task, standIns)) return 'give-up';
   const mayRunTwice = toleratesStandIn(view, service, task);
   const hasStoodIn = standIns.some(hasRun);
   if (hasStoodIn && !mayRunTwice) return 'give-up';
@@ -124,7 +124,8 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
     return 'wait';
   }
   if (!mayRunTwice && standIns.some((one) => holdsPlace(one) && mayHaveStarted(one))) return 'give-up';
-  if (!hasItsPlace(view, service, node, task, standIns)) return 'give-up';
+  if (isOutdated(view, service, task, standIns) || !hasItsPlace(view, service, node, task, standIns))
+    return 'give-up';
   if (!standIns.some(isServing)) return 'recall';
   if (isDue(sinceMs, REPORT_MS, context.nowMs)) return isUp({ status: task.status }) ? 'recall' : 'give-up';
   wakeBy(builder, sinceMs + REPORT_MS);
@@ -132,20 +133,24 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
 }
 
 /** Whether the task would still be desired, had its node not been lost. */
-function isStillWanted(view: StateView, service: Service, task: Task, standIns: readonly Task[]): boolean {
+function isStillWanted(service: Service, task: Task, standIns: readonly Task[]): boolean {
   const { spec, launch, scheduleStatus } = service;
   if (service.pendingDelete || task.jobIteration !== service.jobIteration || isGang(spec)) return false;
   if ((task.removedAt ?? task.eviction ?? task.preemptedBy) !== undefined) return false;
   const active = standIns.filter(isDesired);
-  if (active.some(({ update }) => update !== undefined)) return false;
-  const hasSameSpec =
-    active.length > 0 && active.every(({ specVersion }) => specVersion === task.specVersion);
-  if (!hasSameSpec && dirtyCheck(view, service)(task)) return false;
   // The clients of these have been told that the task has ended.
   if (task.finished === true)
     return !isJob(spec) && !isOneOff(spec) && (launch ?? spec.unreachableGraceMs) === undefined;
   if (isGlobal(service)) return scheduleStatus === undefined || isRunning(scheduleStatus);
   return active.length > 0 || (!isJob(spec) && standIns.some(({ finished }) => finished === true));
+}
+
+/** Asked only once the node is back, because an update may be rolled back until then. */
+function isOutdated(view: StateView, service: Service, task: Task, standIns: readonly Task[]): boolean {
+  const active = standIns.filter(isDesired);
+  const hasSameSpec =
+    active.length > 0 && active.every(({ specVersion }) => specVersion === task.specVersion);
+  return !hasSameSpec && dirtyCheck(view, service)(task);
 }
 
 /** Whether the node still suits the task, and nothing has taken over its data, its claims or its address. */

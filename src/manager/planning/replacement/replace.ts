@@ -7,7 +7,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { localVolumeSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isJob, runningState } from '../../../model/workload/service-mode.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
-import { compareTaskStates, hasEnded, isDesired, isHeldBack } from '../../../model/task-state.ts';
+import { awaitsNode, compareTaskStates, hasEnded, isDesired, isHeldBack } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isFailedOneShot } from '../../../model/workload/one-shot.ts';
 import { startsFirst } from '../../../model/workload/update-policy.ts';
@@ -27,6 +27,8 @@ import { hasSettled } from './settling.ts';
 import { delayAfter, inheritance } from './successor.ts';
 import { addTask, type TaskRequest } from './task-factory.ts';
 import { asOfSlot, withSpecOf } from './template.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 /** What a stopped task records about its cause. */
 export type StopMarks = Pick<TaskPatch, 'finished' | 'preemptedBy' | 'eviction'>;
@@ -44,11 +46,13 @@ export function stopTask(
     spend(builder.budgets, view, chargedTasks(view, task, cause));
   }
   const desiredState = cause === 'removal' ? 'remove' : 'shutdown';
+  // Its provider may be recalled, and it then has to be too.
+  const mayReturn = cause === 'sharing' && awaitsNode(task) && clusterLevel(view) >= LEVEL_0_4;
   if (marks !== undefined || compareTaskStates(task.desiredState, desiredState) < 0)
     builder.actions.push({
       kind: 'patch-task',
       id: task.id,
-      patch: { desiredState, ...marks },
+      patch: { desiredState, ...marks, ...(mayReturn && { outage: 'recallable' }) },
       expect: null,
     });
   return true;

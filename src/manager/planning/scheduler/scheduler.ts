@@ -16,8 +16,8 @@ import {
   AWAITS_PLACE_MESSAGE,
   AWAITS_VOLUME_MESSAGE,
   gangText,
-  withoutNodeCounts,
   VOLUME_HELD_MESSAGE,
+  withoutNodeCounts,
 } from '../../../model/status/texts.ts';
 import { holdsPlace, isDesired } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
@@ -57,6 +57,7 @@ import {
 } from './nominations.ts';
 import { byPriority, groupTasks, withoutHeld } from './queue.ts';
 import { volumeHold } from '../../state/volume-holds.ts';
+import { meetsLostTask } from './lost-tasks.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -195,13 +196,13 @@ function planTier(draft: Draft, pending: Iterable<Task>, placeSharing?: SharingP
   const { view, usage } = draft;
   const sharers = view.derived(sharerIndex);
   const isShared = (task: Task): boolean =>
-    sharers.includesTask(task) &&
+    (sharers.isEmpty ? task.spec.shares !== undefined : sharers.includesTask(task)) &&
     gangKey(view, task) === null &&
     // No service shares with a canary before it is promoted.
     !isCanary(view.get('service', task.serviceId) ?? {}, task);
-  const { shared = [], alone = [] } = sharers.isEmpty
-    ? { alone: pending }
-    : Object.groupBy(pending, (task) => (isShared(task) ? 'shared' : 'alone'));
+  const { shared = [], alone = [] } = Object.groupBy(pending, (task) =>
+    isShared(task) ? 'shared' : 'alone',
+  );
   const { preassigned, free } = groupTasks(view, alone);
   for (const groups of [preassigned, free])
     for (const tasks of groups.values()) draft.held += holdRoom(usage, tasks, 'keepRoom');
@@ -367,6 +368,8 @@ function deferForVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
   const old = stoppingUser(draft.view, task, info, awaited);
   if (hold !== null) setWaitingMessage(draft, task, `${VOLUME_HELD_MESSAGE}: ${hold}`);
   else if (old !== undefined) setWaitingMessage(draft, task, `${AWAITS_VOLUME_MESSAGE}: task ${old.id}`);
+  else if (meetsLostTask(draft.view, task, info.node.id))
+    setWaitingMessage(draft, task, AWAITS_PLACE_MESSAGE);
   else return false;
   draft.delayed.push([info, task]);
   return true;

@@ -7,6 +7,7 @@ import { isDesired, isServing } from '../../../../../src/model/task-state.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 import { withTransition } from '../../../../../src/manager/cluster/dispatcher/node-writes.ts';
+import { taskCountsOf } from '../../../../../src/manager/calls/views/services.ts';
 
 const WEEK_MS = 7 * 86_400_000;
 
@@ -57,7 +58,7 @@ const short = {
   'a fenced gang': [{ ...fenced, mode: { ...job.mode, gang: true } }, 0],
 };
 for (const [name, [spec, count]] of Object.entries(short)) {
-  test(`${name} outlasts 29 s and a new leader, with ${count} stand-ins`, () => {
+  test(`${name} outlasts 29 s and a new leader, with ${Number(count)} stand-ins`, () => {
     const { cluster, stay, assertKept, standIns } = site(spec);
     stay('down', 29_000);
     cluster.failOver();
@@ -117,7 +118,6 @@ test('a stand-in stays if the node returns without the container', () => {
 });
 
 const changes = {
-  'an update': (cluster) => cluster.updateImage('new'),
   'a scale-down': (cluster) => cluster.scale(0),
   'a drain': (cluster) => cluster.setNode('n2', 'down', 'drain'),
 };
@@ -190,4 +190,51 @@ test('a stand-in that serves does not yield to a task that is unhealthy', () => 
   cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, healthy: false } }]);
   stay('ready', 60_000);
   assert.deepEqual(serving(), before);
+});
+
+for (const isUndone of [false, true])
+  test(`an update during the outage ${isUndone ? 'that is rolled back keeps' : 'replaces'} the task`, () => {
+    const { cluster, task, stay } = site(pinned);
+    stay('down', 1_000);
+    cluster.updateImage('new');
+    cluster.advance(1_000);
+    if (isUndone) cluster.rollback();
+    cluster.advance(1_000);
+    stay('ready', 60_000);
+    assert.deepEqual(
+      [task().status.state, cluster.service().updateStatus.state],
+      isUndone ? ['running', 'rollback_completed'] : ['shutdown', 'completed'],
+    );
+  });
+
+for (const [name, spec] of Object.entries({ pinned, global: { mode: { kind: 'global' } } }))
+  test(`the successor of a ${name} task does not start beside it on the node that returns`, () => {
+    const { cluster, task, stay } = site(spec);
+    const running = () =>
+      cluster.tasks().filter((one) => one.nodeId === task().nodeId && one.status.state === 'running');
+    stay('down', 1_000);
+    cluster.updateImage('new');
+    cluster.advance(1_000);
+    cluster.stopsAtOnce = false;
+    stay('ready', 5_000);
+    assert.deepEqual(running(), [task()]);
+    cluster.finishStopping();
+    cluster.settle();
+    assert.deepEqual(
+      running().map((one) => one.spec.container.image),
+      ['new'],
+    );
+  });
+
+test('a global job is not complete while a task waits for its node', () => {
+  const { cluster, stay } = site({ mode: { kind: 'global-job' } });
+  const dependsOn = [{ service: cluster.service().spec.name, condition: 'completed', required: true }];
+  cluster.create({ name: 'after', dependsOn }, 'after');
+  const hasStarted = () => [...cluster.store.tasksOfService('after')].some(isServing);
+  stay('down', 0);
+  for (const one of cluster.tasks().filter(isServing)) cluster.report(one, 'complete');
+  cluster.advance(29_000);
+  assert.deepEqual([hasStarted(), taskCountsOf(cluster.store, cluster.service()).desired], [false, 3]);
+  cluster.advance(2_000);
+  assert.ok(hasStarted());
 });

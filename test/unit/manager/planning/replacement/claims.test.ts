@@ -93,7 +93,12 @@ for (const [kind, spec] of Object.entries({ fenced, member })) {
           assert.equal(started.size, 1);
           cluster.finishStopping();
           cluster.settle();
-          assert.equal(started.size, 2);
+          // After a rollback, the task that was cut off is the right one again.
+          assert.equal(started.size, isCut && name.includes('rollback') ? 1 : 2);
+          assert.equal(
+            [...cluster.store.all('task')].filter(({ status }) => status.state === 'running').length,
+            1,
+          );
         });
       }
     }

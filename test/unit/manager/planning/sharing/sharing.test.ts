@@ -573,3 +573,12 @@ test('a member that waits for an object is not placed with its group', () => {
   assert.equal(cluster.nodes('vpn', 'app'), 'a -');
   assert.equal(cluster.deploy({ app: { shares } }).nodes('vpn', 'app'), 'a a');
 });
+
+test('a pending task still needs its provider while an update ends the sharing', () => {
+  const cluster = new Cluster().deploy({ app: { shares: [network('vpn')], replicas: 2 } });
+  cluster.deploy({ app: { replicas: 2, on: 'nowhere' } });
+  assert.deepEqual(
+    cluster.store.all('task').filter(({ nodeId }) => nodeId !== ''),
+    [],
+  );
+});
