@@ -74,7 +74,8 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
       mates.some((one) => one.jobIteration === task.jobIteration && one.status.state === 'complete'),
     endReported:
       task.finished === true &&
-      (isJob(service) || (service.launch ?? service.spec.unreachableGraceMs) !== undefined),
+      (service.launch ?? service.scheduleStatus ?? service.spec.job ?? service.spec.unreachableGraceMs) !==
+        undefined,
     scheduledRunOver: isGlobal(service) && service.scheduleStatus !== undefined,
   };
 }

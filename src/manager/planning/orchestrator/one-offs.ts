@@ -1,7 +1,7 @@
 /** Removes the one-offs that their clients have left behind. One stays while its first task is meant to run on a node. */
 import type { Service } from '../../../model/objects.ts';
 import { isOneOff, ONE_OFF_CLIENT_WAIT_MS, ONE_OFF_START_WAIT_MS } from '../../../model/stack/one-off.ts';
-import { hasEnded, holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts';
+import { hasEnded, holdsPlace, isDesired, isRecallable, isReleased } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { type PlanBuilder, updateService, wakeBy } from './plan-builder.ts';
@@ -9,6 +9,7 @@ import { type PlanBuilder, updateService, wakeBy } from './plan-builder.ts';
 export function reapOneOff(builder: PlanBuilder, view: StateView, service: Service): void {
   if (service.pendingDelete || service.spec.mode.kind !== 'replicated-job' || !isOneOff(service.spec)) return;
   const tasks = [...view.tasksOfService(service.id)];
+  if (tasks.some(isRecallable)) return;
   const endedAt = tasks
     .filter((task) => hasEnded(task) || !isDesired(task))
     .map(({ meta }) => meta.updatedAt);

@@ -19,7 +19,6 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGang } from '../../../model/workload/jobs.ts';
 import { mayOutlastOutage, toleratesStandIn } from './unreachable.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
-import { isOneOff } from '../../../model/stack/one-off.ts';
 import { claimIndex } from '../../state/claim-index.ts';
 import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import { newMemo } from '../../state/memo.ts';
@@ -138,9 +137,9 @@ function isStillWanted(service: Service, task: Task, standIns: readonly Task[]):
   if (service.pendingDelete || task.jobIteration !== service.jobIteration || isGang(spec)) return false;
   if ((task.removedAt ?? task.eviction ?? task.preemptedBy) !== undefined) return false;
   const active = standIns.filter(isDesired);
-  // The clients of these have been told that the task has ended.
+  // The end of a launch, a run or a Pod has been recorded for good.
   if (task.finished === true)
-    return !isJob(spec) && !isOneOff(spec) && (launch ?? spec.unreachableGraceMs) === undefined;
+    return (launch ?? scheduleStatus ?? spec.job ?? spec.unreachableGraceMs) === undefined;
   if (isGlobal(service)) return scheduleStatus === undefined || isRunning(scheduleStatus);
   return active.length > 0 || (!isJob(spec) && standIns.some(({ finished }) => finished === true));
 }

@@ -85,6 +85,8 @@ const bound = {
     task: makeTaskSpec({ placement: { maxReplicasPerNode: 1 } }),
   },
   'a task that is never restarted': { task: makeTaskSpec({ restart: { condition: 'none' } }) },
+  'a job that is never restarted': { ...job, task: makeTaskSpec({ restart: { condition: 'none' } }) },
+  'a one-off': { ...job, labels: { 'swarmd.one-off': 'db' } },
   'a pinned task with a grace': { ...pinned, unreachableGraceMs: 5_000 },
 };
 for (const [name, spec] of Object.entries(bound))
