@@ -15,6 +15,7 @@
  */
 import type { Channel } from '../base/channel.ts';
 import type { TaskId } from './ids.ts';
+import { OUTAGE_GRACE_MS } from './defaults.ts';
 
 export type LogStream = 'stdout' | 'stderr';
 
@@ -183,3 +184,9 @@ export function isChannelFrame(value: unknown): value is ChannelFrame {
     frameChecks[kind as ChannelFrame['kind']](frame)
   );
 }
+
+/**
+ * How long a reverse connection may be silent. Its end stops the commands on it, so it must outlast a short
+ * outage, and TCP's next retransmission, which may take as long again.
+ */
+export const LINK_SILENCE_MS: number = 2 * OUTAGE_GRACE_MS;

@@ -89,6 +89,7 @@ export class PeerConnection implements RpcConnection {
   #closing: { readonly reason: string; readonly error: SwarmdError } | null = null;
   #stopKeepalive: () => void;
   #closeTimer: Timer | null = null;
+  #pingTimeoutMs: number | undefined;
   #silentTicks = 0;
   #bytesRead = 0;
 
@@ -178,6 +179,10 @@ export class PeerConnection implements RpcConnection {
   notifyNow(method: string, messages: readonly Uint8Array[]): void {
     for (const data of messages) this.notify(method, data);
     this.#sendQueue.flush();
+  }
+
+  setPingTimeout(timeoutMs: number): void {
+    this.#pingTimeoutMs = timeoutMs;
   }
 
   allowSilence(silenceMs: number): void {
@@ -337,7 +342,7 @@ export class PeerConnection implements RpcConnection {
     if (hasReceived) this.#silentTicks = 0;
     this.#bytesRead = transport.bytesRead;
     const silentMs = this.#silentTicks * limits.pingIntervalMs;
-    if (silentMs >= limits.pingTimeoutMs) {
+    if (silentMs >= (this.#pingTimeoutMs ?? limits.pingTimeoutMs)) {
       this.#terminate(`the peer was silent for ${silentMs} ms (pingTimeoutMs)`);
       return;
     }

@@ -41,6 +41,8 @@ export interface RpcConnection {
   notifyNow(method: string, messages: readonly Uint8Array[]): void;
   /** Suspends pings for `silenceMs` from now, while something else monitors the peer. 0 resumes them. */
   allowSilence(silenceMs: number): void;
+  /** Replaces the limit `pingTimeoutMs` for this connection. */
+  setPingTimeout?(timeoutMs: number): void;
   /**
    * Has the kernel close the connection after this long without an acknowledgement, by default `idleTcpTimeoutMs`. False
    * if it cannot.

@@ -217,6 +217,7 @@ import { GANG_SIZE_MAX } from '../../src/model/workload/jobs.ts';
 import { RESTART_PERIODS_MAX, HEARTBEAT_PERIODS_MAX } from '../../src/model/session/lease.ts';
 import { table } from './markdown.ts';
 import { SENT_HISTORY_BYTES_MAX } from '../../src/model/stack/sent-files.ts';
+import { LINK_SILENCE_MS } from '../../src/model/task-io.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -647,9 +648,14 @@ const blocks: readonly string[] = [
       ],
       ['an announced restart', time(RESTART_PERIODS_MAX * heartbeatMs), 'it is marked down'],
       [
+        'a silent node, during `exec`, `attach`, `cp` or `compose run`',
+        time(LINK_SILENCE_MS),
+        'the command ends',
+      ],
+      [
         'a node that stays down',
         time(defaultClusterSpec.orphanAfterMs),
-        'its tasks are orphaned and release their addresses, except those that still wait for it, and exclusive ones and those with local volumes, unless a fence has ended them',
+        'its tasks are orphaned and release their addresses, except those that still wait for it or could be recalled, and exclusive ones and those with local volumes, unless a fence has ended them',
       ],
       [
         'an unreachable engine',

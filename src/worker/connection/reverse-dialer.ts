@@ -5,7 +5,7 @@
  * manager closes it when it is no longer needed.
  */
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
-import type { LinkRequest } from '../../model/task-io.ts';
+import { LINK_SILENCE_MS, type LinkRequest } from '../../model/task-io.ts';
 import type { RpcConnection, RpcHandlers } from '../../rpc/types.ts';
 
 export interface ReverseDialerDependencies {
@@ -61,6 +61,7 @@ export class ReverseDialer {
         connection.close('the manager did not accept it');
         throw error;
       }
+      connection.setPingTimeout?.(LINK_SILENCE_MS);
       return connection;
     } catch (cause) {
       // Not a retriable code: a retry through another leader would fail the same way.

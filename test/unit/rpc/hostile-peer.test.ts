@@ -175,6 +175,18 @@ describe('a hostile or dead peer', () => {
     await proxy.close();
   });
 
+  it("may be silent for its connection's own timeout", async () => {
+    const proxy = await createProxy((await net.listen(manager, { handlers })).address.port);
+    const limits = { pingIntervalMs: 20, pingTimeoutMs: 60 };
+    const client = await net.connect({ address: { host: '127.0.0.1', port: proxy.port } }, asNode(worker), {
+      limits,
+    });
+    client.setPingTimeout(120);
+    proxy.freeze();
+    assert.match(await client.closed, /silent for 120 ms/);
+    await proxy.close();
+  });
+
   it('is not considered dead while it is only idle', async () => {
     const accepted: RpcConnection[] = [];
     const limits = { pingIntervalMs: 5, pingTimeoutMs: 15 };

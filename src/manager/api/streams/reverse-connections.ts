@@ -6,7 +6,7 @@
  */
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import type { ChannelRequest } from '../../../model/task-io.ts';
+import { type ChannelRequest, LINK_SILENCE_MS } from '../../../model/task-io.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../rpc/types.ts';
 
 /** How long an idle connection is kept for the next channel. */
@@ -31,6 +31,7 @@ export class ReverseConnections {
   accept({ connection }: RpcContext): Promise<null> {
     const nodeId = connection.peer?.nodeId;
     if (nodeId === undefined) throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed');
+    connection.setPingTimeout?.(LINK_SILENCE_MS);
     const link: Link = { connection, channels: 0, idle: null };
     this.#links.set(nodeId, link);
     this.#startIdleTimer(link);

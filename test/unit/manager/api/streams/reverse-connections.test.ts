@@ -20,6 +20,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 class FakeConnection {
   readonly ends: (() => void)[] = [];
   isClosed = false;
+  pingTimeoutMs = 0;
   readonly closed: Promise<string>;
   #close: (reason: string) => void = () => {};
 
@@ -41,6 +42,7 @@ class FakeConnection {
       notify: () => true,
       notifyNow: () => {},
       allowSilence: () => {},
+      setPingTimeout: (ms) => void (this.pingTimeoutMs = ms),
       close: (reason) => {
         this.isClosed = true;
         this.#close(reason);
@@ -143,4 +145,15 @@ describe("a worker's connections to managers", () => {
     }
     assert.equal(tries, 2);
   });
+});
+
+it('both ends let a reverse connection be silent for a minute', async () => {
+  const [accepted, dialed] = [new FakeConnection(), new FakeConnection()];
+  await new ReverseConnections(new ManualClock()).accept({ connection: accepted.asRpc });
+  await new ReverseDialer({
+    connect: async () => dialed.asRpc,
+    handlers: () => ({}),
+    hostname: 'w1',
+  }).connectBack({ address: 'm:1', isNew: false });
+  assert.deepEqual([accepted.pingTimeoutMs, dialed.pingTimeoutMs], [60_000, 60_000]);
 });
