@@ -190,6 +190,13 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
 
 /** Adds what is wrong with a task that is meant to run. */
 function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent: boolean): void {
+  const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;
+  if (
+    origin?.kind === 'ended' &&
+    (origin.state === 'failed' || origin.state === 'rejected') &&
+    (origin.failures?.count ?? 0) >= REPEATED_FAILURES
+  )
+    evidence.repeatedErrors.push(origin.error);
   switch (phase) {
     case 'ended':
       return;
@@ -206,13 +213,6 @@ function noteDesired(evidence: Evidence, task: Task, phase: TaskPhase, isCurrent
       assertNever(phase);
   }
   if (foundNoNode(task)) evidence.unschedulable.push(task);
-  const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;
-  if (
-    origin?.kind === 'ended' &&
-    (origin.state === 'failed' || origin.state === 'rejected') &&
-    (origin.failures?.count ?? 0) >= REPEATED_FAILURES
-  )
-    evidence.repeatedErrors.push(origin.error);
   if (isExitUnconfirmed(task.status)) evidence.exited.push(task);
   else if (crashingMember(task.status) !== undefined) evidence.crashing.push(task);
   else if (evidence.nowMs - task.status.at > GRACE_PERIOD_MS) {
@@ -291,10 +291,11 @@ function problemOf(all: Evidence, { state, isFilled }: RolloutVerdict): HealthCo
     evidence.unreachable,
   ].some((tasks) => tasks.length > 0);
   const sinceFailureMs = nowMs - (recentFailures[0]?.status.at ?? 0);
+  const isRetrying = isShort || recentFailures.some(({ desiredState }) => desiredState === 'ready');
   // A paused update restarts nothing, so missing tasks are then no sign of a crash loop.
   const isCrashLoop =
     crashing.length > 0 ||
-    (failsRepeatedly(evidence) && ((isShort && pause === null) || sinceFailureMs < GRACE_PERIOD_MS));
+    (failsRepeatedly(evidence) && ((isRetrying && pause === null) || sinceFailureMs < GRACE_PERIOD_MS));
   const up = isCrashLoop ? stableTasks(evidence) : running;
   const isDown = up === 0 && (isCrashLoop || (isShort && hasCause));
   const parts: string[] = [];

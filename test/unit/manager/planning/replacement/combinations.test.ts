@@ -284,3 +284,22 @@ it("a fenced job's first task waits for the writer of a volume that is named aft
   cluster.advance(60_000);
   assert.equal(started(), 1);
 });
+
+it('an update whose image cannot be pulled keeps failing between its attempts, without a task history', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: replicated(1), rollout: { strategy: 'rolling', minReadyMs: 0, paused: false } });
+  cluster.settle();
+  cluster.fate = ({ spec }) => (spec.container.image === 'missing' ? 'rejected' : 'run');
+  cluster.update((spec) => ({
+    ...spec,
+    update: { ...spec.update, failureAction: 'continue' },
+    task: { ...spec.task, container: { ...spec.task.container, image: 'missing' } },
+  }));
+  cluster.advance(300_000);
+  for (let minute = 0; minute < 6; minute++) {
+    cluster.advance(60_000);
+    const kept = cluster.tasks().filter(({ desiredState }) => desiredState !== 'shutdown');
+    assert.equal(cluster.up().length, 1);
+    assert.equal(healthOf(cluster, kept).reason, 'CrashLoop');
+  }
+});
