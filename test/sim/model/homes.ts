@@ -160,8 +160,11 @@ function namedHomes(state: State, task: Task, { name, isPerSlot }: Mounted): Hom
     const mayFollow =
       isShared || task.slot <= 1 || isPerSlot || isJob(service) || !serviceNamed(state, user?.service ?? '');
     const found = home(node, { isOwn, hasData: !unused, isRequired });
-    // After `node rm` a slot does not wait for preferred data, even if the machine has rejoined with it.
-    if (isOwn) return record.removedFrom === undefined || isRequired ? found : { ...found, isAwaited: false };
+    // After `node rm` a slot has no claim to preferred data, even if the machine has rejoined with it.
+    if (isOwn)
+      return record.removedFrom === undefined || isRequired
+        ? found
+        : { ...found, isAwaited: false, hasData: false };
     const isOfOtherSlot = user?.service === task.serviceAnnotations.name;
     return { ...found, isAwaited: found.isAwaited && mayFollow && !isOfOtherSlot };
   });

@@ -159,6 +159,8 @@ export function rollouts(ledger: Ledger): PromiseCheck {
       {
         ...stale,
         plannedBeforeFailure: stale.plannedBeforeFailure || missing - lost.size <= unavailable,
+        // A canary is an extra task, and ends with its spec.
+        canarySuperseded: isCanary(service, task) && task.specVersion !== service.specVersion,
         // In these two cases the update could never go on, so one task may make room.
         shareRoundsToZero: isOnlyOne && amount(configOf(service).maxUnavailable, 1, Math.ceil) > 0,
         surgeImpossible:
