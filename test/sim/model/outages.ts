@@ -3,7 +3,6 @@ import type { Task } from '../../../src/model/objects.ts';
 import {
   hasEnded,
   isGang,
-  isGlobal,
   isJob,
   isLost,
   isPlaced,
@@ -74,8 +73,6 @@ export function needsToStop(before: State, after: State, task: Task): Record<str
       mates.some((one) => one.jobIteration === task.jobIteration && one.status.state === 'complete'),
     endReported:
       task.finished === true &&
-      (service.launch ?? service.scheduleStatus ?? service.spec.job ?? service.spec.unreachableGraceMs) !==
-        undefined,
-    scheduledRunOver: isGlobal(service) && service.scheduleStatus !== undefined,
+      (service.launch ?? service.spec.job ?? service.spec.unreachableGraceMs) !== undefined,
   };
 }

@@ -38,9 +38,10 @@ import {
   newPlanBuilder,
   patchTask,
   type PlanBuilder,
+  updateService,
   wakeBy,
 } from './plan-builder.ts';
-import { isRunning } from './schedules.ts';
+import { isRunning, withRunResumed } from './schedules.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import { isServed } from '../../state/last-endpoints.ts';
 
@@ -53,6 +54,7 @@ export function planRecalls(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   const removed = new Set<Task>();
   for (const service of eachService(builder, view)) {
+    let hasRecalled = false;
     // Oldest first, because a stand-in may have lost its node too.
     for (const task of [...view.tasksOfService(service.id)].filter(isRecallable).sort(byCreation)) {
       const verdict = removed.has(task) ? 'wait' : verdictOf(builder, view, task);
@@ -63,7 +65,10 @@ export function planRecalls(view: StateView, context: PlanContext): Plan {
       const standIns = slotMates(view, service, task).filter((one) => byCreation(task, one) < 0);
       recallTask(builder, view, service, task, standIns);
       for (const one of standIns) removed.add(one);
+      hasRecalled = true;
     }
+    if (hasRecalled && service.scheduleStatus !== undefined && !isRunning(service.scheduleStatus))
+      updateService(builder, withRunResumed(service));
   }
   return finishPlan(builder);
 }
@@ -133,14 +138,13 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
 
 /** Whether the task would still be desired, had its node not been lost. */
 function isStillWanted(service: Service, task: Task, standIns: readonly Task[]): boolean {
-  const { spec, launch, scheduleStatus } = service;
+  const { spec, launch } = service;
   if (service.pendingDelete || task.jobIteration !== service.jobIteration || isGang(spec)) return false;
   if ((task.removedAt ?? task.eviction ?? task.preemptedBy) !== undefined) return false;
   const active = standIns.filter(isDesired);
-  // The end of a launch, a run or a Pod has been recorded for good.
-  if (task.finished === true)
-    return (launch ?? scheduleStatus ?? spec.job ?? spec.unreachableGraceMs) === undefined;
-  if (isGlobal(service)) return scheduleStatus === undefined || isRunning(scheduleStatus);
+  // A framework, or a client of Kubernetes' API, has seen the task end for good.
+  if (task.finished === true) return (launch ?? spec.job ?? spec.unreachableGraceMs) === undefined;
+  if (isGlobal(service)) return true;
   return active.length > 0 || (!isJob(spec) && standIns.some(({ finished }) => finished === true));
 }
 

@@ -184,3 +184,11 @@ export function withRunEnded(service: Service, outcome: 'complete' | 'failed', e
   if (status?.lastRun === undefined) return service;
   return { ...service, scheduleStatus: { ...status, lastRun: { ...status.lastRun, endedAt, outcome } } };
 }
+
+/** The job with its last run in progress again, because a task of it has come back with its node. */
+export function withRunResumed(service: Service): Service {
+  const { scheduleStatus: status } = service;
+  if (status?.lastRun === undefined) return service;
+  const { endedAt: _endedAt, outcome: _outcome, ...lastRun } = status.lastRun;
+  return { ...service, scheduleStatus: { ...status, lastRun } };
+}

@@ -8,6 +8,7 @@ import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 import { withTransition } from '../../../../../src/manager/cluster/dispatcher/node-writes.ts';
 import { taskCountsOf } from '../../../../../src/manager/calls/views/services.ts';
+import { defaultScheduleConfig } from '../../../../../src/model/defaults.ts';
 
 const WEEK_MS = 7 * 86_400_000;
 
@@ -240,3 +241,18 @@ test('a global job is not complete while a task waits for its node', () => {
   cluster.advance(2_000);
   assert.ok(hasStarted());
 });
+
+for (const mode of [job.mode, { kind: 'global-job' }])
+  test(`a scheduled ${mode.kind} resumes its run when its node returns`, () => {
+    const { cluster, stay, assertKept } = site({
+      mode,
+      schedule: { ...defaultScheduleConfig, cron: '* * * * *' },
+      task: { ...pinned.task, restart: { ...pinned.task.restart, condition: 'none' } },
+    });
+    cluster.update((spec) => ({ ...spec, schedule: { ...spec.schedule, suspended: true } }));
+    stay('down', 3_600_000);
+    assert.equal(cluster.service().scheduleStatus.lastRun.outcome, 'failed');
+    stay('ready', 10_000);
+    assertKept();
+    assert.equal(cluster.service().scheduleStatus.lastRun.outcome, undefined);
+  });
