@@ -122,7 +122,9 @@ export class Leadership {
       // A follower can read too.
       if (dependencies.raft.status().term !== term) throw notLeading();
     };
-    this.dispatcher = new DispatcherServer({ ...dependencies, store, confirmLeadership });
+    const { succession } = dependencies.raft.status();
+    const silentLeader = succession?.wasSilent === true ? succession.formerId : undefined;
+    this.dispatcher = new DispatcherServer({ ...dependencies, store, confirmLeadership, silentLeader });
     const { proposer, random, clock, withLocks } = dependencies;
     const recording = recordingRollbacks({ view: store, proposer, random, nowMs: () => clock.nowMs() });
     const onPlanned = (index: number): void => this.frameworks.planned(index);

@@ -41,6 +41,7 @@ import { SnapshotReceiver, SnapshotSender } from './snapshot/transfer.ts';
 import { prepareStorage, type Started } from './startup.ts';
 import type { RaftStorage } from './storage/interface.ts';
 import type { RaftEnvironment, RaftNodeOptions } from './types.ts';
+import { DiskPatience } from './core/disk-patience.ts';
 import { VoteGuard } from './core/vote-guard.ts';
 
 export interface RaftDriverDependencies extends RaftEnvironment {
@@ -55,6 +56,7 @@ export class RaftDriver {
   readonly #storage: RaftStorage;
   readonly #core: RaftCore;
   readonly #votes: VoteGuard;
+  readonly #patience: DiskPatience;
   readonly #members: MemberTable;
   readonly #writer: LogWriter;
   readonly #proposals: Proposals;
@@ -114,6 +116,7 @@ export class RaftDriver {
     const initial = { hardState, config: stable.snapshotConfig() };
     this.#core = new RaftCore(coreConfig(options, applied), stable, initial, deps.random);
     this.#votes = new VoteGuard(this.#core.state);
+    this.#patience = new DiskPatience(this.#core.state);
     this.#writer = new LogWriter(
       { storage, stable, hardState, monotonicMs: () => deps.clock.monotonicMs() },
       {
@@ -244,7 +247,11 @@ export class RaftDriver {
     if (frame.kind === 'snapshot-ack') this.#snapshotSender.onAck(frame.ack);
     else if (frame.kind === 'contacts') this.#members.learn(frame.list.contacts, frame.list.index);
     else if (frame.kind === 'snapshot-chunk') this.#onChunk(frame.chunk);
-    else if (frame.message.type !== 'snapshot' && this.#votes.admits(frame.message))
+    else if (
+      frame.message.type !== 'snapshot' &&
+      this.#votes.admits(frame.message) &&
+      this.#patience.admits(frame.message)
+    )
       this.#core.receive(frame.message);
   }
 
@@ -387,15 +394,14 @@ export class RaftDriver {
 
   #onTicks(passed: number): void {
     const { electionTicks, tickMs } = this.#options;
+    this.#patience.observe(passed, this.#writer.busyMs() / tickMs);
     for (let tick = 0; tick < passed; tick++) {
-      this.#core.tick();
+      if (this.#patience.admitsTick()) this.#core.tick();
       this.#votes.tick();
       this.#snapshotSender.tick(electionTicks);
       this.#reads.tick(electionTicks);
     }
-    const { state } = this.#core;
-    const isAlone = state.replicas.size === 1;
-    if (state.role === 'leader' && !isAlone && this.#writer.busyMs() > electionTicks * tickMs) {
+    if (this.#patience.shouldStepDown) {
       this.#deps.log.warn('stepping down: a write to the raft log takes longer than an election timeout');
       this.#core.stepDown();
     }

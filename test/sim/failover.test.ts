@@ -46,8 +46,8 @@ for (const [index, name] of (Object.keys(scripts) as ScriptName[]).entries()) {
 test('in every order of ids, only the lost leader is down, soon, and tasks that stop when cut off keep running', async () => {
   for (const [seed, ranks] of idOrders(3).entries()) {
     const downMs = await assertKeepsTasks(LOSS, { seed, ranks, isFenced: true });
-    // An election, then five periods.
-    assert.ok(downMs !== null && downMs < 9_000, `the leader was down after ${downMs} ms`);
+    // An election, then two periods.
+    assert.ok(downMs !== null && downMs < 4_500, `the leader was down after ${downMs} ms`);
   }
 });
 

@@ -58,12 +58,12 @@ for (const isLarge of [false, true]) {
     });
 }
 
-test("fenced tasks outlast a freeze while all managers' disks take up to 1 s for a write", async () => {
+test("fenced tasks outlast a freeze while all managers' disks take up to 3 s for a write", async () => {
   const cluster = new FailoverCluster({ seed: 1, ranks: [0, 1, 2], isFenced: true });
   await cluster.time.rule(async () => {
     await cluster.start();
     const { leader } = cluster;
-    for (const { disk } of cluster.machines.managers) disk.state.delayMaxMs = 1_000;
+    for (const { disk } of cluster.machines.managers) disk.state.delayMaxMs = 3_000;
     for (let round = 0; round < 12; round++) {
       if (round === 4) cluster.network.freeze('w1', [cluster.workerOf('w1').process], 5_000);
       const spec = { name: `write-${round}`, labels: {}, data: 'eA==' };
@@ -74,5 +74,17 @@ test("fenced tasks outlast a freeze while all managers' disks take up to 1 s for
     cluster.checkTasks();
   });
   cluster.problems.delete('healthy node w1 was marked down');
+  assert.deepEqual([...cluster.problems], []);
+});
+
+test('with such disks, they outlast the loss of the leader', async () => {
+  const cluster = new FailoverCluster({ seed: 1, ranks: [0, 1, 2], isFenced: true });
+  await cluster.time.rule(async () => {
+    await cluster.start();
+    for (const { disk } of cluster.machines.managers) disk.state.delayMaxMs = 3_000;
+    freezeLeader(cluster, 2 * LEASE_FLOOR_MS);
+    await cluster.pass(LEASE_FLOOR_MS + 10_000);
+    cluster.checkTasks();
+  });
   assert.deepEqual([...cluster.problems], []);
 });

@@ -105,7 +105,10 @@ import {
   POLL_INTERVAL_MS_MIN,
   REJECTED_DIGESTS_MAX,
 } from '../../src/model/follow/auto-update.ts';
-import { unreachableManagerMs } from '../../src/manager/cluster/dispatcher/core/grace-period.ts';
+import {
+  silentLeaderMs,
+  unreachableManagerMs,
+} from '../../src/manager/cluster/dispatcher/core/grace-period.ts';
 import {
   HEARTBEATS_PER_SECOND,
   keepaliveExtraSilenceMs,
@@ -643,7 +646,7 @@ const blocks: readonly string[] = [
       ],
       [
         'a new leader, for an unreachable manager',
-        time(unreachableManagerMs(heartbeatMs)),
+        `${time(unreachableManagerMs(heartbeatMs))}, or ${time(silentLeaderMs(heartbeatMs))} for a predecessor that fell silent`,
         'it is marked down',
       ],
       ['an announced restart', time(RESTART_PERIODS_MAX * heartbeatMs), 'it is marked down'],

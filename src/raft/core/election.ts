@@ -19,6 +19,7 @@ export function tickElectionTimer(member: Member): void {
   member.idleTicks++;
   if (member.idleTicks < member.electionDueTicks || !member.isElectable) return;
   member.idleTicks = 0;
+  member.hasTimedOut = true;
   startElection(member);
 }
 
@@ -46,7 +47,9 @@ function requestVotes(member: Member, ballot: Ballot): void {
     member.term = term;
     member.vote = member.id;
     const isAlone = soleVoter(membership) === member.id;
-    member.succession = isAlone ? null : { formerId: member.lastLeader, isHandover: ballot === 'transfer' };
+    member.succession = isAlone
+      ? null
+      : { formerId: member.lastLeader, isHandover: ballot === 'transfer', wasSilent: member.hasTimedOut };
   }
   member.enter({ kind: isPreVote ? 'pre-candidate' : 'candidate', votes: new Map() });
   const { commit, commitTerm } = commitPoint(member);

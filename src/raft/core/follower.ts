@@ -45,6 +45,7 @@ export function onLeaderMessage(member: Member, received: Message): void {
   else member.follow(from);
   member.idleTicks = 0;
   member.lastLeader = from;
+  member.hasTimedOut = false;
   if (received.type === 'append') {
     onAppend(member, received);
   } else if (received.type === 'heartbeat') {

@@ -94,6 +94,8 @@ export class Member {
   hasLostEntries = false;
   /** The last leader that it followed, or itself. */
   lastLeader: number = NOBODY;
+  /** Whether an election timeout has passed since it heard from that leader. */
+  hasTimedOut = false;
   /** Of its last candidacy; null if it was the only voter. */
   succession: Succession | null = null;
   /** Messages that may leave at once. */

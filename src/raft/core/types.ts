@@ -68,6 +68,8 @@ export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 export interface Succession {
   /** The last leader that it knew, or {@link NOBODY}. */
   readonly formerId: number;
+  /** Whether that leader had been silent for an election timeout. */
+  readonly wasSilent: boolean;
   /** Whether that leader asked for the election. */
   readonly isHandover: boolean;
 }

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Level } from 'level';
+import { sleep } from '../../../src/base/clock.ts';
 import { EMPTY_CONFIG, type Entry, type Snapshot } from '../../../src/raft/core/types.ts';
 import { entryKey } from '../../../src/raft/storage/keys.ts';
 import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
@@ -97,6 +98,41 @@ describe('regressions: disks that hang', () => {
       assert.equal(network.texts(3).length, 20, JSON.stringify(options));
     }
   });
+});
+
+describe('disks that take three election timeouts for a write', () => {
+  function slowDown(cluster: SimCluster, ids: readonly number[]): void {
+    cluster.beforeStep = (id) => (ids.includes(id) ? sleep(cluster.clock, 300, never) : undefined);
+  }
+
+  async function assertCommits(cluster: SimCluster): Promise<void> {
+    const node = cluster.nodeOf(cluster.leader() ?? 0);
+    for (const text of ['x', 'y', 'z'])
+      assert.equal((await cluster.whilePumping(node.propose(bytes(text), never))).kind, 'committed');
+    assert.deepEqual(cluster.violations, []);
+  }
+
+  test('a leader stays if its followers are no faster', async () => {
+    const { cluster } = await cluster3(1);
+    slowDown(cluster, [1, 2, 3]);
+    await assertCommits(cluster);
+  });
+
+  test('a leader steps down if every disk hangs', async () => {
+    const { cluster, leader } = await cluster3(1);
+    cluster.beforeStep = () => new Promise(() => {});
+    const outcome = await cluster.whilePumping(cluster.nodeOf(leader).propose(bytes('x'), never), 1_100);
+    assert.equal(outcome.kind, 'unknown');
+  });
+
+  for (const slow of [[2], [3], [2, 3]])
+    test(`members 2 and 3 elect a leader with such a disk in ${slow.join(' and ')}`, async () => {
+      const { cluster } = await cluster3(1);
+      slowDown(cluster, slow);
+      cluster.crash(1);
+      await cluster.until(() => cluster.leader() !== null, 'another leads', 2_000);
+      await assertCommits(cluster);
+    });
 });
 
 describe('regressions: half-written logs', () => {

@@ -272,18 +272,8 @@ export const mutations: readonly Mutation[] = [
     'core.applyConfigChange(change)',
   ),
 
-  inDisks(
-    'hashicorp-503',
-    'driver.ts',
-    "if (state.role === 'leader' && !isAlone &&",
-    'if (state.term < 0 && !isAlone &&',
-  ),
-  inDisks(
-    'hashicorp-666',
-    'driver.ts',
-    "if (state.role === 'leader' && !isAlone &&",
-    'if (state.term < 0 && !isAlone &&',
-  ),
+  inDisks('hashicorp-503', 'driver.ts', 'if (this.#patience.shouldStepDown)', 'if (passed < 0)'),
+  inDisks('hashicorp-666', 'driver.ts', 'if (this.#patience.shouldStepDown)', 'if (passed < 0)'),
   inDisks(
     'hashicorp-612',
     'core/leader.ts',

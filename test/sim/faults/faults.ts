@@ -191,7 +191,7 @@ export class Faults {
       case 'slow-majority-disk':
         managers
           .slice(0, (managers.length >> 1) + 1)
-          .forEach((host) => (host.disk.state.delayMaxMs = dice.oneOf(50, 500)));
+          .forEach((host) => (host.disk.state.delayMaxMs = dice.oneOf(50, 500, 3_000)));
         return;
       case 'clock-jump': {
         const drift = dice.pick([...managers, ...workers])?.drift;

@@ -77,6 +77,8 @@ export interface DispatcherDependencies {
   readonly socketsMax?: number;
   /** The node of this leader. */
   readonly ownNode?: NodeId;
+  /** @see DispatcherCoreOptions */
+  readonly silentLeader?: number | undefined;
   /** Probes other nodes' ports. If omitted, none is probed. */
   readonly isListening?: ListenProbe;
   /** Resolves once a quorum has confirmed this term's leader. If omitted, nobody can replace it. */
@@ -132,6 +134,7 @@ export class DispatcherServer {
       nowMs: clock.monotonicMs(),
       heartbeatsPerSecond,
       ownNode,
+      silentLeader: dependencies.silentLeader,
     });
     this.#flusher = new Flusher({
       view: store,

@@ -22,9 +22,17 @@ export interface Silence {
 /** Grace period of a new leader for a manager whose port accepts no connection, in heartbeat periods. */
 const UNREACHABLE_MANAGER_PERIODS = 5;
 
-/** How long a new leader waits for a manager that it cannot connect to, such as a predecessor whose machine is lost. */
+/** How long a new leader waits for a manager that it cannot connect to. */
 export function unreachableManagerMs(heartbeatMs: number): number {
   return Math.max(heartbeatMs * UNREACHABLE_MANAGER_PERIODS, CONNECT_TIMEOUT_MS);
+}
+
+/** Two election timeouts, after which a leader that is cut off has stepped down and renews no lease. */
+const STEP_DOWN_MS = 2_000;
+
+/** The same for a predecessor whose silence caused the election, which counts as one missed heartbeat. */
+export function silentLeaderMs(heartbeatMs: number): number {
+  return Math.max(heartbeatMs * (HEARTBEATS_MISSED_MAX - 1), STEP_DOWN_MS);
 }
 
 /** When the node expires unless a heartbeat arrives. */

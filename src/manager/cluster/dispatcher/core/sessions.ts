@@ -49,6 +49,7 @@ import {
   noticeDeadline,
   graceUntil,
   queueMovesUntil,
+  silentLeaderMs,
   unreachableManagerMs,
 } from './grace-period.ts';
 import { SelfDoubt } from './self-doubt.ts';
@@ -63,6 +64,8 @@ export interface DispatcherCoreOptions {
   readonly heartbeatsPerSecond?: number | undefined;
   /** The leader's own node. It cannot fail without the leader, so its heartbeats are infrequent. */
   readonly ownNode?: NodeId | undefined;
+  /** The Raft id of the previous leader, if its silence caused the election. */
+  readonly silentLeader?: number | undefined;
 }
 
 /** A heartbeat is late by this part of a period before the leader takes note. */
@@ -112,6 +115,8 @@ export class DispatcherCore {
       // The leader's own node is alive; on a slow machine its worker may still be starting.
       if (node.status.state === 'disconnected' || node.id === options.ownNode)
         graceMs = Math.max(graceMs, options.heartbeatMs * RESTART_PERIODS_MAX);
+      else if (node.manager !== undefined && node.manager.raftId === options.silentLeader)
+        graceMs = silentLeaderMs(options.heartbeatMs);
       else if (isManager) graceMs = unreachableManagerMs(options.heartbeatMs);
       this.#awaited.set(node.id, options.nowMs + graceMs);
     }

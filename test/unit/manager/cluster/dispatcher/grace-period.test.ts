@@ -18,7 +18,7 @@ const manager = aNode(n1, {
 
 function newLeader(
   node: ClusterNode,
-  options: { heartbeatMs?: number; ownNode?: NodeId } = {},
+  options: { heartbeatMs?: number; ownNode?: NodeId; silentLeader?: number } = {},
 ): DispatcherCore {
   return new DispatcherCore(makeStore({ nodes: [node] }), { heartbeatMs: 1_000, nowMs: 0, ...options });
 }
@@ -62,6 +62,15 @@ describe('a new leader', () => {
   it('waits five periods for a manager, and as for a worker once its port accepts a connection', () => {
     assertExpiresAt(newLeader(manager), 5_000);
     const core = newLeader(manager);
+    core.managerListens(manager, 500);
+    assertExpiresAt(core, 11_000);
+  });
+
+  it('waits two periods for a silent predecessor, and until that must have stepped down', () => {
+    assertExpiresAt(newLeader(manager, { silentLeader: 1 }), 2_000);
+    assertExpiresAt(newLeader(manager, { silentLeader: 1, heartbeatMs: 100 }), 2_000);
+    assertExpiresAt(newLeader(manager, { silentLeader: 2 }), 5_000);
+    const core = newLeader(manager, { silentLeader: 1 });
     core.managerListens(manager, 500);
     assertExpiresAt(core, 11_000);
   });

@@ -27,7 +27,7 @@ function stay(cluster: EventCluster, state: 'ready' | 'down', forMs: number): vo
 
 function elect(cluster: EventCluster, term: number, isHandover = false): void {
   change(cluster, () => ({ manager: { raftId: 7, address: '' } }));
-  const status = { term, memberId: 7, succession: { formerId: 0, isHandover } };
+  const status = { term, memberId: 7, succession: { formerId: 0, isHandover, wasSilent: !isHandover } };
   cluster.log.apply(planElection(cluster.store, status, cluster.log.nowMs));
 }
 
