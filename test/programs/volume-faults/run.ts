@@ -23,8 +23,8 @@ import { IMAGE } from './bank.ts';
 import { faults } from './faults.ts';
 import { type Kind, type Nodes, Trial } from './trial.ts';
 
-/** The last is long enough for a node to count as down. */
-const FAULT_DURATIONS_MS = [500, 500, 2_000, 2_000, 4_000, 4_000, 20_000];
+/** After 20 s a node counts as down. After 45 s its database has been stopped and must be replaced. */
+const FAULT_DURATIONS_MS = [500, 500, 2_000, 2_000, 4_000, 4_000, 20_000, 45_000];
 
 const { values } = parseArgs({
   options: {
