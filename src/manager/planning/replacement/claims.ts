@@ -76,7 +76,7 @@ export function goneAt(view: StateView, task: Task, time: PlanTime, successor: T
 
 const RECHECK_MS = 50;
 
-/** Until the task is given up in the log, a node that returns is told to run it, and gets a lease for that. */
+/** Until the task is given up in the log, a node that returns receives it as an assignment, with a lease. */
 function mayStartAgain(
   task: Task,
   { committedIndex = Infinity }: PlanTime & Pick<PlanContext, 'committedIndex'>,

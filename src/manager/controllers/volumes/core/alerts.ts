@@ -33,7 +33,7 @@ export function planAlerts(view: StateView, nowMs: number): { actions: Action[];
     if (object !== target) actions.push(put('backupTarget', object));
   }
   for (const volume of view.all('managedVolume')) {
-    // Otherwise each flap of a link would begin a condition anew.
+    // Otherwise each flap of a link would raise the same alert again.
     const nodes = [volume, ...volume.copies].flatMap(({ nodeId }) => view.get('node', nodeId) ?? []);
     if (nodes.some(isFlapping)) continue;
     const object = noted(
