@@ -62,6 +62,8 @@ interface OpenedSession {
 export const DIRECT_RETRY_MS = 5_000;
 /** How long a worker that starts without a lease waits for a leader before it considers itself partitioned. */
 export const FIRST_CONTACT_MS = 10_000;
+/** How long a node that leaves waits for a slow leader to record that. */
+export const LEAVE_NOTICE_MS = 10_000;
 
 export class ManagerLink {
   readonly #dependencies: ManagerLinkDependencies;
@@ -79,6 +81,10 @@ export class ManagerLink {
   /** The address by which the managers know the session's leader. */
   #leaderAddress = '';
   #reopen = false;
+  #isLeaving = false;
+  /** Session requests in flight. */
+  #requests = 0;
+  #sessionEndedMs = -Infinity;
   /** Null once it has ended. */
   #leaseEndMs: number | null = null;
   #partitionTimer: Timer | null = null;
@@ -162,11 +168,34 @@ export class ManagerLink {
 
   /** Announces that the node leaves the cluster, then stops. Never rejects: unannounced, the node counts as lost. */
   async stopForLeave(): Promise<void> {
-    const session = this.connected ? this.#session : null;
-    await session?.announce('leave').catch((error: unknown) => {
-      this.#dependencies.log.debug('cannot announce the leave', { error: errorMessage(error) });
-    });
+    const { clock, log } = this.#dependencies;
+    const { signal } = this.#abort;
+    const untilMs = clock.monotonicMs() + LEAVE_NOTICE_MS;
+    this.#isLeaving = true;
+    while (this.#expectsSession && !signal.aborted && clock.monotonicMs() < untilMs) {
+      const session = this.connected && !this.#reopen ? this.#session : null;
+      try {
+        if (session === null) await sleep(clock, RECONNECT_BASE_MS, signal);
+        else {
+          await session.announce('leave', LEAVE_NOTICE_MS);
+          break;
+        }
+      } catch (error) {
+        log.debug('cannot announce the leave', { error: errorMessage(error) });
+        // A leader of 0.1.0 lacks the method.
+        if (toSwarmdError(error).code === 'INVALID_ARGUMENT') break;
+        this.#reopen = true;
+        session?.destroy();
+        await sleep(clock, RECONNECT_BASE_MS, signal).catch(() => {});
+      }
+    }
     await this.stop();
+  }
+
+  /** Whether the node has a session or is between two. One that has long been partitioned leaves at once. */
+  get #expectsSession(): boolean {
+    const sinceMs = this.#dependencies.clock.monotonicMs() - this.#sessionEndedMs;
+    return this.connected || this.#requests > 0 || sinceMs < RESTART_NOTICE_MS;
   }
 
   /** Whether the leader has responded within one heartbeat period plus a margin. */
@@ -197,7 +226,8 @@ export class ManagerLink {
 
   /** Sends the changed node description at once, by opening a new session on the same connection. */
   descriptionChanged(): void {
-    if (this.#session === null) return;
+    // A new session would mark a node that has left as ready.
+    if (this.#session === null || this.#isLeaving) return;
     this.#reopen = true;
     this.#session.stream.destroy();
   }
@@ -307,6 +337,7 @@ export class ManagerLink {
       inquire: (sessionId, until) =>
         others().map((other) => learnsOfSuccessor(other, this.#inquiry(sessionId), until)),
     });
+    this.#requests++;
     try {
       const first = await session.next();
       if (first === null) throw new SwarmdError('UNAVAILABLE', 'the manager ended the session at once');
@@ -314,6 +345,8 @@ export class ManagerLink {
     } catch (error) {
       session.destroy();
       throw error;
+    } finally {
+      this.#requests--;
     }
   }
 
@@ -412,6 +445,7 @@ export class ManagerLink {
     } finally {
       session.destroy();
       this.#session = null;
+      this.#sessionEndedMs = this.#dependencies.clock.monotonicMs();
     }
     return this.#reopen && !this.#abort.signal.aborted;
   }

@@ -223,10 +223,10 @@ export class Session {
     this.reportIn(0);
   }
 
-  async announce(what: 'restart' | 'leave'): Promise<void> {
+  async announce(what: 'restart' | 'leave', timeoutMs = RESTART_NOTICE_MS): Promise<void> {
     // Stop heartbeats first: one would now be rejected, and end the session before the response arrives.
     this.#close();
-    const options = { signal: this.#signal, timeoutMs: RESTART_NOTICE_MS };
+    const options = { signal: this.#signal, timeoutMs };
     await this.#connection.call(`dispatcher.${what}`, { sessionId: this.id }, options);
   }
 

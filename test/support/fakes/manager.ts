@@ -32,6 +32,8 @@ export class FakeManager {
   readonly reported = new Map<TaskId, TaskStatus[]>();
   statusResponse: StatusResponse = null;
   heartbeats = 0;
+  /** The node has announced its leave, and opened no session since. */
+  hasLeft = false;
   /** The newest withdrawal the worker says its routes follow. */
   confirmed = 0;
   heartbeatMs = 50;
@@ -135,7 +137,8 @@ export class FakeManager {
       const { heartbeatMs, nextMs = heartbeatMs, watch, shortBeats } = this;
       return { heartbeatMs, nextMs, watch, shortBeats };
     }
-    if (method === 'dispatcher.restart') return null;
+    if (method === 'dispatcher.leave') this.hasLeft = true;
+    if (method === 'dispatcher.restart' || method === 'dispatcher.leave') return null;
     if (this.refusesReports) throw new SwarmdError('RESOURCE_EXHAUSTED', 'later');
     for (const { taskId, status } of (params as StatusReport).updates) {
       this.reported.set(taskId, [...(this.reported.get(taskId) ?? []), status]);
@@ -158,6 +161,7 @@ export class FakeManager {
       session.ended = true;
     } else {
       this.#session = session;
+      this.hasLeft = false;
       this.#sequence = 0;
       const { managers, heartbeatMs, leaderId } = this;
       this.send({ kind: 'welcome', sessionId: session.id, heartbeatMs, managers, leaderId });

@@ -268,3 +268,30 @@ test('a leader that asks for digests gets those, then all, on one connection and
   assert.deepEqual(refused, [claimed.claim([]), claimed.claim([1])]);
   assert.deepEqual(leader.requests.at(-1)?.inventory, claimed.claim(ALL_BUCKETS));
 });
+
+const interruptions: Record<string, (link: ManagerLink, leader: FakeManager) => void> = {
+  'its description changes': (link) => link.descriptionChanged(),
+  'its session ends': (_link, leader) => leader.endSession(),
+};
+for (const [name, interrupt] of Object.entries(interruptions))
+  for (const when of ['before', 'after'])
+    test(`the leader records a node's leave if ${name} just ${when} it begins`, async (t) => {
+      const leader = new FakeManager('m1');
+      const { link, clock } = startLink(t, ['m1'], (_address, ...rest) => leader.connect(rest[0], rest[1]));
+      await settle();
+      if (when === 'before') interrupt(link, leader);
+      const left = link.stopForLeave();
+      if (when === 'after') interrupt(link, leader);
+      for (let step = 0; step < 20; step++) {
+        await settle();
+        clock.advance(100);
+      }
+      await left;
+      assert.ok(leader.hasLeft);
+    });
+
+test('a node that reaches no manager leaves at once', async (t) => {
+  const { link } = startLink(t, ['m1'], () => Promise.reject(new Error('refused')));
+  await settle();
+  await link.stopForLeave();
+});
