@@ -167,3 +167,30 @@ test('the group leaves a drained node together, and its data container runs agai
   assert.equal(await hostOf('s_app'), 'node-1');
   await assertServing();
 });
+
+test('a task that dies with the provider of its PID namespace has not failed', async () => {
+  const owner = runs('until [ -e /crash ]; do sleep 0.1; done; exit 1', {
+    deploy: { restart_policy: { delay: '0s' } },
+  });
+  await deploy('pids', { services: { owner, guest: runs('sleep 600', { pid: 'service:owner' }) } });
+  const guest = await runningTask('pids_guest');
+  await manager.run('exec', '-d', 'pids_owner', 'touch', '/crash');
+  await runningTask('pids_guest', guest);
+  const { status } = await manager.call('task.inspect', { ref: guest.id });
+  assert.equal(status.state, 'shutdown');
+});
+
+test('a one-off that loses its client has not failed', async () => {
+  await deploy('lone', { services: { app: runs('sleep 600') } });
+  const file = join((bed.hosts[0] as Host).directory, 'lone.yml');
+  const client = manager.follow(['compose', '-p', 'lone', '-f', file, 'run', '-T', 'app'], 'client');
+  const status = async (): Promise<Task['status'] | undefined> =>
+    (await manager.tasks('lone_app-run-1'))[0]?.status;
+  await waitFor('the command', async () => (await status())?.state === 'running');
+  client.kill('SIGKILL');
+  await waitFor('its stop', async () => (await status())?.state !== 'running');
+  assert.partialDeepStrictEqual(await status(), {
+    state: 'shutdown',
+    error: 'stopped by swarmd: its client disconnected',
+  });
+});

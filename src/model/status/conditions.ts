@@ -103,6 +103,7 @@ export type ProblemReason =
   | 'Unschedulable'
   | 'CrashLoop'
   | 'TaskFailed'
+  | 'TaskStopped'
   | 'Restarting'
   | 'SlowStart'
   | 'Unhealthy'

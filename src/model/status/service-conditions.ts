@@ -22,6 +22,7 @@ import {
   isPortWarning,
   isRouterPortWarning,
   isStoppedByFence,
+  isStoppedBySwarmd,
   READ_OUTPUT_HINT,
   withRollbackWarnings,
 } from './texts.ts';
@@ -66,7 +67,7 @@ interface Evidence {
   readonly failed: Task[];
   /** Failed tasks of the current version and run within the failure window or still in their slot, newest first. */
   readonly recentFailures: Task[];
-  /** Tasks that failed or were stopped by their fence, and that the restart policy does not replace. */
+  /** Tasks that failed or were stopped by swarmd, and that the restart policy does not replace. */
   readonly abandoned: Task[];
   /** Tasks that ended without failure and that the restart policy does not replace. */
   readonly done: Task[];
@@ -180,7 +181,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
         : isCurrent && nowMs - endedAt(task) < FAILURE_WINDOW_MS;
     if (hasFailed && isRecent) evidence.recentFailures.push(task);
     if (task.finished === true && (isCurrent || keepsSlot(task)))
-      (hasFailed || isStoppedByFence(task.status) ? evidence.abandoned : evidence.done).push(task);
+      (hasFailed || isStoppedBySwarmd(task.status) ? evidence.abandoned : evidence.done).push(task);
     if (isDesired(task)) noteDesired(evidence, task, phase, isCurrent);
   }
   for (const failures of [evidence.failed, evidence.recentFailures])
@@ -338,15 +339,17 @@ function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
 function problemReason(evidence: Evidence): ProblemReason {
   const { unschedulable, abandoned, slow, unreachable, exited, service } = evidence;
   if (service.taskCounts.running >= service.taskCounts.desired) return 'Unhealthy';
-  if (abandoned.length > 0) return areAllFenced(abandoned) ? 'NodeDown' : 'TaskFailed';
+  if (abandoned.length > 0) return stopReason(abandoned) ?? 'TaskFailed';
   if (unschedulable.length > 0) return 'Unschedulable';
   if (unreachable.length > 0) return 'NodeDown';
   if (exited.length > 0) return 'Unhealthy';
   return slow.length > 0 ? 'SlowStart' : 'Restarting';
 }
 
-function areAllFenced(tasks: readonly Task[]): boolean {
-  return tasks.length > 0 && tasks.every(({ status }) => isStoppedByFence(status));
+/** Null unless swarmd has stopped all these tasks. */
+function stopReason(tasks: readonly Task[]): ProblemReason | null {
+  if (tasks.length === 0 || !tasks.every(({ status }) => isStoppedBySwarmd(status))) return null;
+  return tasks.every(({ status }) => isStoppedByFence(status)) ? 'NodeDown' : 'TaskStopped';
 }
 
 function hintOf({
@@ -421,8 +424,8 @@ function jobHealth(evidence: Evidence): HealthCondition {
     ...causeOf(evidence),
     ...(hint === undefined ? {} : { hint }),
   });
-  if (areAllFenced(abandoned))
-    return degraded('NodeDown', 'was stopped, and is not started again', 'run it again');
+  const stopped = stopReason(abandoned);
+  if (stopped !== null) return degraded(stopped, 'was stopped, and is not started again', 'run it again');
   if (lastRun?.outcome === 'failed') return degraded('LastRunFailed', 'failed in its last run');
   const failure = runFailure(service);
   if (failure !== null) return degraded('TaskFailed', `failed: ${failure}`, 'fix the cause and run it again');

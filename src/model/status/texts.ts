@@ -134,18 +134,37 @@ export function isNodeChangedError(error: string): boolean {
 
 /** The reason with which a worker reports a task as failed when its fence has stopped it. */
 export const PARTITIONED_VERDICT = 'the node lost all managers';
-const FENCED_ERROR = `stopped by swarmd: ${PARTITIONED_VERDICT}`;
 
-/** A worker's report as the managers store it: a stop by the fence is a shutdown, whatever the exit code. */
+/** The reasons in a worker's report of a failure for which the program is not to blame. */
+export const STOP_REASONS = {
+  fence: PARTITIONED_VERDICT,
+  clientLost: 'its client disconnected',
+  noClient: 'no client attached, so the command was not run',
+  apiSocket: 'its API socket did not survive a restart of the daemon',
+  provider: 'the task whose PID namespace it shared has exited',
+} as const;
+const STOPPED = 'stopped by swarmd: ';
+
+/** A worker's report as the managers store it: a stop by swarmd is a shutdown, whatever the exit code. */
 export function storedStatus(reported: TaskStatus): TaskStatus {
   const { state, error } = reported;
   if (state !== 'failed' && state !== 'rejected') return reported;
-  if ((exitIn(error)?.reason ?? error.replace(/^task: /, '')) !== PARTITIONED_VERDICT) return reported;
-  return { ...reported, state: 'shutdown', message: 'shutdown', error: FENCED_ERROR };
+  const reason = exitIn(error)?.reason ?? error.replace(/^task: /, '');
+  if (!Object.values<string>(STOP_REASONS).includes(reason)) return reported;
+  return { ...reported, state: 'shutdown', message: 'shutdown', error: STOPPED + reason };
 }
 
 export function isStoppedByFence({ error }: Pick<TaskStatus, 'error'>): boolean {
-  return error === FENCED_ERROR;
+  return error === STOPPED + STOP_REASONS.fence;
+}
+
+export function isStoppedWithProvider({ error }: Pick<TaskStatus, 'error'>): boolean {
+  return error === STOPPED + STOP_REASONS.provider;
+}
+
+/** Whether the task stopped for one of the {@link STOP_REASONS}. */
+export function isStoppedBySwarmd({ error }: Pick<TaskStatus, 'error'>): boolean {
+  return error.startsWith(STOPPED);
 }
 
 /** The status of a task whose claim outlasts its node. */

@@ -45,6 +45,7 @@ const LABELS: Readonly<Record<HealthCondition['reason'], string>> = {
   Unschedulable: 'unschedulable',
   CrashLoop: 'keeps failing',
   TaskFailed: 'failed',
+  TaskStopped: 'stopped',
   Restarting: 'restarting',
   SlowStart: 'slow to start',
   Unhealthy: 'unhealthy',

@@ -15,7 +15,7 @@ import { localVolumeSources } from '../../../model/placement/local-volumes.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { isFailedAttempt } from '../../../model/status/job-status.ts';
 import { isUpdating } from '../../../model/status/service-status.ts';
-import { NODE_REMOVED_MESSAGE, nodeRemovedAt } from '../../../model/status/texts.ts';
+import { isStoppedBySwarmd, NODE_REMOVED_MESSAGE, nodeRemovedAt } from '../../../model/status/texts.ts';
 import {
   awaitsNode,
   hasEnded,
@@ -142,7 +142,7 @@ function recordsOnlyRun(view: StateView, { finished, slot, status }: Task, servi
   if (finished !== true || isGlobal(service)) return false;
   const isPod = view.derived(kubernetesIndex).ownerOf(service.spec.name)?.kind === 'Pod';
   if (isPod || traitsOf(service.spec).finishesOnExit)
-    return status.state === 'complete' || status.state === 'failed';
+    return status.state === 'complete' || status.state === 'failed' || isStoppedBySwarmd(status);
   return slot > 0 && status.state === 'complete' && runsOnce(view, service);
 }
 

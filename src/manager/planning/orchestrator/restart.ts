@@ -18,14 +18,15 @@ import { isDue } from '../../state/deadline.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { awaitsMove } from '../../state/volume-holds.ts';
-import { isStoppedByFence } from '../../../model/status/texts.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import { isStoppedByFence, isStoppedBySwarmd, isStoppedWithProvider } from '../../../model/status/texts.ts';
 
 /** Why the task needs a successor; null when it does not. A task without a node waits for the scheduler. */
 export function restartCause(view: StateView, task: Task): StopCause | null {
   if (task.removedAt !== undefined) return 'request';
   switch (taskPhase(task)) {
     case 'ended':
-      return isStoppedByFence(task.status) ? 'node-lost' : 'ended';
+      return endCause(task);
     case 'unreachable':
       return null;
     case 'starting':
@@ -34,6 +35,14 @@ export function restartCause(view: StateView, task: Task): StopCause | null {
     case 'lost':
       return task.nodeId === '' ? null : nodeCause(view, task);
   }
+}
+
+/** Only the program's own exit uses a restart attempt. */
+function endCause({ status, serviceAnnotations }: Task): StopCause {
+  if (isStoppedByFence(status)) return 'node-lost';
+  // As if the provider's exit had been reported first. A one-off never runs twice.
+  if (isStoppedWithProvider(status) && !isOneOff(serviceAnnotations)) return 'sharing';
+  return isStoppedBySwarmd(status) ? 'eviction' : 'ended';
 }
 
 function nodeCause(view: StateView, task: Task): StopCause | null {

@@ -1,5 +1,6 @@
 /** The spec that a new task gets where that is not the service's latest. */
 import type { Service, Task } from '../../../model/objects.ts';
+import { isStoppedBySwarmd } from '../../../model/status/texts.ts';
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
 import { keepsTemplate, updatePolicy } from '../../../model/workload/update-policy.ts';
@@ -14,7 +15,8 @@ export function asOfSlot(view: StateView, service: Service, task: Task, cause: S
   const iteration = task.jobIteration ?? 0;
   if (jobRuns.some((run) => run.iteration === iteration && run.endedAt === undefined))
     return asOfRun(view, service, iteration, task);
-  const isRestart = cause === 'ended' && updatePolicy(service).updatesOnDelete;
+  const hasExited = cause === 'ended' || (cause === 'eviction' && isStoppedBySwarmd(task.status));
+  const isRestart = hasExited && updatePolicy(service).updatesOnDelete;
   const isLoss = cause !== 'update' && cause !== 'sharing';
   return isRestart || (isLoss && keepsGeneration(service, task)) || keepsTemplate(spec, task)
     ? withSpecOf(view, service, task)

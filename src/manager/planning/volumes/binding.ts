@@ -39,6 +39,7 @@ import { traitsOf } from '../../../model/workload/traits.ts';
 import { dataOf, homeOf, recordedPlace, type TaskData } from '../../state/task-data.ts';
 import { recoveryOf } from '../../state/volume-conditions.ts';
 import { doubtText } from '../../state/volume-doubts.ts';
+import { isStoppedBySwarmd } from '../../../model/status/texts.ts';
 
 const CHOICE = 'to choose, constrain the service to one of these nodes';
 
@@ -390,6 +391,7 @@ function bindToAnonymous(search: Search, data: readonly TaskData[]): VolumeBindi
   if (last === undefined) return null;
   const mayHaveData =
     ['failed', 'complete'].includes(last.status.state) ||
+    isStoppedBySwarmd(last.status) ||
     !traitsOf(last.serviceAnnotations).keepsAnonymousVolumes ||
     last.specVersion !== task.specVersion;
   return mayHaveData ? bindToCopies({ ...search, isRequired: false }, copiesOn(lastId), false) : null;

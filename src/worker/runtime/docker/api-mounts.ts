@@ -18,6 +18,7 @@ import type { Mount } from '../../../model/spec.ts';
 import { remount } from '../../../system/remount.ts';
 import { isUp } from './state.ts';
 import { TASK_SOCKET_NAME, type TaskApi } from '../api-socket.ts';
+import { STOP_REASONS } from '../../../model/status/texts.ts';
 
 /** A label of the container or its service: `engine` keeps the engine's own socket, `swarm` is the default. */
 export const SOCKET_LABEL = 'swarmd.docker-socket';
@@ -113,10 +114,10 @@ export class ApiMounts {
     }
   }
 
-  /** Why a container counts as failed, whatever its exit code; undefined unless {@link adopt} stopped it. */
+  /** Why a container did not finish, whatever its exit code; undefined unless {@link adopt} stopped it. */
   stopReason(containerId: string, finishedAtMs: number): string | undefined {
     return finishedAtMs >= (this.#stoppedAtMs.get(containerId) ?? Number.POSITIVE_INFINITY)
-      ? 'its API socket did not survive a restart of the daemon'
+      ? STOP_REASONS.apiSocket
       : undefined;
   }
 }

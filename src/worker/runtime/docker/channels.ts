@@ -55,16 +55,18 @@ export class DockerChannels {
     this.#clock = clock;
   }
 
+  /** `onAbandoned` is called before a one-off is stopped for the loss of its client. */
   async open(
     info: Dockerode.ContainerInspectInfo,
     purpose: TaskPurpose,
     signal: AbortSignal,
+    onAbandoned: () => void = () => {},
   ): Promise<TaskChannel> {
     switch (purpose.kind) {
       case 'exec':
         return await this.#exec(info.Id, purpose, signal);
       case 'attach':
-        return await this.#attach(info, purpose, signal);
+        return await this.#attach(info, purpose, signal, onAbandoned);
       case 'copy-out':
         rejectTmpfsPath(info, purpose.path);
         return await this.#copyOut(info.Id, purpose.path, signal);
@@ -127,6 +129,7 @@ export class DockerChannels {
     info: Dockerode.ContainerInspectInfo,
     { stdin }: Purpose<'attach'>,
     signal: AbortSignal,
+    onAbandoned: () => void,
   ): Promise<TaskChannel> {
     const { Tty: tty, OpenStdin: hasInput } = info.Config;
     if (stdin && !hasInput) {
@@ -148,18 +151,25 @@ export class DockerChannels {
         void (await this.#post(`${path}/kill?signal=${name}`, AbortSignal.timeout(15_000), {})),
       abandon: () => {},
     };
-    return socketChannel(socket, tty, awaitsClient(info) ? this.#ownerControls(path, controls) : controls);
+    return socketChannel(
+      socket,
+      tty,
+      awaitsClient(info) ? this.#ownerControls(path, controls, onAbandoned) : controls,
+    );
   }
 
   /** The owner of a one-off always learns how it ended, and stops it by leaving. */
-  #ownerControls(path: string, controls: SocketControls): SocketControls {
+  #ownerControls(path: string, controls: SocketControls, onAbandoned: () => void): SocketControls {
     const left = new AbortController();
     const state = async (): Promise<Dockerode.ContainerInspectInfo['State']> =>
       (await this.#get<Dockerode.ContainerInspectInfo>(`${path}/json`)).State;
     // A start may be under way, and the engine ignores a stop or a resize until it is done.
-    const started = async (): Promise<void> => {
-      for (let tries = PID_TRIES; tries > 0 && (await state()).Status === 'created'; tries--)
+    const started = async (): Promise<{ readonly Running: boolean }> => {
+      for (let tries = PID_TRIES; ; tries--) {
+        const now = await state();
+        if (tries === 0 || now.Status !== 'created') return now;
         await sleep(this.#clock, EXIT_POLL_MS, new AbortController().signal);
+      }
     };
     return {
       ...controls,
@@ -177,7 +187,10 @@ export class DockerChannels {
         left.abort();
         // The engine completes a stop whose request has timed out.
         started()
-          .then(() => this.#post(`${path}/stop`, AbortSignal.timeout(15_000), {}))
+          .then(({ Running }) => {
+            if (Running) onAbandoned();
+            return this.#post(`${path}/stop`, AbortSignal.timeout(15_000), {});
+          })
           .catch(() => {});
       },
     };

@@ -10,6 +10,7 @@ import { appendFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
+import { STOP_REASONS } from '../../../model/status/texts.ts';
 import { TASK_LABEL } from './container-options.ts';
 import { type DockerEngine, type EngineEvent, parseEvent } from './engine.ts';
 import { statusOf } from './errors.ts';
@@ -30,6 +31,8 @@ interface Exit {
   exitCode?: number;
   /** This daemon is stopping it. */
   isOwnStop?: boolean;
+  /** It is a one-off that is stopped for the loss of its client. */
+  isAbandoned?: boolean;
   /** The cause inferred from the engine's start time, if there was no event. */
   inferred?: string;
 }
@@ -67,6 +70,15 @@ export class DockerExits {
     this.#exitOf(taskId).isOwnStop = true;
   }
 
+  isOwnStop(taskId: TaskId): boolean {
+    return this.#exits.get(taskId)?.isOwnStop === true;
+  }
+
+  /** Its signals are still recorded, so that a later daemon does not take an exit with 0 for a success. */
+  abandoned(taskId: TaskId): void {
+    this.#exitOf(taskId).isAbandoned = true;
+  }
+
   forget(taskId: TaskId): void {
     this.#exits.delete(taskId);
   }
@@ -90,6 +102,7 @@ export class DockerExits {
     { State, Config }: Dockerode.ContainerInspectInfo,
     signal: AbortSignal,
   ): Promise<string> {
+    if (this.#exits.get(taskId)?.isAbandoned === true) return STOP_REASONS.clientLost;
     const finishedAtMs = Date.parse(State.FinishedAt);
     if (State.ExitCode !== 0) return this.#engine.wasDownAt(finishedAtMs) ? ENDED_WITH_ENGINE : '';
     const exit = this.#exitOf(taskId);

@@ -18,7 +18,7 @@ import { registryOf } from '../../../model/image-reference.ts';
 import { clusterDigest } from '../../../model/images/reference.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
-import { warningNote } from '../../../model/status/texts.ts';
+import { STOP_REASONS, warningNote } from '../../../model/status/texts.ts';
 import { isNamedVolume } from '../../../model/volumes/mounts.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.ts';
@@ -63,7 +63,7 @@ import type {
   TaskPurpose,
   TaskSetup,
 } from '../../types.ts';
-import { networkOwner } from './shared.ts';
+import { diedWithPidOwner, networkOwner } from './shared.ts';
 import { requireExistingVolumes } from '../existing-volumes.ts';
 import { PauseTimes } from '../pause-times.ts';
 import { DockerFence } from './fence.ts';
@@ -486,8 +486,17 @@ export class DockerRuntime implements Runtime {
     const note = [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
     const state = { ...taskState(taskId, info, this.wasPaused(taskId, 0)), ...(note === '' ? {} : { note }) };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
-    const error = this.#apiMounts?.stopReason(info.Id, state.finishedAtMs);
-    return { ...state, error: error ?? (await this.#exits.interruption(taskId, info, signal)) };
+    const error =
+      this.#apiMounts?.stopReason(info.Id, state.finishedAtMs) ??
+      (await this.#exits.interruption(taskId, info, signal));
+    if (error !== '' || this.#exits.isOwnStop(taskId)) return { ...state, error };
+    const hasLostOwner = await diedWithPidOwner(
+      info,
+      (id) => this.#containers.inspect(id, signal),
+      this.#clock,
+      signal,
+    );
+    return hasLostOwner ? { ...state, error: STOP_REASONS.provider } : state;
   }
 
   async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
@@ -521,7 +530,7 @@ export class DockerRuntime implements Runtime {
 
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
     const info = await this.#required(taskId, signal);
-    const channel = await this.#channels.open(info, purpose, signal);
+    const channel = await this.#channels.open(info, purpose, signal, () => this.#exits.abandoned(taskId));
     if (purpose.kind === 'attach' && awaitsClient(info)) this.#gates.open(taskId, channel.closed);
     return channel;
   }

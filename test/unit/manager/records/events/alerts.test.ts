@@ -1,12 +1,14 @@
 /** Each alert is raised once, and only for what needs a person. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import type { UpdateConfig } from '../../../../../src/model/spec.ts';
 import { FAILURE_WINDOW_MS } from '../../../../../src/model/status/service-conditions.ts';
 import {
   PARTITIONED_VERDICT,
   RESTARTING_MESSAGE,
+  STOP_REASONS,
   storedStatus,
 } from '../../../../../src/model/status/texts.ts';
 import { aServiceSpec, aTaskSpec } from '../../../../support/fixtures/builders.ts';
@@ -164,8 +166,12 @@ test('a crash loop begins with the condition CrashLoop, and ends after a window 
   assert.deepEqual(await crashAfter(0), [2, true]);
 });
 
-async function fence(cluster: EventCluster, prefix: string): Promise<void> {
-  const error = prefix + PARTITIONED_VERDICT;
+async function fence(
+  cluster: EventCluster,
+  prefix: string,
+  reason: string = PARTITIONED_VERDICT,
+): Promise<void> {
+  const error = prefix + reason;
   cluster.report('web', storedStatus({ state: 'failed', at: cluster.log.nowMs, message: 'failed', error }));
   await cluster.run(1);
 }
@@ -190,3 +196,34 @@ test('a service that is not restarted after its fence has neither failed nor com
   const { conditions } = await cluster.call('service.inspect', { ref: 'web' });
   assert.partialDeepStrictEqual(conditions, [{ type: 'Unavailable', reason: 'NodeDown' }]);
 });
+
+const JOB = { mode: { kind: 'replicated-job', totalCompletions: 1, maxConcurrent: 1 } } as const;
+const NEVER = {
+  container: { ...aTaskSpec().container, image: 'stuck' },
+  restart: { ...aTaskSpec().restart, condition: 'none' },
+} as const;
+
+for (const [kind, reason] of Object.entries(STOP_REASONS)) {
+  test(`a stop by swarmd (${kind}) uses no restart attempt`, async () => {
+    const cluster = new EventCluster();
+    await cluster.create('web', {}, { restart: { ...aTaskSpec().restart, maxAttempts: 1 } });
+    for (let stop = 0; stop < 3; stop++) await fence(cluster, 'task: non-zero exit (137): ', reason);
+    assert.deepEqual([cluster.alerts(), cluster.running('web').length], [[], 1]);
+  });
+
+  test(`a job that runs once has not failed if swarmd stops it (${kind})`, async () => {
+    const cluster = new EventCluster(LEVEL_0_4);
+    await cluster.create(
+      'web',
+      { ...JOB, labels: kind === 'fence' ? {} : { 'swarmd.one-off': 'db' } },
+      NEVER,
+    );
+    for (const { id, nodeId, status } of cluster.store.all('task'))
+      cluster.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'running' } }]);
+    await fence(cluster, 'task: non-zero exit (143): ', reason);
+    const { conditions } = await cluster.call('service.inspect', { ref: 'web' });
+    assert.partialDeepStrictEqual(conditions, [{ reason: kind === 'fence' ? 'NodeDown' : 'TaskStopped' }]);
+    assert.doesNotMatch(JSON.stringify([conditions, cluster.events]), /fail/i);
+    assert.equal(cluster.store.count('task'), 1);
+  });
+}
