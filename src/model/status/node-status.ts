@@ -44,3 +44,8 @@ export function isFlapping({
 export function isSilent({ state, reason }: NodeStatus): boolean {
   return state === 'down' && reason === undefined;
 }
+
+/** Whether the node returned from a silence so recently that a dead overlay may be part of that outage. */
+export function hasJustReturned({ returnedAt }: { readonly returnedAt?: number }, nowMs: number): boolean {
+  return nowMs - (returnedAt ?? -Infinity) < EPISODE_MS;
+}

@@ -1,12 +1,11 @@
 /** Runs the plans of core/notes.ts for one term of leadership. It has a timer only while a node flaps. */
 import type { Clock } from '../../../base/clock.ts';
-import { isFlapping } from '../../../model/status/node-status.ts';
 import type { RaftStatus } from '../../../raft/types.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import { Rounds } from '../rounds.ts';
 import type { Action, Change } from '../../state/actions.ts';
-import { FLAP_MS_MAX, planElection, planLosses } from './core/notes.ts';
+import { FLAP_MS_MAX, hasDeferredAlert, planElection, planLosses } from './core/notes.ts';
 
 const RETRY_MS = 1_000;
 
@@ -25,7 +24,7 @@ export class NodeNoter {
   }
 
   changed(changes: readonly Change[]): void {
-    if (changes.some(({ table, after }) => table === 'node' && after !== null && isFlapping(after)))
+    if (changes.some(({ table, after }) => table === 'node' && after !== null && hasDeferredAlert(after)))
       this.#rounds.runWithin(FLAP_MS_MAX);
   }
 

@@ -1,7 +1,7 @@
-/** Plans the writes to nodes from which two events derive: an election, and a flapping node that stays down. */
+/** Plans the writes to nodes from which events derive: an election, and a fault that outlasts a flap. */
 import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
-import { isFlapping } from '../../../../model/status/node-status.ts';
+import { hasJustReturned, isFlapping } from '../../../../model/status/node-status.ts';
 import { type Election, EPISODE_MS } from '../../../../model/status/slowness.ts';
 import type { RaftStatus } from '../../../../raft/types.ts';
 import type { Action } from '../../../state/actions.ts';
@@ -37,12 +37,20 @@ export function planElection(
   return [update({ ...node, election })];
 }
 
-/** `waitMs` is Infinity if no node flaps. */
+/** Whether the node is down, or its overlay is dead, and the alert waits because that may be a flap. */
+export function hasDeferredAlert(node: ClusterNode): boolean {
+  const { status, description, meta } = node;
+  if (status.state !== 'ready') return isFlapping(node);
+  const isDead = description.conditions?.some(({ type }) => type === 'NetworkUnavailable') === true;
+  return isDead && hasJustReturned(node, meta.updatedAt);
+}
+
+/** `waitMs` is Infinity if no alert is deferred. */
 export function planLosses(view: StateView, nowMs: number): { actions: Action[]; waitMs: number } {
   const actions: Action[] = [];
   let waitMs = Infinity;
   for (const node of view.all('node')) {
-    if (!isFlapping(node)) continue;
+    if (!hasDeferredAlert(node)) continue;
     // A clock that went back must not put off the alert.
     const leftMs = FLAP_MS_MAX - Math.abs(nowMs - (node.status.since ?? 0));
     waitMs = Math.min(waitMs, leftMs);

@@ -20,7 +20,10 @@ type Optional<T> = { readonly [K in keyof T]?: T[K] | undefined };
 
 /** What an event is about. */
 export type Subject = Pick<HistoryEvent, 'kind' | 'objectId' | 'name'> &
-  Optional<Pick<HistoryEvent, 'stack' | 'serviceId' | 'serviceName' | 'nodeId' | 'nodeName'>>;
+  Optional<Pick<HistoryEvent, 'stack' | 'serviceId' | 'serviceName' | 'nodeId' | 'nodeName'>> & {
+    /** The task that may be recalled, or was, in the place of this one. */
+    readonly standsInFor?: string | undefined;
+  };
 
 export type Details = Optional<Pick<HistoryEvent, 'attributes' | 'cause' | 'alert' | 'output'>>;
 
@@ -35,7 +38,7 @@ export function emit(
   details: Details = {},
 ): void {
   const { attributes = NO_ATTRIBUTES, cause, alert, output } = details;
-  const { kind, objectId, name, stack, serviceId, serviceName, nodeId, nodeName } = subject;
+  const { kind, objectId, name, stack, serviceId, serviceName, nodeId, nodeName, standsInFor } = subject;
   const message = cause === undefined ? text : chain(cause.message, text);
   const id = `${entry.index}.${entry.events.length}`;
   // Assignments, because spreading optional members costs several times as much for an entry of 10,000 tasks.
@@ -46,8 +49,8 @@ export function emit(
     action,
     objectId,
     name,
-    message,
-    attributes,
+    message: standsInFor === undefined ? message : `${message} (stand-in)`,
+    attributes: standsInFor === undefined ? attributes : { ...attributes, standsInFor },
   };
   if (stack !== undefined) event.stack = stack;
   if (serviceId !== undefined) event.serviceId = serviceId;

@@ -20,7 +20,15 @@ function isNamed(refs: readonly string[] | undefined, name?: string, id?: string
   );
 }
 
-const NOTABLE_TASK_ACTIONS = new Set(['failed', 'unhealthy', 'evicted', 'orphaned', 'replaced', 'abandoned']);
+const NOTABLE_TASK_ACTIONS = new Set([
+  'failed',
+  'unhealthy',
+  'evicted',
+  'orphaned',
+  'replaced',
+  'recalled',
+  'abandoned',
+]);
 
 export function matchesFilter(filter: EventFilter, event: HistoryEvent): boolean {
   return (

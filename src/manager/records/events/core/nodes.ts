@@ -2,7 +2,7 @@
 import { chain, roughDuration } from '../../../../model/history/event.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import type { Labels } from '../../../../model/spec.ts';
-import { type DownReason, isFlapping } from '../../../../model/status/node-status.ts';
+import { type DownReason, hasJustReturned, isFlapping } from '../../../../model/status/node-status.ts';
 import { announcedRestart } from '../../../../model/status/texts.ts';
 import { changedKeys } from './spec-changes.ts';
 import { brief, emit, type Entry, type Subject } from './entry.ts';
@@ -60,9 +60,14 @@ export function nodeEvents(entry: Entry, before: ClusterNode | null, after: Clus
 
 function conditionEvents(entry: Entry, subject: Subject, before: ClusterNode, after: ClusterNode): void {
   const [former = [], current = []] = [before.description.conditions, after.description.conditions];
+  // The leader clears the mark once a dead overlay has outlasted the outage.
+  const hasLasted =
+    after.status.state === 'ready' && before.returnedAt !== undefined && after.returnedAt === undefined;
   for (const { type, reason, message } of current) {
-    if (former.some((one) => one.type === type && [reason, 'Exhausted'].includes(one.reason))) continue;
-    const isOfFlap = type === 'NetworkUnavailable' && isFlapping(before);
+    const isOfLink = type === 'NetworkUnavailable';
+    const isOfFlap = isOfLink && hasJustReturned(after, entry.at);
+    const isKnown = former.some((one) => one.type === type && [reason, 'Exhausted'].includes(one.reason));
+    if (isKnown && !(isOfLink && hasLasted)) continue;
     // An older manager could not send a queued alert of this kind.
     const alert = clusterLevel(entry.view) >= LEVEL_0_3 && !isOfFlap ? 'node-unhealthy' : undefined;
     emit(entry, subject, 'unhealthy', `${subject.name}: ${message}`, {
@@ -123,7 +128,8 @@ function stateEvent(entry: Entry, subject: Subject, before: ClusterNode, after: 
     const attributes = silentMs === undefined ? undefined : { silentMs: String(silentMs) };
     emit(entry, subject, 'down', downText(name, status), {
       attributes,
-      alert: isFlapping(after) ? undefined : 'node-lost',
+      // A node that has joined and never been ready may still be starting, and has nothing to lose.
+      alert: isFlapping(after) || before.status.state === 'unknown' ? undefined : 'node-lost',
     });
   }
 }

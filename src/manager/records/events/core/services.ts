@@ -1,4 +1,5 @@
 /** The events of services: changes of the spec, updates and rollbacks, and runs of jobs. */
+import { isFailedAttempt, tasksOfRun } from '../../../../model/status/job-status.ts';
 import { counted } from '../../../../base/counted.ts';
 import { type EventCause, roughDuration } from '../../../../model/history/event.ts';
 import { isRollback, type Service, type Task } from '../../../../model/objects.ts';
@@ -171,7 +172,17 @@ function runEvents(step: Step): void {
   if (lastRun?.endedAt !== undefined && (isNewRun || former?.lastRun?.endedAt === undefined)) {
     const outcome = lastRun.outcome === 'failed' ? 'failed' : 'completed';
     const took = roughDuration(Math.max(0, lastRun.endedAt - lastRun.startedAt));
-    emit(entry, subject, `run-${outcome}`, `${name} run ${outcome} after ${took}`);
+    const tasks =
+      outcome === 'failed' ? tasksOfRun(entry.view.tasksOfService(after.id), after.jobIteration ?? 0) : [];
+    const isStopped =
+      !tasks.some(isFailedAttempt) &&
+      tasks.some((one) => one.finished === true && one.status.state !== 'complete');
+    emit(
+      entry,
+      subject,
+      `run-${outcome}`,
+      `${name} run ${isStopped ? 'interrupted' : outcome} after ${took}`,
+    );
   }
   if (leftOut !== undefined && leftOut.dueAt !== former?.leftOut?.dueAt) {
     const why = leftOut.reason === 'late' ? 'its start deadline had passed' : 'the last run is still going';

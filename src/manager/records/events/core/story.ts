@@ -44,6 +44,7 @@ interface Followed {
   readonly cause: CauseKind | undefined;
   readonly role: 'starting' | 'stopping' | 'ended';
   waitsSinceMs?: number;
+  isAssigned?: boolean;
 }
 
 export class Story {
@@ -119,6 +120,8 @@ export class Story {
       this.#starts(event, followed);
     else if (['stopping', 'cancelled', 'evicted', 'orphaned'].includes(action)) this.#stops(event, followed);
     else if (action === 'unhealthy' || action === 'healthy') this.#health(event);
+    else if (action === 'unreachable') this.#unreachable(event);
+    else if (action === 'recalled') this.#recalled(event);
     else if (action === 'abandoned') record(followed?.line ?? this.#begin(event, ''), event, 'not restarted');
     else if (followed?.role === 'stopping' && action !== 'failed') {
       if (followed.line.outcomes.get(event.name)?.verb === 'stopping')
@@ -128,6 +131,20 @@ export class Story {
       record(followed.line, event, 'completed');
       this.#followed.delete(objectId);
     } else if (action === 'failed' || action === 'completed') this.#ends(event, followed);
+  }
+
+  #unreachable(event: HistoryEvent): void {
+    const line = this.#lineOf(event, event.cause);
+    if (!line.outcomes.has(event.name)) record(line, event, 'unreachable');
+    this.#open.set(`${event.nodeName} lost`, line);
+    this.#open.delete(`${event.nodeName} is back`);
+  }
+
+  #recalled(event: HistoryEvent): void {
+    // The node's next outage gets a line of its own.
+    this.#open.delete(this.#open.get(`${event.nodeName} lost`)?.head ?? '');
+    const head = `${event.nodeName} is back`;
+    record(this.#recent(event, head, head), event, 'kept');
   }
 
   #starts(event: HistoryEvent, known: Followed | undefined): void {
@@ -142,13 +159,14 @@ export class Story {
     }
     if (action === 'replaced') {
       // In the timeline of the node that lost the task, this is its last event.
-      if (task.line.outcomes.get(event.name)?.node !== undefined && known !== undefined) return;
+      if (task.isAssigned === true) return;
       this.#followed.delete(objectId);
       return record(task.line, event, 'replaced on', event.attributes['to']);
     }
     if (atMs - (task.waitsSinceMs ?? atMs) > NOTABLE_WAIT_MS)
       task.line = this.#recent(event, `${event.serviceId} waited`, 'no longer waiting');
     delete task.waitsSinceMs;
+    task.isAssigned = true;
     if (action === 'assigned')
       return record(task.line, event, isRestart ? 'restarting on' : 'assigned to', nodeName);
     const verb = isRestart ? 'restarted on' : 'replaced on';
@@ -170,11 +188,16 @@ export class Story {
     this.#followed.delete(objectId);
     if (followed?.line.ends !== undefined) followed.line.outcomes.delete(name);
     else if (followed?.role === 'starting' && followed.cause !== 'run')
-      record(followed.line, event, 'stopped before it ran');
+      record(
+        followed.line,
+        event,
+        'standsInFor' in event.attributes ? 'unreachable' : 'stopped before it ran',
+      );
     if (cause === undefined) return;
     const line = this.#lineOf(event, cause);
     // The slot's replacement says more.
-    if (!line.outcomes.has(name)) record(line, event, action === 'orphaned' ? 'given up' : action);
+    if ((line.outcomes.get(name)?.verb ?? 'unreachable') === 'unreachable')
+      record(line, event, action === 'orphaned' ? 'given up' : action);
     if (action === 'stopping') this.#follow(objectId, { line, cause: cause.kind, role: 'stopping' });
   }
 
@@ -232,7 +255,7 @@ export class Story {
     const open = this.#open.get(key);
     // A slot that starts a second time belongs to another update, or to its node's return.
     const former = open?.outcomes.get(event.name);
-    const hasStarted = former !== undefined && former.verb !== 'stopping' && former.verb !== 'stopped';
+    const hasStarted = former !== undefined && !['stopping', 'stopped', 'evicted'].includes(former.verb);
     const isAgain =
       kind === 'global' ? former !== undefined : hasStarted && kind !== 'run' && event.action !== 'stopping';
     if (isAgain || (kind !== 'global' && open?.head !== head)) this.#open.delete(key);

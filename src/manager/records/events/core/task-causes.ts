@@ -10,9 +10,11 @@ import {
   exitIn,
   isNodeChangedError,
   isStoppedByFence,
+  isStoppedBySwarmd,
   NODE_CHANGED,
 } from '../../../../model/status/texts.ts';
 import { isUpToDate } from '../../../../model/task-currency.ts';
+import { isDesired, isRecallable } from '../../../../model/task-state.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { brief } from './entry.ts';
@@ -59,6 +61,7 @@ export function endCause(
     return { kind: 'task-failed', message: `${name} failed on ${where} (${failureText(error)})` };
   if (isStoppedByFence({ error }))
     return { kind: 'node-down', message: `${where} lost all managers, so swarmd stopped ${name}` };
+  if (isStoppedBySwarmd({ error })) return { kind: 'task-ended', message: `${name} on ${where} ${error}` };
   if (state === 'orphaned') return { kind: 'node-down', message: `${where} down for too long` };
   const message =
     state === 'complete' ? `${name} exited on ${where} (exit code 0)` : `${name} stopped by ${where}`;
@@ -134,6 +137,22 @@ function runCause({ jobIteration = 0 }: Pick<Task, 'jobIteration'>): EventCause 
   return { kind: 'run', message: jobIteration === 0 ? 'first run' : 'new run' };
 }
 
+/** Stand-ins that failed in a row, through which the original is still found. */
+const STAND_INS_MAX = 8;
+
+/** The task that this one stands in for: it may still be recalled, or it was and this one is being removed. */
+export function originalOf(view: StateView, { origin, desiredState }: Task): Task | undefined {
+  for (let link = origin, left = STAND_INS_MAX; link !== undefined && left > 0; left--) {
+    const former = view.get('task', link.taskId);
+    if (former === undefined || isRecallable(former)) return former;
+    const isOfOutage = link.kind === 'node-down' || link.kind === 'provider';
+    if (isOfOutage && desiredState === 'remove' && former.outage === 'over' && isDesired(former))
+      return former;
+    link = former.origin;
+  }
+  return undefined;
+}
+
 /** Why the managers stop a task that has not ended; undefined if only its replacement records that. */
 export function stopCause(view: StateView, task: Task): EventCause | undefined {
   if (task.removedAt !== undefined) return removalCause(slotNameOf(view, task));
@@ -145,8 +164,7 @@ export function stopCause(view: StateView, task: Task): EventCause | undefined {
     return { kind: 'service-removed', message: `${task.serviceAnnotations.name} removed` };
   if (task.jobIteration !== service.jobIteration) return runCause(service);
   // The event of the recalled task explains the end of its stand-in.
-  if (view.get('task', task.origin?.taskId ?? '')?.outage === 'over' && task.origin?.kind === 'node-down')
-    return undefined;
+  if (originalOf(view, task)?.outage === 'over') return undefined;
   // A task that waits for dependencies is also removed when its spec is outdated.
   if (task.desiredState === 'remove') return task.nodeId === '' ? undefined : replicasCause(service);
   return nodeCause(view, service, task) ?? (isUpToDate(service, task) ? undefined : outdatedCause(service));

@@ -1,4 +1,5 @@
 /** The events of tasks, and the alert of a crash loop. */
+import { LEVEL_0_4 } from '../../../../base/feature-level.ts';
 import type { EventCause } from '../../../../model/history/event.ts';
 import type { Task } from '../../../../model/objects.ts';
 import { taskConditions } from '../../../../model/status/conditions.ts';
@@ -12,16 +13,24 @@ import {
   exitIn,
   isExitUnconfirmed,
   isOutOfMemoryError,
-  isStoppedByFence,
+  isStoppedBySwarmd,
   withoutNodeCounts,
 } from '../../../../model/status/texts.ts';
-import { hasEnded, holdsPlace, isDesired, isTerminalState } from '../../../../model/task-state.ts';
+import {
+  hasEnded,
+  holdsPlace,
+  isDesired,
+  isRecallable,
+  isTerminalState,
+} from '../../../../model/task-state.ts';
+import { clusterLevel } from '../../../state/feature-levels.ts';
 import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
 import {
   endCause,
   failureText,
   newSlotCause,
   nodeNameOf,
+  originalOf,
   recordedCause,
   slotNameOf,
   stopCause,
@@ -32,11 +41,16 @@ export function taskEvents(entry: Entry, before: Task | null, after: Task | null
   if (after === null) return;
   const subject = subjectOf(entry, after, after.nodeId || formerNode(entry, after));
   if (before === null || before.nodeId !== after.nodeId) placementEvents(entry, subject, before, after);
+  if (hasTakenOver(entry, after) && (before === null || !hasTakenOver(entry, before)))
+    replacedEvent(entry, subject, after);
   if (before?.status !== after.status) statusEvents(entry, subject, before, after);
   if (before === null) return;
   const { name } = subject;
   const { state } = after.status;
-  if (isDesired(before) && !isDesired(after) && !isTerminalState(state)) {
+  if (isRecallable(after)) {
+    if (isDesired(before))
+      emit(entry, subject, 'unreachable', `${name} unreachable`, { cause: stopCause(entry.view, after) });
+  } else if ((isDesired(before) || isRecallable(before)) && !isDesired(after) && !isTerminalState(state)) {
     // No node will report the end of a task that none was given.
     const stop = holdsPlace(after) ? 'stopping' : 'cancelled';
     const action = after.eviction === undefined ? stop : 'evicted';
@@ -63,6 +77,7 @@ function subjectOf({ view }: Entry, task: Task, nodeId: string): Subject {
     serviceName: task.serviceAnnotations.name,
     nodeId: nodeId === '' ? undefined : nodeId,
     nodeName: nodeId === '' ? undefined : nodeNameOf(view, nodeId),
+    standsInFor: originalOf(view, task)?.id,
   };
 }
 
@@ -82,13 +97,23 @@ function placementEvents(entry: Entry, subject: Subject, before: Task | null, ta
   }
   if (task.nodeId === '') return;
   emit(entry, subject, 'assigned', `${name} assigned to ${to}`, { cause, attributes });
+}
+
+/** After the loss of a node, a successor may never run: the original may be recalled first. */
+function hasTakenOver({ view }: Entry, task: Task): boolean {
+  const isOfOutage = task.origin?.kind === 'node-down' || task.origin?.kind === 'provider';
+  if (!isOfOutage || clusterLevel(view) < LEVEL_0_4) return task.nodeId !== '';
+  return task.status.state === 'running' || task.status.state === 'complete';
+}
+
+/** It is about the node that lost the task, whose timeline would not show where it went. */
+function replacedEvent(entry: Entry, { name, nodeName: to = '' }: Subject, task: Task): void {
   const from = formerNode(entry, task);
-  // This one is about the node that lost the task, whose timeline would not show where it went.
-  if (from !== '' && from !== task.nodeId)
-    emit(entry, subjectOf(entry, task, from), 'replaced', `${name} replaced on ${to}`, {
-      cause,
-      attributes: { ...attributes, to },
-    });
+  if (from === '' || from === task.nodeId || !isDesired(task)) return;
+  emit(entry, subjectOf(entry, task, from), 'replaced', `${name} replaced on ${to}`, {
+    cause: recordedCause(entry.view, task, name),
+    attributes: { replaces: task.origin?.taskId ?? task.movedFrom ?? '', to },
+  });
 }
 
 function crashLoopEvent(
@@ -185,7 +210,7 @@ function waitOf(task: Task): { readonly reason: string; readonly message: string
 function endEvent(entry: Entry, subject: Subject, { status, eviction }: Task): void {
   const { name, nodeName: where = 'no node' } = subject;
   const { state, error } = status;
-  if ((state === 'shutdown' && !isStoppedByFence(status)) || eviction !== undefined)
+  if ((state === 'shutdown' && !isStoppedBySwarmd(status)) || eviction !== undefined)
     return emit(entry, subject, 'stopped', `${name} stopped on ${where}`);
   const { kind, message } = endCause(name, where, status);
   if (kind === 'task-failed') {

@@ -84,3 +84,24 @@ test('a dead overlay that a node reports as it returns from a flap is no alert',
   }));
   assert.deepEqual([cluster.messages('unhealthy').length, cluster.alerts().length], [1, 1]);
 });
+
+test('a dead overlay that is reported after a return alerts only if it lasts, and once', () => {
+  const cluster = new EventCluster(LEVEL_0_4);
+  for (const state of ['down', 'ready'] as const) stay(cluster, state, 20_000);
+  change(cluster, ({ description }) => ({
+    description: {
+      ...description,
+      conditions: [{ type: 'NetworkUnavailable', reason: '', message: 'dead' }],
+    },
+  }));
+  stay(cluster, 'ready', 5_000);
+  assert.equal(cluster.alerts().length, 1);
+  for (let round = 0; round < 2; round++) stay(cluster, 'ready', FLAP_MS_MAX);
+  assert.deepEqual(cluster.alerts().slice(1), ['node-unhealthy: n1: dead']);
+});
+
+test('a node that has joined and never been ready is not lost', () => {
+  const cluster = new EventCluster(LEVEL_0_4);
+  for (const state of ['unknown', 'down'] as const) cluster.setNode('n1', { state });
+  assert.deepEqual([cluster.messages('down'), cluster.alerts()], [['n1 down'], []]);
+});
