@@ -10,6 +10,7 @@ import type { Task } from '../model/objects.ts';
 import { runFailure } from '../model/status/job-status.ts';
 import { rolloutStall } from '../model/status/rollout-status.ts';
 import { isUpdating } from '../model/status/service-status.ts';
+import { isStoppedBySwarmd } from '../model/status/texts.ts';
 import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
@@ -66,7 +67,10 @@ export class ProgressDeadline {
     if (!isUpdating(service.updateStatus) || updatePolicy(service).awaitsAvailability) {
       const alive = new Set(own.filter((task) => !hasEnded(task)).map((task) => slotOf(service, task)));
       const abandoned = own.find(
-        (task) => task.finished === true && isFailedOrLost(task) && !alive.has(slotOf(service, task)),
+        (task) =>
+          task.finished === true &&
+          (isFailedOrLost(task) || isStoppedBySwarmd(task.status)) &&
+          !alive.has(slotOf(service, task)),
       );
       if (abandoned !== undefined)
         return taskProblem(

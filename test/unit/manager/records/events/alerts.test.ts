@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { ProgressDeadline } from '../../../../../src/cli/progress-deadline.ts';
 import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
 import type { UpdateConfig } from '../../../../../src/model/spec.ts';
 import { FAILURE_WINDOW_MS } from '../../../../../src/model/status/service-conditions.ts';
@@ -225,5 +226,8 @@ for (const [kind, reason] of Object.entries(STOP_REASONS)) {
     assert.partialDeepStrictEqual(conditions, [{ reason: kind === 'fence' ? 'NodeDown' : 'TaskStopped' }]);
     assert.doesNotMatch(JSON.stringify([conditions, cluster.events]), /fail/i);
     assert.equal(cluster.store.count('task'), 1);
+    const service = await cluster.call('service.inspect', { ref: 'web' });
+    const problem = new ProgressDeadline([]).check(service, [...cluster.store.all('task')], 0, 0);
+    assert.match(problem?.message ?? '', /not started again: stopped by swarmd/);
   });
 }
