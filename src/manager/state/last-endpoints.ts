@@ -3,23 +3,16 @@
  * no other task could take it (ADR 135).
  */
 import type { Service, Task } from '../../model/objects.ts';
-import { awaitsNode, isRecallable, isServing, isUp } from '../../model/task-state.ts';
+import { isServing } from '../../model/task-state.ts';
 import type { Change } from './actions.ts';
 import { newMemo } from './memo.ts';
-import { reverseIndex } from './reverse-index.ts';
+import { absentTaskIds, downNodeIds, isAbsent } from './outage-index.ts';
 import { selectedTasks, selectorsOfTask } from './selector-index.ts';
 import type { StateView } from './view.ts';
 import type { NodeId } from '../../model/ids.ts';
 
-/** Whether the task was up when its node went silent, and may yet go on. */
-function isAbsent(task: Task): boolean {
-  return (
-    (awaitsNode(task) || isRecallable(task)) && task.outage !== 'dormant' && isUp({ status: task.status })
-  );
-}
-
 function isOnDownNode(view: StateView, { nodeId }: Task): boolean {
-  return view.get('node', nodeId)?.status.state === 'down';
+  return downNodeIds(view).has(nodeId as NodeId);
 }
 
 const served = newMemo<boolean>();
@@ -40,10 +33,6 @@ export function servesAsLast(view: StateView, task: Task): boolean {
   return service !== undefined && !isServed(view, service);
 }
 
-const ALL = '';
-const absentTasks = reverseIndex('task', (task) => (isAbsent(task) ? [ALL] : []));
-const downNodes = reverseIndex('node', ({ status }) => (status.state === 'down' ? [ALL] : []));
-
 /** The services for which the change may alter {@link isServed}. */
 function affectedServices(view: StateView, { table, id, before, after }: Change): string[] {
   if (table === 'service') return [id];
@@ -54,12 +43,12 @@ function affectedServices(view: StateView, { table, id, before, after }: Change)
 
 /** The tasks of silent nodes whose endpoints may have changed because another object did. */
 export function absentSiblings(view: StateView, changes: readonly Change[]): Task[] {
-  const [absent, down] = [view.derived(absentTasks).ids.get(ALL), view.derived(downNodes).ids.get(ALL)];
+  const [absent, down] = [absentTaskIds(view), downNodeIds(view)];
   if (absent.size + down.size === 0) return [];
   const services = new Set(changes.flatMap((change) => affectedServices(view, change)));
   if (services.size === 0) return [];
   return [
     ...[...absent].flatMap((id) => view.get('task', id) ?? []),
-    ...[...down].flatMap((id) => [...view.tasksOfNode(id as NodeId)].filter(isServing)),
+    ...[...down].flatMap((id) => [...view.tasksOfNode(id)].filter(isServing)),
   ].filter((task) => services.has(task.serviceId) || selectorsOfTask(view, task).length > 0);
 }

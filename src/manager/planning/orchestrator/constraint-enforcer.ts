@@ -62,7 +62,7 @@ function unsuited(
   node: ClusterNode,
   tasks: Iterable<Task>,
 ): readonly { readonly task: Task; readonly error: string }[] {
-  const kept: Task[] = [];
+  const reserving: Task[] = [];
   const rejected: { readonly task: Task; readonly error: string }[] = [];
   const available = offeredResources(node);
   for (const task of tasks) {
@@ -71,12 +71,11 @@ function unsuited(
     if (task.desiredState === 'complete') takeClaim(available, resourceClaim(task));
     if (!isActive(task)) continue;
     const error = nodeMismatch(node, task);
-    if (error === null) kept.push(task);
-    else rejected.push({ task, error });
+    if (error !== null) rejected.push({ task, error });
+    else if (!isEmptyClaim(resourceClaim(task))) reserving.push(task);
   }
   if (node.spec.availability === 'pause') return rejected;
-  kept.sort(byAge);
-  for (const task of kept) {
+  for (const task of reserving.sort(byAge)) {
     if (takeIfFits(available, task)) continue;
     rejected.push({ task, error: `${NODE_CHANGED} has the resources the task reserves` });
   }
@@ -89,7 +88,6 @@ function byAge(a: Task, b: Task): number {
 
 function takeIfFits(available: AvailableResources, task: Task): boolean {
   const claim = resourceClaim(task);
-  if (isEmptyClaim(claim)) return true;
   if (!claimFits(available, claim)) return false;
   takeClaim(available, claim);
   return true;

@@ -22,6 +22,7 @@ import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { claimIndex } from '../../state/claim-index.ts';
 import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import { newMemo } from '../../state/memo.ts';
+import { recallableTasks } from '../../state/outage-index.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import { dataOf, homeOf } from '../../state/task-data.ts';
 import type { StateView } from '../../state/view.ts';
@@ -56,7 +57,7 @@ export function planRecalls(view: StateView, context: PlanContext): Plan {
   for (const service of eachService(builder, view)) {
     let hasRecalled = false;
     // Oldest first, because a stand-in may have lost its node too.
-    for (const task of [...view.tasksOfService(service.id)].filter(isRecallable).sort(byCreation)) {
+    for (const task of recallableTasks(view, service.id).sort(byCreation)) {
       const verdict = removed.has(task) ? 'wait' : verdictOf(builder, view, task);
       if (verdict === 'give-up') patchTask(builder, task, { outage: 'given-up' });
       if (verdict === 'wait' && task.outage === 'recallable' && isDispensable(builder, view, service, task))

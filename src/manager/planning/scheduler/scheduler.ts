@@ -57,7 +57,7 @@ import {
 } from './nominations.ts';
 import { byPriority, groupTasks, withoutHeld } from './queue.ts';
 import { volumeHold } from '../../state/volume-holds.ts';
-import { meetsLostTask } from './lost-tasks.ts';
+import { meetsLostTask } from '../../state/outage-index.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
