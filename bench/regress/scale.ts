@@ -3,7 +3,7 @@ import type { Cost } from '../scale/meter.ts';
 import { type PhaseName, runSize } from '../scale/phases.ts';
 import type { Suite } from './suite.ts';
 
-const SETTINGS = { nodes: 300, poolNodes: 100, heartbeatMs: 5_000, isShort: true };
+const SETTINGS = { nodes: 300, poolNodes: 100, isShort: true };
 
 export const suite: Suite = {
   missing: () => [],

@@ -1,5 +1,6 @@
 /** The phases of one cluster size: join, deploy, a rolling update, lost nodes and a failover. */
 import { SwarmdError } from '../../src/base/errors.ts';
+import { defaultClusterSpec } from '../../src/model/defaults.ts';
 import { defaultServiceSpec, defaultTaskSpec } from '../../src/model/defaults.ts';
 import type { NetworkId } from '../../src/model/ids.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';
@@ -14,7 +15,8 @@ export interface Settings {
   readonly nodes: number;
   /** Nodes to which the services of one network are confined; 0 for the whole cluster. */
   readonly poolNodes: number;
-  readonly heartbeatMs: number;
+  /** If omitted, the cluster keeps the default. */
+  readonly heartbeatMs?: number | undefined;
   /** The managers' program; by default that of the tests. */
   readonly command?: readonly string[];
   /** Leaves out the update and the loss of nodes, and does not wait for nodes to be marked down after the failover. */
@@ -102,7 +104,13 @@ async function setPeriod(leader: Daemon, heartbeatMs: number): Promise<void> {
 }
 
 export async function runSize(settings: Settings): Promise<Outcome> {
-  const { nodes, poolNodes, heartbeatMs, command, isShort = false } = settings;
+  const {
+    nodes,
+    poolNodes,
+    heartbeatMs = defaultClusterSpec.heartbeatMs,
+    command,
+    isShort = false,
+  } = settings;
   const networks = Math.max(1, Math.round(nodes * NETWORKS_PER_NODE));
   const services = networks * SERVICES_PER_NETWORK;
   const tasks = services * REPLICAS;
@@ -112,7 +120,7 @@ export async function runSize(settings: Settings): Promise<Outcome> {
 
   const cluster = Object.assign(new PatientCluster(), command && { command });
   const { leader, followers } = await startManagersIn(cluster);
-  await setPeriod(leader, heartbeatMs);
+  if (settings.heartbeatMs !== undefined) await setPeriod(leader, heartbeatMs);
   const kept: Fleet = new ProcessFleet(observer, Math.max(2, Math.ceil(nodes / WORKERS_PER_PROCESS)));
   const doomed: Fleet = new ProcessFleet(observer, 1);
   const bed: Bed = { managers: [leader, ...followers], fleets: [kept, doomed] };

@@ -7,7 +7,7 @@
  * a network namespace. `SWARMD_TEST_BINARY` names the managers' executable.
  * A constraint confines the services of each network to a pool of `--pool` nodes. With 0 they spread over the
  * cluster, so that each task is sent to up to 1,000 nodes, and all of those decode it on this one machine.
- * The heartbeat period is by default 1 s for every 500 nodes, as docs/operating/scale.md advises, and at least 5 s.
+ * Without `--heartbeat`, the period is set only at the sizes for which docs/operating/scale.md advises one.
  */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -24,6 +24,11 @@ const { values } = parseArgs({
     chart: { type: 'string' },
   },
 });
+
+function advisedHeartbeatMs(nodes: number): number | undefined {
+  if (nodes <= 500) return undefined;
+  return nodes < 1_000 ? 2 * nodes : Math.max(5_000, 2 * nodes);
+}
 
 function wholeNumber(flag: string, text: string, min: number): number {
   if (/^\d+$/.test(text) && Number(text) >= min) return Number(text);
@@ -81,7 +86,7 @@ async function main(): Promise<void> {
   printHeading('scale: 3 managers');
   const outcomes: Outcome[] = [];
   for (const nodes of sizes) {
-    const heartbeatMs = givenMs ?? Math.max(5_000, 2 * nodes);
+    const heartbeatMs = givenMs ?? advisedHeartbeatMs(nodes);
     outcomes.push(await runSize({ nodes, poolNodes, heartbeatMs }));
   }
   printGrowth(outcomes);
