@@ -3,7 +3,7 @@
  * for all questions, because a new leader reads every task to build one.
  */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
-import type { Task } from '../../model/objects.ts';
+import { type ClusterNode, stateSince, type Task } from '../../model/objects.ts';
 import {
   awaitsNode,
   holdsPlace,
@@ -53,4 +53,17 @@ export function recallableTasks(view: StateView, serviceId: ServiceId): Task[] {
 /** A task that replaced one on a lost node has not waited for it. It must, if both meet on that node. */
 export function meetsLostTask(view: StateView, task: Task, nodeId: string): boolean {
   return view.derived(taskIndex).ids.has(lostKey(task, nodeId));
+}
+
+/** Nodes that were cut off together reconnect within this time of each other. */
+export const JOINT_RETURN_MS = 5_000;
+
+/**
+ * When `node` returned, if it was away together with the node of the task's original; otherwise -Infinity.
+ * The first node that is back must not take over the tasks of those that follow.
+ */
+export function jointReturnAt(view: StateView, { origin }: Task, { returnedAt }: ClusterNode): number {
+  const original = returnedAt === undefined ? undefined : view.get('task', origin?.taskId ?? '');
+  const home = original !== undefined && isRecallable(original) && view.get('node', original.nodeId);
+  return home && returnedAt !== undefined && stateSince(home) <= returnedAt ? returnedAt : -Infinity;
 }

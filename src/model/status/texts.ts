@@ -76,6 +76,9 @@ export const AWAITS_SUBNET_ERROR = 'the tasks of a removed network are still sto
 /** The status of a pending task whose best node is still occupied by the task it replaces. */
 export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it replaces';
 
+/** The status of a stand-in whose best node has just returned from the same outage. */
+export const AWAITS_RETURN_MESSAGE = 'waiting a moment for more nodes to return';
+
 /** The status of a pending task in a sharing group whose slot has a newer task. */
 export const SUPERSEDED_MESSAGE = 'not placed, because its slot has a newer task';
 

@@ -14,6 +14,7 @@ import type { Task, TaskStatus } from '../../../model/objects.ts';
 import {
   AWAITS_GANG_MESSAGE,
   AWAITS_PLACE_MESSAGE,
+  AWAITS_RETURN_MESSAGE,
   AWAITS_VOLUME_MESSAGE,
   gangText,
   VOLUME_HELD_MESSAGE,
@@ -57,7 +58,8 @@ import {
 } from './nominations.ts';
 import { byPriority, groupTasks, withoutHeld } from './queue.ts';
 import { volumeHold } from '../../state/volume-holds.ts';
-import { meetsLostTask } from '../../state/outage-index.ts';
+import { JOINT_RETURN_MS, jointReturnAt, meetsLostTask } from '../../state/outage-index.ts';
+import { isDue } from '../../state/deadline.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -173,7 +175,7 @@ function placerOf(draft: Draft): Placer {
   };
   return {
     assign(task, info, pipeline, more) {
-      if (isRecordPending(draft, task) || deferForVolume(draft, task, info)) return false;
+      if (isRecordPending(draft, task) || defer(draft, task, info)) return false;
       if (task.nodeId === '') recordVolumes(draft, task, info);
       assign(draft, task, info, pipeline, more);
       return true;
@@ -257,7 +259,7 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
     if (info === undefined) continue;
     if (!pipeline.accepts(info))
       draft.unplaced.push({ key, tasks: [task], pipeline, node: info, binding: null });
-    else if (!deferForVolume(draft, task, info)) assign(draft, task, info, pipeline);
+    else if (!defer(draft, task, info)) assign(draft, task, info, pipeline);
   }
 }
 
@@ -279,7 +281,7 @@ function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
       draft.unplaced.push({ key, tasks: tasks.slice(index), pipeline, node: null, binding });
       return;
     }
-    if (deferForVolume(draft, task, info)) continue;
+    if (defer(draft, task, info)) continue;
     recordVolumes(draft, task, info);
     const changesOthers = assign(draft, task, info, pipeline);
     if (index === tasks.length - 1) return;
@@ -359,18 +361,22 @@ function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
 }
 
 /**
- * Holds a task back while an operation holds its volume, or its predecessor still uses it, as on a node that returns after
- * a partition. A task that starts after that very predecessor anyway is assigned, so that it can pull its image meanwhile.
+ * Holds a task back while an operation holds its volume, or its predecessor still uses that volume or may be
+ * about to return. A task that starts after that predecessor anyway is assigned, so that it can pull its image.
  */
-function deferForVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
+function defer(draft: Draft, task: Task, info: NodeInfo): boolean {
   const hold = volumeHold(draft.view, task, info.node.id);
   const awaited = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
   const old = stoppingUser(draft.view, task, info, awaited);
+  const returnedAt = jointReturnAt(draft.view, task, info.node);
   if (hold !== null) setWaitingMessage(draft, task, `${VOLUME_HELD_MESSAGE}: ${hold}`);
   else if (old !== undefined) setWaitingMessage(draft, task, `${AWAITS_VOLUME_MESSAGE}: task ${old.id}`);
   else if (meetsLostTask(draft.view, task, info.node.id))
     setWaitingMessage(draft, task, AWAITS_PLACE_MESSAGE);
-  else return false;
+  else if (!isDue(returnedAt, JOINT_RETURN_MS, draft.nowMs)) {
+    setWaitingMessage(draft, task, AWAITS_RETURN_MESSAGE);
+    draft.wakeAt = earlier(draft.wakeAt, returnedAt + JOINT_RETURN_MS);
+  } else return false;
   draft.delayed.push([info, task]);
   return true;
 }

@@ -26,8 +26,8 @@ function site(spec = {}) {
   const { nodeId } = task();
   const started = new Set(originals);
   cluster.afterApply = () => serving().forEach((id) => started.add(id));
-  const stay = (state, ms) => {
-    const node = cluster.node(nodeId);
+  const stay = (state, ms, id = nodeId) => {
+    const node = cluster.node(id);
     const object = withTransition(cluster.store, node, {
       ...node,
       status: { ...node.status, state, since: cluster.nowMs },
@@ -255,4 +255,18 @@ for (const mode of [job.mode, { kind: 'global-job' }])
     stay('ready', 10_000);
     assertKept();
     assert.equal(cluster.service().scheduleStatus.lastRun.outcome, undefined);
+  });
+
+for (const returns of [true, false])
+  test(`the first node back from a joint outage takes over ${returns ? 'no job of the next' : 'the job of a dead one'}`, () => {
+    const { stay, task, assertKept, standIns } = site(job);
+    const others = ['n1', 'n2', 'n3'].filter((id) => id !== task().nodeId);
+    for (const id of others) stay('down', 0, id);
+    stay('down', 45_000);
+    stay('ready', 2_000, others[0]);
+    if (returns) {
+      stay('ready', 10_000);
+      assertKept();
+    } else stay('ready', 10_000, others[1]);
+    assert.equal(standIns(), returns ? 0 : 1);
   });
