@@ -10,8 +10,13 @@ import type { Labels } from '../meta.ts';
 import { isOneOff } from '../stack/one-off.ts';
 import { isOfProject } from '../stack/project.ts';
 
+/** The service label that turns `keepsContainer` off, with the value `false`. */
+export const KEEP_CONTAINER_LABEL = 'swarmd.keep-container';
+
 /** How a service and its tasks, or a network, behave. */
 export interface Traits {
+  /** A container that has exited starts again, with its files and its log, instead of being replaced. */
+  readonly keepsContainer: boolean;
   /** A slot's anonymous volumes outlast its task, and the next task of the slot mounts them. */
   readonly keepsAnonymousVolumes: boolean;
   /** A replica that has exited and is not restarted counts as completed, and does not run again. */
@@ -44,6 +49,7 @@ export interface Traits {
 
 /** What `service create`, `stack deploy` and Kubernetes' manifests create. */
 const SWARM: Traits = {
+  keepsContainer: false,
   keepsAnonymousVolumes: false,
   finishesOnExit: false,
   keepsWarningsOnExit: false,
@@ -59,6 +65,7 @@ const SWARM: Traits = {
 
 /** What `up` creates. It has Compose's meaning (ADR 96, ADR 97). */
 const PROJECT: Traits = {
+  keepsContainer: true,
   keepsAnonymousVolumes: true,
   finishesOnExit: true,
   keepsWarningsOnExit: true,
@@ -72,6 +79,8 @@ const PROJECT: Traits = {
   omitsVirtualIps: true,
 };
 
+const REPLACING_PROJECT: Traits = { ...PROJECT, keepsContainer: false };
+
 /** What `compose run` creates: a job that may write its project's directories (ADR 99). */
 const ONE_OFF: Traits = { ...SWARM, recordsHostPaths: true };
 
@@ -80,6 +89,6 @@ const ONE_OFF: Traits = { ...SWARM, recordsHostPaths: true };
  * that its service had when the task was created. The result is a shared row, so a call allocates nothing.
  */
 export function traitsOf(owner: { readonly labels: Labels }): Traits {
-  if (isOfProject(owner)) return PROJECT;
+  if (isOfProject(owner)) return owner.labels[KEEP_CONTAINER_LABEL] === 'false' ? REPLACING_PROJECT : PROJECT;
   return isOneOff(owner) ? ONE_OFF : SWARM;
 }
