@@ -83,7 +83,8 @@ export class FailureOutput {
     // An older manager refuses `hideSecrets`, so that nothing is shown.
     const hiding = secretIdsOf(task.spec).length > 0 && { hideSecrets: true };
     const { name } = crashingMember(task.status, 1) ?? {};
-    const run = name !== undefined && { previous: true, ...(name !== '' && { container: name }) };
+    const run = name !== undefined &&
+      task.spec.pod && { previous: true, ...(name !== '' && { container: name }) };
     const params = { ref: task.id, follow: false, tail: LINES_MAX, sinceMs: null, ...hiding, ...run };
     const masker = new LogMasker([specCredentials(task.spec)], stripVTControlCharacters);
     const records: LogRecord[] = [];

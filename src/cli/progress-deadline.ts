@@ -15,7 +15,7 @@ import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } fr
 import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
-import { crashingMember } from '../model/status/restarts.ts';
+import { crashingMember, lastExitOf, wholeMember } from '../model/status/restarts.ts';
 import { isGlobal } from '../model/workload/service-mode.ts';
 import { isOverdue } from '../model/workload/slow-start.ts';
 import { updatePolicy } from '../model/workload/update-policy.ts';
@@ -31,6 +31,8 @@ export const SLOW_START_MS = 120_000;
 
 /** How long a dependency must have failed. The managers may not yet have seen the change that repairs it. */
 export const DEPENDENCY_FAILED_MS = 2_000;
+
+const ONCE_ADVICE = '. To run it only once, set restart: "no" or --restart-condition none';
 
 /** Tracks one service across the polls of a wait. */
 export class ProgressDeadline {
@@ -79,7 +81,7 @@ export class ProgressDeadline {
         );
       if (failing?.status.state === 'complete')
         return {
-          message: `${SLOT_FAILURES_MAX} tasks in a row ended, the last one (${failing.id.slice(0, 12)}) with exit code 0. To run it only once, set restart: "no" or --restart-condition none`,
+          message: `${SLOT_FAILURES_MAX} tasks in a row ended, the last one (${failing.id.slice(0, 12)}) with exit code 0${ONCE_ADVICE}`,
         };
       if (failing !== undefined) {
         return taskProblem(
@@ -90,10 +92,12 @@ export class ProgressDeadline {
     }
     // Also during a rollout, which waits for such a task.
     const crashing = own.find((task) => isDesired(task) && crashingMember(task.status, SLOT_FAILURES_MAX));
+    const member = crashing && wholeMember(crashing.spec, crashing.status);
+    const advice = member && lastExitOf(member)?.exitCode === 0 ? ONCE_ADVICE : '';
     if (crashing !== undefined)
       return taskProblem(
         crashing,
-        `a container of task ${crashing.id.slice(0, 12)} keeps exiting: ${crashing.status.error}`,
+        `a container of task ${crashing.id.slice(0, 12)} keeps exiting: ${crashing.status.error}${advice}`,
       );
     const isQueued = awaitsRoom(service, tasks);
     return this.#stuckBecause(

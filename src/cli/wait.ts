@@ -15,7 +15,7 @@ import { humanDuration } from '../presentation/format.ts';
 import { dueText } from '../presentation/schedule.ts';
 import { promotionHint } from '../presentation/canary.ts';
 import { FailureOutput } from './failure-output.ts';
-import { restartsOf } from '../model/status/restarts.ts';
+import { crashingMember, restartsOf } from '../model/status/restarts.ts';
 import { hasEnded, isLive, isUnreachable } from '../model/task-state.ts';
 import { policyFor } from '../model/workload/update-policy.ts';
 
@@ -256,7 +256,10 @@ function isProven(tasks: readonly Task[], { provenAfterMs }: WaitOptions, nowMs:
     provenAfterMs !== undefined &&
     tasks.every(
       (task) =>
-        hasEnded(task) || (task.origin?.kind !== 'ended' && nowMs - task.meta.updatedAt >= provenAfterMs),
+        hasEnded(task) ||
+        (task.origin?.kind !== 'ended' &&
+          !crashingMember(task.status, 1) &&
+          nowMs - task.meta.updatedAt >= provenAfterMs),
     )
   );
 }

@@ -86,6 +86,10 @@ export interface MemberStatus {
   readonly restarts: number;
   /** Exits that led to a restart, or will, without a run of 10 minutes between them. Absent: none. */
   readonly exitsInRow?: number;
+  /** This and the next only for a project's task: the delay of its last restart, or of the one that is due. */
+  readonly delayMs?: number;
+  /** The restarts that count against the restart policy. */
+  readonly attempts?: number;
   /** The current or last run, and the one before it. */
   readonly run?: MemberRun;
   readonly previousRun?: MemberRun;

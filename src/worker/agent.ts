@@ -26,7 +26,7 @@ import {
   ROUTING_KINDS,
   routingOf,
 } from './core/assignments.ts';
-import type { LocalTask, WorkerEffect, WorkerEvent } from './core/local-task.ts';
+import { type LocalTask, runState, type WorkerEffect, type WorkerEvent } from './core/local-task.ts';
 import { acknowledge, forget, isUrgent, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { forgottenTasks, initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
 import { concealedEvent, concealedHookFailure } from './core/variables/messages.ts';
@@ -34,6 +34,7 @@ import { announcesVolumes, compareTaskStates } from '../model/task-state.ts';
 import { LIST_TIMEOUT_MS, watchRuntime, withTimeout } from './runtime-watch.ts';
 import { Leaderless } from './leaderless.ts';
 import { unstartedTasks, withOwnEndpoints } from './core/resume.ts';
+import { canRestart } from './core/task-restarts.ts';
 import type { UnstartedTask } from '../model/api.ts';
 import { ManagerLink } from './connection/manager-link.ts';
 import { ReverseDialer } from './connection/reverse-dialer.ts';
@@ -135,8 +136,10 @@ export class Agent {
     const watching = {
       clock: dependencies.clock,
       taskOf: (taskId: TaskId) => this.#state.tasks.get(taskId)?.task ?? undefined,
-      hasStarted: (taskId: TaskId) =>
-        compareTaskStates(this.#state.tasks.get(taskId)?.status.state ?? 'new', 'running') >= 0,
+      hasStarted: (taskId: TaskId) => {
+        const local = this.#state.tasks.get(taskId);
+        return local !== undefined && compareTaskStates(runState(local), 'running') >= 0;
+      },
       membersOf: (taskId: TaskId) => this.#state.tasks.get(taskId)?.status.members,
       changed: (taskId: TaskId) => this.#dispatch({ kind: 'changed', taskId }),
     };
@@ -154,6 +157,7 @@ export class Agent {
       hostUsage,
       sampler: this.#sampler,
       runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
+      canRestart: (taskId) => canRestart(this.#state.tasks.get(taskId), this.#state.tasks),
       connectBack: (request) => this.#reverseDialer.connectBack(request),
     });
     return { ...handlers, streams: { ...handlers.streams, ...streams } };

@@ -16,7 +16,14 @@ import { AWAITS_SUBNET_ERROR } from '../model/status/texts.ts';
 import { isTerminalState } from '../model/task-state.ts';
 import { taskTemplateData } from '../model/task-template.ts';
 import type { AssignmentTables } from './core/assignments.ts';
-import type { LocalTask, Observation, Operation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
+import {
+  isDown,
+  type LocalTask,
+  type Observation,
+  type Operation,
+  type WorkerEffect,
+  type WorkerEvent,
+} from './core/local-task.ts';
 import { splitPod } from './core/pod.ts';
 import { mayBeginAnew } from './core/resume.ts';
 import { historyAfter } from './core/pod-restarts.ts';
@@ -203,6 +210,9 @@ export class OperationRunner {
   }
 
   #stopTimeoutMs(task: Task): number | undefined {
+    // The timeout of an earlier command stays on the service, and is not meant for a restart.
+    const local = task.desiredState === 'running' ? this.#local(task.id) : undefined;
+    if (isDown(local)) return local?.restartGraceMs;
     return stopTimeoutMs(task, this.#dependencies.assignments().service.get(task.serviceId)?.stopTimeout);
   }
 
@@ -254,6 +264,11 @@ export class OperationRunner {
         this.#stopHooks.forget(taskId);
         if (task?.spec.pod !== undefined && mayBeginAnew(this.#local(taskId)))
           await this.#forContainers(runtime, task, signal, 'restoreFiles');
+        if (task !== null && isDown(this.#local(taskId))) {
+          // Ends the hooks and probes of the last run.
+          applyProbes(runtime, taskId, null);
+          await this.#forContainers(runtime, task, signal, 'revive');
+        }
         await groupVolumes(this.#dependencies, runtime, required(task), signal);
         await this.#ports.start(runtime, required(task), signal);
         break;
@@ -317,7 +332,7 @@ export class OperationRunner {
     runtime: Runtime,
     task: Task,
     signal: AbortSignal,
-    step: 'create' | 'restoreFiles',
+    step: 'create' | 'restoreFiles' | 'revive',
   ): Promise<void> {
     const { nodeAddress, hostname, assignments, platform } = this.#dependencies;
     const data = taskTemplateData(task, { hostname, platform: platform() });

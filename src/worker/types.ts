@@ -69,7 +69,10 @@ export interface PodPlace {
 /** A task's state as reported by its runtime. */
 export interface RuntimeTaskState
   extends Pick<Observation, 'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running'>,
-    Pick<Observation, 'members' | 'unhealthy' | 'isRestartDue' | 'mayBeginAnew' | 'pause'> {
+    Pick<
+      Observation,
+      'members' | 'unhealthy' | 'isRestartDue' | 'mayBeginAnew' | 'pause' | 'hasLostSidecar'
+    > {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;
@@ -85,8 +88,8 @@ export interface RuntimeTaskState
   /** A remark for the task's status message, such as a limit this host cannot enforce. */
   readonly note?: string;
   readonly finishedAtMs?: number;
-  /** This and the next only for a container of a pod whose shape has `restart`. */
   readonly startedAtMs?: number;
+  /** Only for a container of a pod whose shape has `restart`. */
   readonly history?: RunHistory;
   /** Why the worker stopped its previous run. */
   readonly previousError?: string;
@@ -168,6 +171,8 @@ export interface Runtime {
   ): Promise<void>;
   /** Writes the files of one existing container again, if a reboot has erased them. */
   restoreFiles?(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
+  /** Prepares one container that has exited for another start. Until then its phase is `created`. */
+  revive?(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
   /** Gives the volumes of a task's containers to the groups that their mounts name, unless it has done so. */
   groupVolumes?(taskId: TaskId, members: readonly Task[], signal: AbortSignal): Promise<void>;
   /** Connects a running task to the networks in `names`. Idempotent. */

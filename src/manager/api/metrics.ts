@@ -10,6 +10,7 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import type { MetricValues, Sample } from '../../model/metrics.ts';
 import type { ProposeOutcome, RaftMetrics, RaftStatus } from '../../raft/types.ts';
+import { lastExitOf, newlyExited } from '../../model/status/restarts.ts';
 import { clusterMetrics, stateMetrics } from './cluster-metrics.ts';
 import type { Change } from '../state/actions.ts';
 import type { StoreStateMachine } from '../state/state-machine.ts';
@@ -73,12 +74,12 @@ export class ManagerMetrics {
   #countTask(before: Task, after: Task): void {
     if (before.preemptedBy === undefined && after.preemptedBy !== undefined) this.#preemptions++;
     const { state } = after.status;
-    if (before.status.state === state) return;
-    if (state === 'running') {
+    const isNew = before.status.state !== state;
+    const crashes = newlyExited(before.status, after.status).filter((one) => lastExitOf(one)?.exitCode !== 0);
+    if (isNew && state === 'running')
       this.#schedulingDelays.observe(this.#dependencies.clock.nowMs() - after.meta.createdAt);
-    } else if (hasFailed(after)) {
+    if (hasFailed(after) ? isNew : crashes.length > 0 && after.spec.pod === undefined)
       this.#failures.set(after.serviceId, (this.#failures.get(after.serviceId) ?? 0) + 1);
-    }
   }
 
   async logWrites(signal: AbortSignal): Promise<DurationCounts | undefined> {

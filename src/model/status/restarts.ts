@@ -1,6 +1,7 @@
-/** What a task's status says about containers that restart in place (ADR 119). */
+/** What a task's status says about containers that restart in place (ADRs 119 and 139). */
 import type { TaskStatus } from '../objects.ts';
 import type { MemberRun, MemberStatus } from '../pod.ts';
+import type { TaskSpec } from '../spec.ts';
 import { isTerminalState } from '../task-state.ts';
 
 /** How long a container must run before its last exit no longer counts against its task. */
@@ -60,4 +61,26 @@ export function beginsCrashLoop(member: MemberStatus): boolean {
 /** The restarts of all the task's containers. */
 export function restartsOf({ members = [] }: TaskStatus): number {
   return members.reduce((sum, { restarts }) => sum + restarts, 0);
+}
+
+/** The one member of a task that has restarted as a whole, as a project's does. */
+export function wholeMember({ pod }: TaskSpec, { members }: TaskStatus): MemberStatus | undefined {
+  return pod === undefined ? members?.[0] : undefined;
+}
+
+/** Whether such a task is being stopped to start again, or waits for that start. */
+export function isBetweenRuns(spec: TaskSpec, status: TaskStatus): boolean {
+  const state = wholeMember(spec, status)?.state;
+  return (state === 'backoff' || state === 'waiting') && !isTerminalState(status.state);
+}
+
+/** Whether the task has not come up since its first start, or since it last restarted as a whole. */
+export function isStarting(spec: TaskSpec, status: TaskStatus): boolean {
+  const { state } = status;
+  return state === 'starting' || (state === 'running' && wholeMember(spec, status)?.isReady === false);
+}
+
+/** The attempts of its restart policy that the task has used up on its node. */
+export function attemptsInPlace({ members }: TaskStatus): number {
+  return members?.[0]?.attempts ?? 0;
 }

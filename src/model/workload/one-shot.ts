@@ -30,20 +30,32 @@ export function mayBeOneShot(spec: ServiceSpec): boolean {
   return hasDefaultRestart(spec) && isSingle && !isChecked && !isReached && !isGuarded;
 }
 
-/**
- * Whether the task is a one-shot that failed, and must not be repeated.
- * @param isAwaited whether another service waits for it to complete.
- */
-export function isFailedOneShot(
-  spec: ServiceSpec,
-  { status, origin, meta }: Task,
-  isAwaited: boolean,
-): boolean {
-  const exit = status.state === 'failed' ? exitIn(status.error) : null;
-  if (exit === null) return false;
-  if (isAwaited) return hasDefaultRestart(spec);
+/** `likely`: only its exit can tell. */
+export type OneShot = 'certain' | 'likely';
+
+/** @param isAwaited whether another service waits for the task to complete. */
+export function oneShotOf(spec: ServiceSpec, { origin }: Task, isAwaited: boolean): OneShot | undefined {
+  if (isAwaited) return hasDefaultRestart(spec) ? 'certain' : undefined;
   // After a reboot or a drain, a server may fail only because its peers are not back yet.
   const isFirstRun = origin === undefined || (origin.kind === 'ended' && origin.state === 'rejected');
-  const isOwnExit = exit.reason === '' && exit.code <= OWN_EXIT_CODE_MAX;
-  return mayBeOneShot(spec) && isFirstRun && isOwnExit && meta.updatedAt - meta.createdAt < ONE_SHOT_MS_MAX;
+  return isFirstRun && mayBeOneShot(spec) ? 'likely' : undefined;
+}
+
+/** Whether an exit with a code other than 0 is the failure of a one-shot. */
+export function endsOneShot(
+  oneShot: OneShot | undefined,
+  { code, reason }: { readonly code: number; readonly reason: string },
+  lastedMs: number,
+): boolean {
+  if (oneShot !== 'likely') return oneShot === 'certain';
+  return reason === '' && code <= OWN_EXIT_CODE_MAX && lastedMs < ONE_SHOT_MS_MAX;
+}
+
+/** Whether the task is a one-shot that failed, and must not be repeated. */
+export function isFailedOneShot(spec: ServiceSpec, task: Task, isAwaited: boolean): boolean {
+  const { status, meta } = task;
+  const exit = status.state === 'failed' ? exitIn(status.error) : null;
+  return (
+    exit !== null && endsOneShot(oneShotOf(spec, task, isAwaited), exit, meta.updatedAt - meta.createdAt)
+  );
 }

@@ -1,12 +1,13 @@
 /** The service label with which a task may fail its health check until that first passes (ADR 98). */
 import type { Task } from '../objects.ts';
 import { isUnhealthyError } from '../status/texts.ts';
+import { isStarting } from '../status/restarts.ts';
 
 export const SLOW_START_LABEL = 'swarmd.slow-start';
 
 /** Whether a failing health check leaves the task running. */
-export function mayStartSlowly({ serviceAnnotations }: Task, { state }: Task['status']): boolean {
-  return state === 'starting' && serviceAnnotations.labels[SLOW_START_LABEL] === 'true';
+export function mayStartSlowly({ serviceAnnotations, spec }: Task, status: Task['status']): boolean {
+  return isStarting(spec, status) && serviceAnnotations.labels[SLOW_START_LABEL] === 'true';
 }
 
 /** Whether the task's health check has used up its retries, and only the label keeps it running. */

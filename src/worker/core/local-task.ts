@@ -10,6 +10,8 @@ import type { ErrorCode } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { ContainerStatus, PortMapping, Task, TaskStatus } from '../../model/objects.ts';
 import type { MemberStatus } from '../../model/pod.ts';
+import type { TaskInPlace } from '../../model/workload/in-place.ts';
+import { isBetweenRuns, isStarting, wholeMember } from '../../model/status/restarts.ts';
 import type { PortFault } from '../../model/routes/port-faults.ts';
 import type { Mount, RuntimeKind } from '../../model/spec.ts';
 
@@ -48,6 +50,10 @@ export interface Observation {
   /** From `listen` only: the closed ports that are worth another wait. */
   readonly closedPorts?: readonly number[];
   readonly portFaults?: readonly PortFault[];
+  /** A sidecar has exited, and the main container still runs. */
+  readonly hasLostSidecar?: true;
+  /** Tells its runs apart. */
+  readonly startedAtMs?: number;
   readonly finishedAtMs?: number;
   /** Its volumes and bind mounts, where the runtime reports them. */
   readonly mounts?: readonly Mount[];
@@ -61,7 +67,7 @@ export interface LocalTask {
   readonly id: TaskId;
   readonly runtime: RuntimeKind;
   /** The latest assignment; null for a stray, which was found in a runtime without a record. */
-  readonly task: Task | null;
+  readonly task: TaskInPlace | null;
   /** False once the managers have removed it from the assignments. */
   readonly assigned: boolean;
   /** A complete set of assignments lacked it while it may have run. Unlike `assigned`, this outlasts a restart. */
@@ -87,6 +93,10 @@ export interface LocalTask {
   readonly wasUp?: true;
   /** How often this process has started it again without a leader. */
   readonly resumes?: number;
+  /** A user has asked for a restart that has not begun. */
+  readonly isRestartAsked?: true;
+  /** Replaces the grace period in that restart. */
+  readonly restartGraceMs?: number | undefined;
   /** The `listen` operations that have ended, and the last one's `closedPorts`. */
   readonly listenRounds: number;
   readonly closedPorts: readonly number[];
@@ -176,6 +186,8 @@ export type WorkerEvent =
   | { readonly kind: 'progress'; readonly taskId: TaskId; readonly note: string }
   /** See {@link LocalTask.areVolumesKnown}. */
   | { readonly kind: 'volumes-known'; readonly taskId: TaskId }
+  /** See {@link LocalTask.isRestartAsked}. */
+  | { readonly kind: 'restart'; readonly taskId: TaskId; readonly graceMs?: number | undefined }
   | { readonly kind: 'wake' }
   /** See {@link WorkerState.isLeaderless}. */
   | { readonly kind: 'leaderless'; readonly isLeaderless: boolean }
@@ -217,6 +229,21 @@ export const WAIT_MAX_MS = 60_000;
 /** Whether the deadline `at` is still in the future. */
 export function isBefore(at: number | null, nowMs: number): boolean {
   return at !== null && nowMs < at && at - nowMs <= WAIT_MAX_MS;
+}
+
+/** The history of a task that has restarted in place (task-restarts.ts). */
+export function memberOf({ task, status }: LocalTask): MemberStatus | undefined {
+  return task === null ? undefined : wholeMember(task.spec, status);
+}
+
+/** Whether such a task is between two runs. */
+export function isDown(local: LocalTask | undefined): boolean {
+  return local?.task ? isBetweenRuns(local.task.spec, local.status) : false;
+}
+
+/** The task's state, which here goes back to `starting` with each such restart. */
+export function runState({ task, status }: LocalTask): TaskStatus['state'] {
+  return task !== null && isStarting(task.spec, status) ? 'starting' : status.state;
 }
 
 const retriableCodes: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'RESOURCE_EXHAUSTED', 'CONFLICT'];

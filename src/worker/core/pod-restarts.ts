@@ -9,6 +9,7 @@
 import { type MemberRun, type MemberStatus, outlastsEngine } from '../../model/pod.ts';
 import { RESTART_NOTICE_MS } from '../../model/status/restarts.ts';
 import type { PodShape, RunHistory, RuntimeTaskState } from '../types.ts';
+import type { Observation } from './local-task.ts';
 import { hasSucceeded, holderOf, type MemberStates, memberTitle, PAUSE } from './pod.ts';
 
 /** The kubelet's back-off. */
@@ -57,7 +58,7 @@ function restartAtMs(state: RuntimeTaskState, nowMs: number): number {
   return delayMs(state) === 0 || atMs - nowMs > 2 * RESTART_DELAY_MAX_MS ? nowMs : atMs;
 }
 
-function runOf({ startedAtMs, finishedAtMs, container, error }: RuntimeTaskState): MemberRun | undefined {
+export function runOf({ startedAtMs, finishedAtMs, container, error }: Observation): MemberRun | undefined {
   if (startedAtMs === undefined) return undefined;
   return {
     startedAt: startedAtMs,
@@ -323,15 +324,21 @@ function troubleOf(
 ): { readonly weight: number; readonly text: string } | undefined {
   if (state === undefined) return undefined;
   const { restarts, previous } = state.history ?? FIRST_RUN;
-  const exit = (code = 0, cause = ''): string =>
-    `${titleOf(shape, name)} exited with code ${code}${cause === '' ? '' : `: ${cause}`}`;
+  const title = titleOf(shape, name);
   if (state.phase === 'exited') {
-    const ended = exit(state.container.exitCode, state.error);
+    const ended = exitText(title, state.container.exitCode, state.error);
     if (!isRestarting(shape, name, state)) return { weight: 1, text: ended };
-    const delay = delayMs(state) === 0 ? '' : ` in ${delayMs(state) / 1_000} s`;
-    return { weight: 2, text: `restart ${restarts + 1}${delay} after ${ended}` };
+    return { weight: 2, text: restartText(restarts + 1, delayMs(state), ended) };
   }
   if (!isFresh(state, nowMs)) return undefined;
   const cause = state.previousError ?? (previous?.isOutOfMemory ? 'out of memory' : '');
-  return { weight: 0, text: `restart ${restarts} after ${exit(previous?.exitCode, cause)}` };
+  return { weight: 0, text: restartText(restarts, 0, exitText(title, previous?.exitCode, cause)) };
+}
+
+export function exitText(title: string, code = 0, cause = ''): string {
+  return `${title} exited with code ${code}${cause === '' ? '' : `: ${cause}`}`;
+}
+
+export function restartText(count: number, inMs: number, exit: string): string {
+  return `restart ${count}${inMs === 0 ? '' : ` in ${inMs / 1_000} s`} after ${exit}`;
 }

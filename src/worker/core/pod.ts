@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - All state derives from the containers, so a restarted worker resumes where it left off.
- * - No container is started twice.
+ * - No container is started twice, unless all of them have been revived (task-restarts.ts).
  * - A pod has not exited while any of its containers runs.
  */
 import { hash } from 'node:crypto';
@@ -204,7 +204,7 @@ export function isSettled({ needs, waitsFor }: Observation): boolean {
   return needs === undefined && waitsFor === undefined;
 }
 
-export function hasSucceeded(state: RuntimeTaskState | undefined): boolean {
+export function hasSucceeded(state: Observation | undefined): boolean {
   return state?.phase === 'exited' && state.container.exitCode === 0 && state.error === '';
 }
 
@@ -236,6 +236,13 @@ export function dueToStart(shape: PodShape, states: MemberStates): string[] {
 /** The state of the whole pod; null if none of its containers exists. */
 export function podState(shape: PodShape, states: MemberStates): RuntimeTaskState | null {
   if (states.size === 0) return null;
+  const { startedAtMs: _, ...state } = combined(shape, states);
+  // A run of the pod begins with its first container.
+  const { startedAtMs } = states.get(shape.init[0] ?? '') ?? states.get('') ?? {};
+  return startedAtMs === undefined ? state : { ...state, startedAtMs };
+}
+
+function combined(shape: PodShape, states: MemberStates): RuntimeTaskState {
   const main = mainOf(shape, states);
   if (main.phase === 'running') return withSidecars(shape, states, main);
   const isUp = [...states.values()].some(({ phase }) => phase === 'running');
@@ -339,7 +346,8 @@ function withSidecars(shape: PodShape, states: MemberStates, main: RuntimeTaskSt
     // One that has done its work may have been pruned.
     if (shape.mayExit?.includes(name) === true && (state === undefined || hasSucceeded(state))) continue;
     const fault = faultOf(state);
-    if (fault !== null) return { ...main, health: 'unhealthy', reason: `sidecar ${name} ${fault}` };
+    const lost = state?.phase === 'exited' && { hasLostSidecar: true as const };
+    if (fault !== null) return { ...main, ...lost, health: 'unhealthy', reason: `sidecar ${name} ${fault}` };
   }
   if (dueToStart(shape, states).length > 0) return { ...main, needs: 'start' };
   const starting = shape.sidecars.find((name) => states.get(name)?.health === 'starting');

@@ -12,12 +12,17 @@ import type { RuntimeKind } from '../../model/spec.ts';
 import { announcesVolumes, compareTaskStates, hasEnded } from '../../model/task-state.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
 import { EXIT_UNCONFIRMED, PARTITIONED_VERDICT, progressText } from '../../model/status/texts.ts';
+import { restartWakeAt } from './task-restarts.ts';
+import type { TaskInPlace } from '../../model/workload/in-place.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
 import {
   DRAIN_MS,
-  UNROUTED_WAIT_MS,
   isBefore,
+  isDown,
   type LocalTask,
   type Observation,
+  UNROUTED_WAIT_MS,
+  WAIT_MAX_MS,
   type WorkerEffect,
   type WorkerEvent,
   type WorkerState,
@@ -103,6 +108,12 @@ function applyEvent(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
     case 'volumes-known': {
       const local = draft.tasks.get(event.taskId);
       if (local !== undefined) draft.tasks.set(local.id, { ...local, areVolumesKnown: true });
+      return [event.taskId];
+    }
+    case 'restart': {
+      const local = draft.tasks.get(event.taskId);
+      if (local !== undefined)
+        draft.tasks.set(local.id, { ...local, isRestartAsked: true, restartGraceMs: event.graceMs });
       return [event.taskId];
     }
     case 'wake':
@@ -206,9 +217,10 @@ function applyAssignments(
 }
 
 /** Whether an assignment is new or changes the desired state or spec, rather than just echoing our own status. */
-function needsPersisting(local: LocalTask | undefined, task: Task): boolean {
+function needsPersisting(local: LocalTask | undefined, task: TaskInPlace): boolean {
   const known = local?.task ?? null;
-  return known === null || known.desiredState !== task.desiredState || known.specVersion !== task.specVersion;
+  if (known === null || !deepEqual(known.inPlace, task.inPlace)) return true;
+  return known.desiredState !== task.desiredState || known.specVersion !== task.specVersion;
 }
 
 function reassigned({ isForgotten: _known, ...local }: LocalTask, task: Task, nowMs: number): LocalTask {
@@ -296,7 +308,7 @@ function applyChange(draft: Draft, id: TaskId): Iterable<TaskId> {
  */
 function applyExit(draft: Draft, id: TaskId): Iterable<TaskId> {
   const local = draft.tasks.get(id);
-  if (local?.status.state === 'running' && local.task?.desiredState === 'running') {
+  if (local?.status.state === 'running' && local.task?.desiredState === 'running' && !isDown(local)) {
     const status: TaskStatus = { ...local.status, healthy: false, error: EXIT_UNCONFIRMED, at: draft.nowMs };
     draft.tasks.set(id, { ...local, status });
     publishStatus(draft, { ...local, status });
@@ -327,7 +339,10 @@ function applyDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>):
   draft.sequence += 1;
   // The inspect after a failed create, stop, remove or new beginning of a pod must not reset its failure count.
   const isRetrying =
-    local.status.state === 'preparing' || local.stuck !== null || event.observed?.mayBeginAnew;
+    local.status.state === 'preparing' ||
+    local.stuck !== null ||
+    event.observed?.mayBeginAnew ||
+    isDown(local);
   draft.tasks.set(local.id, {
     ...withEvidence({ ...local, rebuild: rebuildAfter(local, event.operation) }, event.observed),
     busy: null,
@@ -442,9 +457,11 @@ function settleTask(draft: Draft, id: TaskId): void {
 
 function earliestRetry(tasks: ReadonlyMap<TaskId, LocalTask>, nowMs: number): number | null {
   let earliest: number | null = null;
-  for (const { retryAt, stopAt, busy } of tasks.values()) {
+  for (const local of tasks.values()) {
+    const { retryAt, stopAt, busy } = local;
     if (busy !== null) continue;
-    for (const at of [retryAt, stopAt]) {
+    const restartAt = restartWakeAt(local, nowMs);
+    for (const at of [retryAt, stopAt, restartAt && Math.min(restartAt, nowMs + WAIT_MAX_MS)]) {
       if (at === null || at <= nowMs) continue;
       const due = isBefore(at, nowMs) ? at : nowMs;
       if (earliest === null || due < earliest) earliest = due;

@@ -16,13 +16,14 @@ import { containersOf } from '../../model/pod.ts';
 import type { EndpointRecord } from '../../model/session/messages.ts';
 import { isOneOff } from '../../model/stack/one-off.ts';
 import { taskName } from '../../model/task-template.ts';
+import { attemptsInPlace } from '../../model/status/restarts.ts';
 import { hasSameTarget } from '../../model/variables/node-ports.ts';
 import { hasEnded } from '../../model/task-state.ts';
 import { hasStaticAddress, isFenced } from '../../model/workload/exclusivity.ts';
 import { DEFAULT_RESTART_LABEL } from '../../model/workload/one-shot.ts';
 import type { UnstartedTask } from '../../model/api.ts';
 import { isNamedVolume, isTaskVolume } from '../../model/volumes/mounts.ts';
-import { type LocalTask, RETRY_BASE_MS, RETRY_CAP_MS, type WorkerState } from './local-task.ts';
+import { isDown, type LocalTask, RETRY_BASE_MS, RETRY_CAP_MS, type WorkerState } from './local-task.ts';
 
 /** Starts of one task by one worker process. A task may fail at first because its peers are not back yet. */
 export const RESUMES_MAX = 8;
@@ -35,8 +36,9 @@ export function wasUp(task: Task, { state }: TaskStatus): boolean {
   return (state === 'failed' || state === 'complete') && task.desiredState === 'running' && !task.finished;
 }
 
-/** Whether the task is a pod that has lost all its processes, and can start again with the containers' volumes. */
+/** Whether the task has lost all its processes, and can start again with the volumes of its containers. */
 export function mayBeginAnew(local: LocalTask | undefined): boolean {
+  if (isDown(local)) return true;
   return local?.observed !== 'unknown' && local?.observed?.mayBeginAnew === true && !hasEnded(local);
 }
 
@@ -75,6 +77,12 @@ function overlapRisk({
     : null;
 }
 
+/** A project's anonymous volumes move with its slot. */
+function dataRisk(local: LocalTask): string | null {
+  const hasData = isDown(local) && local.status.container?.hasLastingVolumes;
+  return hasData ? 'its anonymous volumes may be in use on another node by now' : null;
+}
+
 /** What the task needs that only a leader has; null if nothing. The containers of a pod that begins anew keep their variables. */
 function missingInput({ spec }: Task, beginsAnew: boolean): string | null {
   if (secretIdsOf(spec).length > 0) return 'its secrets are not stored on this node';
@@ -100,11 +108,11 @@ function obstacle(local: LocalTask & { readonly task: Task }): string | null {
   const { task, resumes = 0, status } = local;
   const { condition, maxAttempts } = task.spec.restart;
   if (task.desiredState !== 'running' || local.isForgotten) return 'it was being stopped';
-  const reason = overlapRisk(task) ?? missingInput(task, mayBeginAnew(local));
+  const reason = overlapRisk(task) ?? dataRisk(local) ?? missingInput(task, mayBeginAnew(local));
   if (reason !== null || mayBeginAnew(local)) return reason;
   if (hasAnonymousVolume(local, task)) return 'it has an anonymous volume, which a new container would lose';
   if (condition === 'none') return 'its restart policy is none';
-  if (maxAttempts > 0 && (task.restarts?.count ?? 0) + resumes >= maxAttempts)
+  if (maxAttempts > 0 && (task.restarts?.count ?? 0) + attemptsInPlace(status) + resumes >= maxAttempts)
     return 'its restart policy allows no further attempt';
   return resumes < RESUMES_MAX
     ? null
@@ -113,6 +121,20 @@ function obstacle(local: LocalTask & { readonly task: Task }): string | null {
 
 export function mayResume(local: LocalTask): boolean {
   return isInterrupted(local) && obstacle(local) === null;
+}
+
+/**
+ * Whether a task that {@link mayBeginAnew} does so now. After a reboot it may have been replaced, so a new
+ * worker asks the managers, and lets them decide about a stand-in first.
+ */
+export function mayStartAgain(
+  local: LocalTask,
+  { complete, isLeaderless }: Pick<WorkerState, 'complete' | 'isLeaderless'>,
+): boolean {
+  if (!complete) return isLeaderless === true && mayResume(local);
+  const { task } = local;
+  const hasStandIn = task?.outage === 'recallable' || task?.outage === 'dormant';
+  return !hasStandIn || !isDown(local) || (overlapRisk(task) ?? dataRisk(local)) === null;
 }
 
 /** The record with which a task is created again, once its container is gone. */

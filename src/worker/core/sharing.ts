@@ -10,9 +10,9 @@ import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { needsRunning, volumeProviders } from '../../model/placement/sharing.ts';
 import type { Mount } from '../../model/spec.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { isLive, isTerminalState } from '../../model/task-state.ts';
 import type { RuntimeTaskState, TaskNetworking, TaskSetup } from '../types.ts';
-import type { LocalTask } from './local-task.ts';
+import { isDown, type LocalTask } from './local-task.ts';
 
 type LocalTasks = ReadonlyMap<TaskId, LocalTask>;
 
@@ -21,12 +21,33 @@ export function awaitedProvider(task: Task | null, tasks: LocalTasks): string | 
   return task?.providers?.find(({ service, taskId }) => {
     const provider = tasks.get(taskId);
     if (provider === undefined || provider.observed === 'unknown') return true;
+    if (isDown(provider)) return needsRunning(task.spec, service);
     const { observed, status } = provider;
     if (observed?.phase === 'running' && observed.main === undefined) return false;
     // It never had a container. The managers replace the sharer once the provider has a successor.
     if (observed === null && status.state === 'rejected') return true;
     return needsRunning(task.spec, service) || !isTerminalState(status.state);
   })?.service;
+}
+
+/** The ids of the tasks whose namespaces the task has joined. Each of their runs has new ones. */
+function namespaceProviders({ providers = [], spec }: Task): TaskId[] {
+  return providers.flatMap(({ service, taskId }) => (needsRunning(spec, service) ? taskId : []));
+}
+
+export function hasProviderDown(task: Task, tasks: LocalTasks): boolean {
+  return namespaceProviders(task).some((id) => isDown(tasks.get(id)));
+}
+
+/** The tasks that are meant to run in the namespaces of task `id`. */
+export function namespaceSharers(id: TaskId, tasks: LocalTasks): LocalTask[] {
+  return [...tasks.values()].filter(
+    ({ task, status, assigned }) =>
+      task?.providers !== undefined &&
+      assigned &&
+      isLive({ ...task, status }) &&
+      namespaceProviders(task).includes(id),
+  );
 }
 
 /** Whether another task on this node mounts, or mounted, the volumes of task `id`. */
@@ -45,8 +66,10 @@ export function waitingForOthers(before: LocalTasks, after: LocalTasks): TaskId[
   for (const { id, task } of before.values()) {
     if (task?.providers === undefined) continue;
     const now = after.get(id);
-    if (now === undefined) ids.push(...task.providers.map(({ taskId }) => taskId));
-    else if (now.status.state === 'preparing') ids.push(id);
+    const providers = task.providers.map(({ taskId }) => taskId);
+    const isRestarting = [id, ...providers].some((one) => isDown(before.get(one)) || isDown(after.get(one)));
+    if (isRestarting || now?.status.state === 'preparing') ids.push(id);
+    if (isRestarting || now === undefined) ids.push(...providers);
   }
   return ids;
 }

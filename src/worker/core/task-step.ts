@@ -5,7 +5,7 @@
  * - A call makes at most one transition or starts at most one operation.
  * - The state never moves backward, except when a task is resumed without a leader (resume.ts).
  * - A fatal error leads to REJECTED before STARTING, and to FAILED from then on.
- * - A container is never started twice.
+ * - A container is never started twice, except by the rules of task-restarts.ts.
  * - A container with a project's anonymous volumes starts only once the managers know of them.
  * - A task is reported as ended only when nothing of it runs, and no request to start it can still take effect.
  */
@@ -15,8 +15,10 @@ import type { TaskStatus } from '../../model/objects.ts';
 import { compareTaskStates, hasEnded, isTerminalState, type TaskState } from '../../model/task-state.ts';
 import {
   isBefore,
+  isDown,
   isRetriable,
   type LocalTask,
+  memberOf,
   type Observation,
   type Operation,
   type OperationFailure,
@@ -24,11 +26,13 @@ import {
   PREPARE_ATTEMPTS_MAX,
   RETRY_BASE_MS,
   RETRY_CAP_MS,
+  runState,
 } from './local-task.ts';
 import { isSettled } from './pod.ts';
 import { beginRebuild, isIncomplete, isPartial, rebuildOperation } from './rebuild.ts';
-import { mayBeginAnew, mayResume, resumed } from './resume.ts';
+import { mayBeginAnew, mayResume, mayStartAgain, resumed } from './resume.ts';
 import { awaitedProvider, lendsVolumes } from './sharing.ts';
+import { noticeOf, restartStep } from './task-restarts.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
 import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
@@ -62,7 +66,8 @@ export interface StepContext {
 export function advance(local: LocalTask, context: StepContext): Advance | null {
   const down = mustStop(local, context);
   if (local.busy !== null) {
-    const mustAbort = down && !local.aborting && ['prepare', 'create', 'listen'].includes(local.busy);
+    const isOver = down || (local.isRestartAsked === true && local.busy === 'listen');
+    const mustAbort = isOver && !local.aborting && ['prepare', 'create', 'listen'].includes(local.busy);
     return mustAbort ? { kind: 'abort', local: { ...local, aborting: true } } : null;
   }
   if (isBefore(local.retryAt, context.nowMs)) return null;
@@ -110,9 +115,9 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
   }
   if (local.fatal !== undefined) return fail(local, context, local.fatal);
   // An engine may still serve a start request that timed out, or whose daemon died.
-  if (local.status.state === 'starting' && observed?.phase === 'created')
+  if (runState(local) === 'starting' && observed?.phase === 'created')
     return { kind: 'run', operation: 'remove' };
-  if (observed !== null && (observed.finishedAtMs ?? Infinity) < (local.cutOffAt ?? 0))
+  if (observed !== null && !isDown(local) && (observed.finishedAtMs ?? Infinity) < (local.cutOffAt ?? 0))
     return exited(local, observed, context);
   if (local.task?.eviction !== undefined)
     return withStatus(local, context, 'rejected', {
@@ -130,7 +135,7 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
 function bringUp(local: LocalTask, seen: Observation | null, context: StepContext): Advance | null {
   const { state } = local.status;
   if (local.rebuild !== null) return { kind: 'run', operation: rebuildOperation(local, seen) };
-  if ((state === 'ready' || state === 'starting') && local.neverRan && isIncomplete(seen))
+  if ((state === 'ready' || state === 'starting') && local.neverRan && !memberOf(local) && isIncomplete(seen))
     return replaceRemoved(local, seen, context);
   // Treat a partially created pod as not created.
   const observed = isPartial(seen) ? null : seen;
@@ -195,9 +200,11 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
   if (observed === null) {
     return fail(local, context, "the task's container or process was removed by another program");
   }
+  const restart = restartStep(local, observed, context);
+  if (restart !== undefined) return restart;
   switch (observed.phase) {
     case 'created':
-      if (local.status.state === 'starting') return startWhenKnown(local, observed, context);
+      if (runState(local) === 'starting') return startWhenKnown(local, observed, context);
       return fail(local, context, "the task's container or process was replaced by one that never started");
     case 'exited':
       return observed.mayBeginAnew ? beginAnew(local, observed, context) : exited(local, observed, context);
@@ -208,14 +215,12 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
   }
 }
 
-/** After a reboot the task may have been replaced, so a new worker asks the managers, or else follows resume.ts. */
 function beginAnew(local: LocalTask, observed: Observation, context: StepContext): Advance | null {
   if (local.status.state === 'running' && local.status.healthy !== false) {
     const status = { ...local.status, healthy: false, error: observed.error, at: context.nowMs };
     return { kind: 'status', local: { ...local, status } };
   }
-  const isWanted = context.complete || (context.isLeaderless === true && mayResume(local));
-  return isWanted ? { kind: 'run', operation: 'start' } : null;
+  return mayStartAgain(local, context) ? { kind: 'run', operation: 'start' } : null;
 }
 
 /** Only the node sees an image's volumes. If it were cut off before it told of them, the slot would move without its data. */
@@ -276,19 +281,19 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
     return { kind: 'status', local: { ...local, status } };
   }
   const isUp = observed.health !== 'starting' && observed.health !== 'unready';
-  if (local.status.state === 'starting' && isUp) {
+  if (runState(local) === 'starting' && isUp) {
     return (
       awaitPorts(local, observed, context) ??
       withStatus(local, context, 'running', { message: 'started', error: '' })
     );
   }
-  const facts = withFacts(observed, local.status.state);
+  const facts = withFacts(observed, runState(local));
   // A task without health checks that was reported as exited returns to routing if it runs after all.
   const { healthy, ...unchecked } = local.status;
   const next: TaskStatus = {
     ...(healthy === false ? unchecked : local.status),
     ...facts,
-    error: observed.reason ?? '',
+    error: observed.reason ?? noticeOf(memberOf(local), context.nowMs),
   };
   if (sameStatus(next, local.status)) return null;
   return { kind: 'status', local: { ...local, status: { ...next, at: context.nowMs } } };
@@ -355,8 +360,11 @@ function withStatus(
   const note =
     observed?.note === undefined || (isTerminalState(state) && !keepsNote) ? '' : ` (${observed.note})`;
   const { healthy: _, portFaults: _faults, ...kept } = local.status;
+  const member = memberOf(local);
+  const end = isTerminalState(state) && { state: 'ended' as const };
   const status: TaskStatus = {
     ...(isTerminalState(state) ? kept : local.status),
+    ...(member && { members: [{ ...member, isReady: state === 'running', ...end }] }),
     ...facts,
     state,
     at: context.nowMs,
@@ -376,6 +384,7 @@ function sameStatus(a: TaskStatus, b: TaskStatus): boolean {
 /** Whether the failure may come from something that was removed since the task was prepared. */
 function needsRebuild(local: LocalTask, operation: Operation, { code, waits }: OperationFailure): boolean {
   if (waits || code === 'TIMEOUT' || local.status.state === 'running' || mayBeginAnew(local)) return false;
+  if (memberOf(local) !== undefined) return false;
   if (operation === 'create') return code === 'NOT_FOUND';
   // CONFLICT means that the container is being removed. One created before a reboot has lost its tmpfs files.
   return operation === 'start' && (code === 'NOT_FOUND' || code === 'CONFLICT' || !local.prepared);
@@ -416,10 +425,12 @@ export function afterFailure(
   const rebuilding = needsRebuild(local, operation, failure) ? beginRebuild(idle, nowMs) : null;
   if (rebuilding !== null) return { local: rebuilding, mustReport: false };
   // A pod that begins anew prepares its networks and files again, and starts only its pause container.
+  // A container that has run is worth further attempts after almost any error.
+  const mayPass = isRetriable(failure.code) || (isDown(local) && failure.code !== 'FAILED_PRECONDITION');
   const mayRetry =
     operation === 'start' && !mayBeginAnew(local)
       ? failure.code === 'TIMEOUT'
-      : isRetriable(failure.code) && attempts < PREPARE_ATTEMPTS_MAX;
+      : mayPass && attempts < PREPARE_ATTEMPTS_MAX;
   if (failure.waits || mayRetry || (operation === 'prepare' && isPodOfJob(local))) {
     const message = `${local.status.state}: will try again`;
     const isReported = local.status.error === failure.message && local.status.message === message;

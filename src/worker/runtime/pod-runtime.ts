@@ -106,6 +106,15 @@ export class PodRuntime implements Runtime {
     );
   }
 
+  /** An init container or sidecar that had exited may have been pruned, and is created again. */
+  async revive(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    const { pod } = setup;
+    const isReplaceable = pod !== undefined && pod.name !== '' && pod.name !== holderOf(pod.shape);
+    if (isReplaceable && !(await this.#containers.inspect(task.id, signal))?.container.containerId)
+      return await this.create(task, setup, signal);
+    await this.#containers.revive?.(task, setup, signal);
+  }
+
   /** Starts the containers that are due. The pod's state has `needs: 'start'` when more are. */
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const shape = this.#shapes.get(taskId);

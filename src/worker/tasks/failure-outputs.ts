@@ -82,13 +82,15 @@ export class FailureOutputs {
   ): Promise<string[]> {
     const runtime = this.#runtimes.find(({ kind }) => kind === spec.runtime);
     const container = exited === undefined ? failedMemberIn(error) : exited.name || null;
+    // A project's container has one log for all its runs.
+    const earlier = spec.pod === undefined && exited?.state === 'backoff' ? exited.previousRun : undefined;
     const request = {
       taskId: id,
       follow: false,
       tail: OUTPUT_LINES_MAX,
-      sinceMs: null,
+      sinceMs: earlier?.finishedAt ?? null,
       ...(container !== null && { container }),
-      ...(exited !== undefined && { previous: true }),
+      ...(exited !== undefined && spec.pod && { previous: true }),
     };
     // It only joins the pieces of lines here. The leader masks them, since only managers have every secret.
     const joiner = new LogMasker([], stripVTControlCharacters);

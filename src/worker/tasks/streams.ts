@@ -45,6 +45,8 @@ export interface TaskStreamDependencies {
   readonly clock: Clock;
   /** The runtime that has the task. Throws NOT_FOUND if none does. */
   runtimeOf(taskId: TaskId, signal: AbortSignal): Promise<Runtime>;
+  /** Whether the task's container may start again after an exit. */
+  canRestart?(taskId: TaskId): boolean;
   /** Opens a reverse connection to a manager that needs channels. */
   connectBack(request: LinkRequest): Promise<null>;
   readonly traffic?:
@@ -174,7 +176,7 @@ async function serveLogs(
 }
 
 async function readTask(
-  { runtimeOf, clock }: TaskStreamDependencies,
+  { runtimeOf, clock, canRestart }: TaskStreamDependencies,
   selection: LogSelection,
   { taskId, after, isNew }: LogWish,
   send: (message: WorkerLogs) => Promise<void>,
@@ -182,19 +184,28 @@ async function readTask(
 ): Promise<void> {
   const tail = isNew === true ? null : selection.tail;
   let position = after;
+  let resumed = {};
+  const beganMs = clock.nowMs();
   for (;;) {
     try {
       const runtime = await runtimeOf(taskId, signal);
-      const request = { taskId, ...selection, tail, ...(position === undefined ? {} : { after: position }) };
+      const request = {
+        taskId,
+        ...selection,
+        tail,
+        ...(position === undefined ? resumed : { after: position }),
+      };
       for await (const batch of runtime.logs(request, signal)) {
         await send({ kind: 'lines', taskId, ...batch });
         position = batch.position;
       }
+      // The tail would skip the first lines of the next run.
+      if (tail !== null) resumed = { tail: null, sinceMs: Math.max(beganMs, selection.sinceMs ?? 0) };
       // An engine that shuts down cleanly ends its log streams as if they were complete.
       const isRunning =
         selection.follow &&
         selection.previous !== true &&
-        (await runtime.inspect(taskId, signal))?.phase === 'running';
+        ((await runtime.inspect(taskId, signal))?.phase === 'running' || canRestart?.(taskId));
       if (!isRunning) return await send({ kind: 'end', taskId, error: '' });
     } catch (error) {
       if (signal.aborted) throw error;

@@ -83,6 +83,8 @@ export class Ledger {
   readonly removals = new Set<string>();
   /** The tasks for which the operator has called `task rm`. */
   readonly removedTasks = new Set<string>();
+  /** The tasks that the operator has asked to restart in place. */
+  readonly restartedTasks = new Set<string>();
   /** The volumes whose promises outlast a loss of entries. */
   readonly knownVolumes = new Set<string>();
   /** Backups that a saved state names, and that retention had deleted before the cluster came back from it. */

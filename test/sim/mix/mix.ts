@@ -5,7 +5,7 @@ import type { Container, EngineObserver } from '../world/runtime.ts';
 import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
 import { missingCopies, sharedImages } from './promises/images.ts';
-import { leftOneOffs, oneOffs, slowStarts, staysDone } from './promises/lifecycle.ts';
+import { leftOneOffs, oneOffs, restartsInPlace, slowStarts, staysDone } from './promises/lifecycle.ts';
 import { nameProblems } from './promises/names.ts';
 import { neverEmpty } from './promises/never-empty.ts';
 import { noTrial } from './promises/no-trial.ts';
@@ -77,6 +77,7 @@ export class Mix {
       leftovers(this.ledger),
       rollouts(this.ledger),
       withheld(this.ledger),
+      restartsInPlace(this.ledger),
       keptData(this.ledger, this.#steps),
       goodCopies(this.ledger, this.#steps),
       ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts, sharedImages].map(

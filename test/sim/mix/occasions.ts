@@ -36,6 +36,7 @@ export const OCCASIONS = [
   'done.failed',
   'retried',
   'slowStart',
+  'restartInPlace',
   'anonymousKept',
   'usedVolume',
   'volumeRemoved',

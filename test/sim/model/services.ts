@@ -158,9 +158,9 @@ function restartBlocker(state: Healed, service: Service, task: Task): Blocker {
   );
   if (task.status.state === 'complete' && (condition !== 'any' || isAwaited || isJob(service)))
     return 'Complete';
-  const attempts = state.history.filter(
-    (one) => one.serviceId === task.serviceId && one.slot === task.slot,
-  ).length;
+  const attempts = state.history
+    .filter((one) => one.serviceId === task.serviceId && one.slot === task.slot)
+    .reduce((sum, one) => sum + 1 + (one.spec.pod ? 0 : (one.status.members?.[0]?.attempts ?? 0)), 0);
   if (condition === 'none' || (maxAttempts > 0 && attempts > maxAttempts)) return 'RestartPolicy';
   if (labels['swarmd.default-restart'] === 'true' && task.status.state === 'failed') return 'OneShot';
   if (state.missedDeadline(task)) return 'Deadline';

@@ -33,6 +33,8 @@ export interface Container {
   hasPassed?: true;
   /** It has exited, and its pod's policy allows one more run, which is no second start of the task. */
   mayRestart?: boolean;
+  /** How its last run ended, if the same container has started again. lifecycle.ts judges that. */
+  revivedAfter?: number | 'stop';
   /** Set at the stop signal; resolves when it exits. */
   stopped?: Promise<void>;
 }
@@ -169,6 +171,16 @@ export class Engine {
     this.volumes.set(name, { ...volume });
     for (const container of this.running())
       if (namedVolumes(container).some(({ source }) => source === name)) this.kill(container.taskId);
+    this.#removeExitedUsers(name);
+  }
+
+  /** An engine deletes no volume that a container has, so one that could start again must have gone first. */
+  #removeExitedUsers(name: string): void {
+    for (const container of this.fake.held('exited').flatMap((id) => this.#containers.get(id) ?? [])) {
+      const { id, serviceAnnotations } = container.member;
+      if (isOfProject(serviceAnnotations) && namedVolumes(container).some(({ source }) => source === name))
+        this.vanish(id);
+    }
   }
 
   /** Serves `volume.remove`. */
@@ -183,6 +195,7 @@ export class Engine {
     const live = [...this.fake.held('created'), ...this.fake.held('running')];
     const used = live.flatMap((id) => this.#containers.get(id) ?? []).flatMap(namedVolumes);
     if (used.some(({ source }) => source === name)) return false;
+    this.#removeExitedUsers(name);
     this.volumes.delete(name);
     this.pruned.add(name);
     return true;
@@ -242,6 +255,16 @@ export class Engine {
           await fake.renew(taskId, history, signal);
           if (container === undefined || exitCode === undefined) return;
           container.mayRestart = restarts(container, exitCode !== 0 || container.stopped !== undefined);
+          delete container.stopped;
+        }),
+      revive: (task, setup, signal) =>
+        around('create', async () => {
+          const container = this.#containers.get(task.id);
+          const exitCode = fake.exitCode(task.id);
+          await fake.revive(task, setup, signal);
+          if (container === undefined || exitCode === undefined) return;
+          container.mayRestart = true;
+          container.revivedAfter = container.stopped === undefined ? exitCode : 'stop';
           delete container.stopped;
         }),
       stop: (taskId, signal) => around('stop', () => fake.stop(taskId, signal)),

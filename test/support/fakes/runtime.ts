@@ -10,6 +10,7 @@ import { FanIn } from '../../../src/base/fan-in.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { RuntimeKind } from '../../../src/model/spec.ts';
+import { isOfProject } from '../../../src/model/stack/project.ts';
 import type {
   ChannelFrame,
   LogBatch,
@@ -50,7 +51,7 @@ interface FakeTask {
   error: string;
   health: 'starting' | 'healthy' | 'unhealthy' | undefined;
   starts: number;
-  /** Only for a container of a pod whose containers end one by one. */
+  /** Only for a container that may run more than once. */
   run?: Pick<RuntimeTaskState, 'history' | 'startedAtMs' | 'finishedAtMs'>;
 }
 
@@ -175,6 +176,7 @@ export class FakeRuntime implements Runtime {
       error: '',
       health: task.spec.container.healthCheck === undefined ? undefined : 'starting',
       starts: 0,
+      ...(isOfProject(task.serviceAnnotations) && { run: {} }),
       ...(setup.pod?.shape.restart && { run: { ...(setup.pod.history && { history: setup.pod.history }) } }),
     });
   }
@@ -184,6 +186,13 @@ export class FakeRuntime implements Runtime {
     const held = this.#held(taskId);
     if (held.phase !== 'exited') return;
     Object.assign(held, { phase: 'created', error: '', health: held.health && 'starting', run: { history } });
+  }
+
+  async revive({ id }: Task, _setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    await this.#enter('create', id, signal);
+    const held = this.#held(id);
+    if (held.phase !== 'exited') return;
+    Object.assign(held, { phase: 'created', error: '', health: held.health && 'starting', run: {} });
   }
 
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {

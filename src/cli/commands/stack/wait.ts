@@ -7,6 +7,7 @@ import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
+import { awaitsRestart } from '../../../model/status/restarts.ts';
 import {
   POLL_MS,
   reportOutcome,
@@ -125,7 +126,8 @@ function failedMeanwhile(states: ReadonlyMap<string, ServiceState>, services: re
       .filter(hasEnded)
       .toSorted((a, b) => a.meta.createdAt - b.meta.createdAt)
       .at(-1);
-    return running < desired && last !== undefined && hasFailed(last);
+    const isRestarting = tasks.some(({ status }) => awaitsRestart(status));
+    return running < desired && (isRestarting || (last !== undefined && hasFailed(last)));
   });
 }
 

@@ -186,6 +186,8 @@ const memberStatus = openObject<MemberStatus>({
   reached: ifValid(z.enum(['probing', 'ready'])),
   restarts: amount,
   exitsInRow: ifValid(z.int()),
+  delayMs: ifValid(z.number()),
+  attempts: ifValid(z.int()),
   run: ifValid(memberRun),
   previousRun: ifValid(memberRun),
 }).overwrite(compact);

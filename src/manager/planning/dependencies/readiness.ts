@@ -9,6 +9,7 @@ import { findCondition } from '../../../model/status/conditions.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
 import { awaitsNode, isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
+import { crashingMember } from '../../../model/status/restarts.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
@@ -160,6 +161,7 @@ function troubleOf(tasks: readonly Task[], last: Task, nowMs: number): Readiness
   if (awaitsDependency(last.status)) return WAITING;
   const blocked = findCondition(last, 'Blocked');
   if (blocked !== undefined && blocked.reason !== 'NotReady') return failing(blocked.message);
+  if (crashingMember(last.status) !== undefined) return failing(last.status.error);
   // A job may run for as long as it needs.
   if (isUp(last)) return WAITING;
   const failed = tasks.filter((task) => findCondition(task, 'Failed') !== undefined);

@@ -5,18 +5,20 @@
  * - A task that is up leaves only if another node can start its successor now. Unless it shares or is a canary, that
  *   node prepares the successor first.
  * - A pod that can restart in place stays, up or not, for as long as its node awaits the engine. So does a task that waits for its node.
+ * - So does a project's task, unless it has no data there and another node can start its successor.
  */
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { outlastsEngine } from '../../../model/pod.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { handover, lacksRuntime, servesWithoutRuntime } from '../../../model/slots/slot-state.ts';
-import { awaitsNode, compareTaskStates, isLive } from '../../../model/task-state.ts';
+import { awaitsNode, compareTaskStates, isLive, isUp } from '../../../model/task-state.ts';
 import { isAnonymousVolume } from '../../../model/volumes/mounts.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { isExclusive } from '../replacement/claims.ts';
 import { withCompanions } from '../replacement/companions.ts';
+import { restartsInPlace } from '../../state/in-place.ts';
 import { advanceHandover } from './handover.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
 import { reserveRoom } from '../scheduler/successor-fit.ts';
@@ -31,10 +33,14 @@ import { slotsOf } from './slots.ts';
 /** Neither room elsewhere nor a task's exit marks the node as dirty, so it is examined again at this interval. */
 const RECHECK_MS = 3_000;
 
-function awaitsEngine({ description }: ClusterNode, task: Task): boolean {
+function hasLostEngine({ description }: ClusterNode, task: Task): boolean {
   if (description.isEngineAwaited !== true || task.spec.runtime !== 'docker') return false;
   const hasStarted = compareTaskStates(task.status.state, 'starting') >= 0;
-  return hasStarted && isLive(task) && outlastsEngine(task.spec.pod?.restart);
+  return hasStarted && isLive(task);
+}
+
+function awaitsEngine(node: ClusterNode, task: Task): boolean {
+  return hasLostEngine(node, task) && outlastsEngine(task.spec.pod?.restart);
 }
 
 /** With `place-first`, the task gets a successor meanwhile. */
@@ -48,6 +54,7 @@ export function stayingTasks(builder: PlanBuilder, view: StateView, node: Cluste
     const isUnknown = awaitsNode(task) && lacksRuntime(node, task);
     if (isUnknown || awaitsEngine(node, task)) kept.set(task, 'wait');
     else if (servesWithoutRuntime(node, task)) undecided.add(task);
+    else if (hasLostEngine(node, task) && restartsInPlace(view, node, task)) undecided.add(task);
   }
   if (undecided.size + kept.size === 0) return kept;
   const usage = view.derived(clusterUsage);
@@ -82,7 +89,7 @@ function slotOf(view: StateView, service: Service, task: Task): Slot | undefined
 function nextStep(builder: PlanBuilder, view: StateView, task: Task, group: readonly Task[]): Stay | null {
   const service = view.get('service', task.serviceId);
   const slot = service && slotOf(view, service, task);
-  if (service === undefined || slot === undefined || group.length > 1)
+  if (service === undefined || slot === undefined || group.length > 1 || !isUp(task))
     return reserveRoom(view, builder.context, group) ? null : 'wait';
   // Any other task of the slot can take over, also one that an update or a move created.
   const next = slot.active.findLast((one) => one !== task);

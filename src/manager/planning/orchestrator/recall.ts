@@ -25,6 +25,7 @@ import { newMemo } from '../../state/memo.ts';
 import { recallableTasks } from '../../state/outage-index.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import { dataOf, homeOf } from '../../state/task-data.ts';
+import { restartsInPlace } from '../../state/in-place.ts';
 import type { StateView } from '../../state/view.ts';
 import { rivalsOf } from '../replacement/claims.ts';
 import { recallTask } from '../replacement/replace.ts';
@@ -129,6 +130,11 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
     return 'wait';
   }
   if (!mayRunTwice && standIns.some((one) => holdsPlace(one) && mayHaveStarted(one))) return 'give-up';
+  // After a reboot, the daemon may be back before its engine.
+  if (!hasStoodIn && node.description.isEngineAwaited && restartsInPlace(view, node, task)) {
+    wakeBy(builder, context.nowMs + REPORT_MS);
+    return 'wait';
+  }
   if (isOutdated(view, service, task, standIns) || !hasItsPlace(view, service, node, task, standIns))
     return 'give-up';
   if (!standIns.some(isServing)) return 'recall';

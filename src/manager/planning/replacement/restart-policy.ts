@@ -11,6 +11,7 @@ import type { RestartHistory, Service, Task } from '../../../model/objects.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { isLive } from '../../../model/task-state.ts';
+import { attemptsInPlace } from '../../../model/status/restarts.ts';
 import { BACKOFF_RESET_MS } from '../../../model/workload/rollout-limits.ts';
 import { awaitsTurn } from '../orchestrator/slots.ts';
 import { rules, type StopCause } from './rules.ts';
@@ -46,7 +47,7 @@ export function mayRestart(task: Task, cause: StopCause, isJob = false): boolean
   if ((condition === 'on-failure' || isJob) && task.status.state === 'complete') return false;
   if (maxAttempts === 0) return true;
   const limit = windowMs === 0 ? maxAttempts : Math.min(maxAttempts, WINDOW_RESTARTS_MAX);
-  return countedRestarts(task) < limit;
+  return countedRestarts(task) + attemptsInPlace(task.status) < limit;
 }
 
 /** The replacement's restart history. It is kept per spec version, and only if the policy needs it. */
@@ -59,7 +60,8 @@ export function historyAfter(service: Service, task: Task, cause: StopCause): Re
   const at = endedAt(task);
   const kept = windowMs === 0 ? [] : [...(past?.times ?? []), at].filter((time) => time > at - windowMs);
   const limit = Math.min(maxAttempts, WINDOW_RESTARTS_MAX);
-  const history = { count: (past?.count ?? 0) + 1, times: limit === 0 ? [] : kept.slice(-limit) };
+  const inPlace = task.specVersion === template.specVersion ? attemptsInPlace(task.status) : 0;
+  const history = { count: (past?.count ?? 0) + inPlace + 1, times: limit === 0 ? [] : kept.slice(-limit) };
   if (backoff === undefined) return history;
   const ranMs = at - (task.delayedStart?.notBefore ?? task.meta.createdAt);
   const isReset = ranMs >= (backoff.resetAfterMs ?? BACKOFF_RESET_MS);

@@ -4,6 +4,7 @@ import { needsRunning } from '../../../model/placement/sharing.ts';
 import { GRACE_PERIOD_MS } from '../../../model/status/service-conditions.ts';
 import { hasFailed, isUp } from '../../../model/task-state.ts';
 import { mayBeOneShot } from '../../../model/workload/one-shot.ts';
+import { wholeMember } from '../../../model/status/restarts.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import { isCreatedByUpdate } from '../orchestrator/slots.ts';
@@ -31,6 +32,11 @@ function wasServing(tasks: readonly Task[], { startedAt }: UpdateStatus): boolea
   const last = tasks.at(-1) as Task;
   if (tasks.some((task) => task !== last && isUp(task))) return true;
   if (last.nodeId === '' || last.finished === true || hasFailed(last)) return false;
+  const member = wholeMember(last.spec, last.status);
+  if (member?.exitsInRow !== undefined)
+    return (
+      member.run?.finishedAt === undefined && last.status.at - (member.run?.startedAt ?? 0) >= GRACE_PERIOD_MS
+    );
   const isRetry =
     last.origin?.kind === 'ended' ||
     tasks.some((task) => task.specVersion === last.specVersion && hasFailed(task));

@@ -114,6 +114,13 @@ export class ApiMounts {
     }
   }
 
+  /** Opens the socket for a container that is about to start again. */
+  async revive(info: Dockerode.ContainerInspectInfo): Promise<void> {
+    this.#stoppedAtMs.delete(info.Id);
+    if (info.Mounts.some(({ Source }) => basename(Source) === TASK_SOCKET_NAME))
+      await this.#dependencies.api.open();
+  }
+
   /** Why a container did not finish, whatever its exit code; undefined unless {@link adopt} stopped it. */
   stopReason(containerId: string, finishedAtMs: number): string | undefined {
     return finishedAtMs >= (this.#stoppedAtMs.get(containerId) ?? Number.POSITIVE_INFINITY)

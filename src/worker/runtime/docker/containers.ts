@@ -65,6 +65,18 @@ export class DockerContainers {
     await this.#engine.call(what, signal, work, ENGINE_SLOW_CALL_MS);
   }
 
+  /** Also from a network that no longer exists. */
+  async disconnect(id: string, network: string, signal: AbortSignal): Promise<void> {
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#engine.changes.getNetwork(network).disconnect({ Container: id, Force: true, abortSignal });
+    await this.#engine.call(`disconnect container ${id.slice(0, 12)} from network ${network}`, signal, work);
+  }
+
+  async networkId(name: string, signal: AbortSignal): Promise<string> {
+    return (await this.#engine.json<{ Id: string }>('GET', `/networks/${encodeURIComponent(name)}`, signal))
+      .Id;
+  }
+
   /** Connects the remaining networks, then gives the container its final name. */
   async complete(id: string, plan: ContainerPlan, signal: AbortSignal): Promise<void> {
     for (const one of plan.furtherNetworks) await this.connect(id, one, signal);

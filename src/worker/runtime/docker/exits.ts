@@ -20,6 +20,9 @@ import type { RuntimeTaskState } from '../../types.ts';
 /** Containers whose events are remembered; the oldest are forgotten first. */
 const CONTAINERS_MAX = 4_096;
 
+/** An event of swarmd's own in the log. */
+const REVIVED = 'revived';
+
 export const STOPPED_FROM_OUTSIDE = 'it was stopped by the engine or by another program';
 export const ENDED_WITH_ENGINE = 'it exited while the engine was down';
 
@@ -42,6 +45,8 @@ export class DockerExits {
   readonly #engine: DockerEngine;
   readonly #path: string | undefined;
   readonly #exits = new Map<string, Exit>();
+  /** The containers that had events in the log when this daemon began. */
+  readonly #restored = new Set<string>();
 
   /** @param path of the event log; without it nothing is kept across restarts of the daemon. */
   constructor(engine: DockerEngine, path: string | undefined) {
@@ -51,12 +56,16 @@ export class DockerExits {
       const event = parseEvent(line);
       if (event !== null) this.#remember(event);
     }
+    for (const taskId of this.#exits.keys()) this.#restored.add(taskId);
   }
 
   record(event: EngineEvent): void {
-    if (!this.#remember(event) || event.action !== 'kill' || this.#path === undefined) return;
+    if (!this.#remember(event) || event.action === 'die' || this.#path === undefined) return;
     const { [TASK_LABEL]: task, signal } = event.labels;
-    const line = JSON.stringify({ Action: 'kill', Actor: { Attributes: { [TASK_LABEL]: task, signal } } });
+    const line = JSON.stringify({
+      Action: event.action,
+      Actor: { Attributes: { [TASK_LABEL]: task, signal } },
+    });
     try {
       // The engine may be shutting down, and the daemon may follow before it can inspect the container.
       appendFileSync(this.#path, `${line}\n`, { mode: 0o600 });
@@ -77,6 +86,11 @@ export class DockerExits {
   /** Its signals are still recorded, so that a later daemon does not take an exit with 0 for a success. */
   abandoned(taskId: TaskId): void {
     this.#exitOf(taskId).isAbandoned = true;
+  }
+
+  /** The events so far say nothing of the container's next run, also to a later daemon. */
+  revived(taskId: TaskId): void {
+    this.record({ action: REVIVED, labels: { [TASK_LABEL]: taskId } });
   }
 
   forget(taskId: TaskId): void {
@@ -133,6 +147,11 @@ export class DockerExits {
   /** Whether the event was kept. */
   #remember({ action, labels }: EngineEvent): boolean {
     const taskId = labels[TASK_LABEL];
+    if (taskId !== undefined && action === REVIVED) {
+      const isLogged = this.#exits.get(taskId)?.signals.size;
+      this.#exits.delete(taskId);
+      return Boolean(isLogged) || this.#restored.delete(taskId);
+    }
     if (taskId === undefined || (action !== 'kill' && action !== 'die')) return false;
     const exit = this.#exitOf(taskId);
     if (exit.isOwnStop === true) return false;

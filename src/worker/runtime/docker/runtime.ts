@@ -36,6 +36,9 @@ import { DockerEngine } from './engine.ts';
 import { engineOutage } from './errors.ts';
 import { DockerExits } from './exits.ts';
 import { GarbageCollector, type KeepTimes } from './garbage-collector.ts';
+import { rejoinNetworks, RevivedContainers } from './revival.ts';
+import { engineStatus } from './storage/helper.ts';
+import { holderOf, memberId } from '../../core/pod.ts';
 import { heldImages } from './held-images.ts';
 import { DockerImages } from './image.ts';
 import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
@@ -138,6 +141,7 @@ export class DockerRuntime implements Runtime {
   readonly #gates: StartGates;
   readonly pauseImage: PauseImage;
   readonly #apiMounts: ApiMounts | null;
+  readonly #revived = new RevivedContainers();
   readonly #ids = new Map<TaskId, string>();
   /** Warnings that are shown with a task's status. */
   readonly #notes = new Map<TaskId, ReadonlySet<string>>();
@@ -370,7 +374,27 @@ export class DockerRuntime implements Runtime {
     using _starting = await this.#storage.admit(found.id, signal);
     await this.#storage.beforeStart(taskId, found.id, signal);
     if (this.#fence.guards(taskId)) this.#fence.beforeStart(taskId, await this.#required(taskId, signal));
-    await this.#containers.start(taskId, found.id, signal);
+    await this.#containers.start(taskId, found.id, signal).catch((error: unknown) => {
+      // After a refusal it has exited as before. Without an answer, the engine may still start it.
+      if (engineStatus(error) !== undefined) this.#revived.forget(taskId);
+      throw error;
+    });
+  }
+
+  async revive(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    const info = await this.#required(task.id, signal);
+    if (isUp(info)) return;
+    await this.restoreFiles(task, setup, signal);
+    await this.#apiMounts?.revive(info);
+    await rejoinNetworks(this.#containers, info, setup.networking, signal);
+    await this.#storage.revive(
+      setup.pod ? memberId(setup.pod.shape, holderOf(setup.pod.shape)) : task.id,
+      info,
+      signal,
+    );
+    this.#exits.revived(task.id);
+    this.#pauses.forget(task.id);
+    this.#revived.add(task.id, info);
   }
 
   /** Lets a container start whose pod's network has ended with its holder. */
@@ -448,6 +472,7 @@ export class DockerRuntime implements Runtime {
     this.#exits.forget(taskId);
     this.#pauses.forget(taskId);
     this.#gates.forget(taskId);
+    this.#revived.forget(taskId);
     this.#liveness.observe(taskId, null);
   }
 
@@ -476,9 +501,10 @@ export class DockerRuntime implements Runtime {
   /** The task's state. A container stopped by another program has not finished, whatever its exit code. */
   async #stateOf(
     taskId: TaskId,
-    info: Dockerode.ContainerInspectInfo,
+    found: Dockerode.ContainerInspectInfo,
     signal: AbortSignal,
   ): Promise<RuntimeTaskState> {
+    const info = this.#revived.shown(taskId, found);
     this.#fence.observe(taskId, info);
     this.#pauses.observe(taskId, info.State.Paused);
     if (awaitsClient(info)) this.#gates.add(taskId);

@@ -33,7 +33,8 @@ export function taskState(
     ports: portMappings(info),
     ...(mounts.length === 0 ? {} : { mounts }),
     ...pod,
-    ...(restarts && { history: historyOf(info.Config.Labels), ...(startedAtMs > 0 && { startedAtMs }) }),
+    ...(restarts && { history: historyOf(info.Config.Labels) }),
+    ...(startedAtMs > 0 && { startedAtMs }),
   };
   if (isUp(info)) {
     const health = healthOf(info, wasPaused);

@@ -2,6 +2,7 @@
  * The lifecycle of a project:
  * - A one-off starts at most one task, and is removed after its end.
  * - A slot that is done starts no task until its service is changed or retried.
+ * - Only a project's container starts again, and only as its restart policy allows or after a stop by its node.
  * - A slow starter does not fail for its health check before that has passed.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
@@ -9,6 +10,7 @@ import type { Task } from '../../../../src/model/objects.ts';
 import { isOneOff } from '../../../../src/model/stack/one-off.ts';
 import { isOfProject } from '../../../../src/model/stack/project.ts';
 import { UNHEALTHY_ERROR } from '../../../../src/model/status/texts.ts';
+import { KEEP_CONTAINER_LABEL } from '../../../../src/model/workload/traits.ts';
 import { SLOW_START_LABEL } from '../../../../src/model/workload/slow-start.ts';
 import { isWanted } from '../../model/state.ts';
 import { describeRun, type Ledger, type PromiseCheck } from '../ledger.ts';
@@ -71,6 +73,31 @@ export function staysDone(ledger: Ledger): PromiseCheck {
         done.set(key, { specVersion, clockWentBack });
         ledger.count(`check.done.${after.status.state}`);
       }
+    },
+  };
+}
+
+export function restartsInPlace(ledger: Ledger): PromiseCheck {
+  const attempts = new Map<string, number>();
+  return {
+    started(run) {
+      const { container, record } = run;
+      const { id, spec } = record.task;
+      if (container.revivedAfter === undefined || container.member.id !== id) return;
+      ledger.count('check.restartInPlace');
+      if (!record.specs.some((one) => isOfProject(one) && one.labels[KEEP_CONTAINER_LABEL] !== 'false'))
+        ledger.breach(`in place: ${describeRun(run)} starts again, but keeps no container`);
+      // The exit may have overtaken the stop that a user, a provider or a sidecar caused.
+      const hasOtherCause = ledger.restartedTasks.has(id) || (spec.shares ?? container.pod) !== undefined;
+      if (container.revivedAfter === 'stop' && !hasOtherCause)
+        ledger.breach(`in place: ${describeRun(run)} was stopped and started unasked`);
+      if (hasOtherCause) return;
+      const { condition, maxAttempts, windowMs } = spec.restart;
+      const count = (attempts.get(id) ?? 0) + 1;
+      attempts.set(id, count);
+      const isAllowed = condition === 'any' || (condition === 'on-failure' && container.revivedAfter !== 0);
+      if (!isAllowed || (maxAttempts > 0 && windowMs === 0 && count > maxAttempts))
+        ledger.breach(`in place: ${describeRun(run)} starts again against its restart policy`);
     },
   };
 }

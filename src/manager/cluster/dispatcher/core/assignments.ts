@@ -44,6 +44,8 @@ import { attachedNodes } from './attached-nodes.ts';
 import { drainingOf, withRoutedPorts } from '../../../../model/routes/task-ports.ts';
 import { markedEndpoint } from '../../../../model/canary/endpoints.ts';
 import { isNamesOnly } from '../../../../model/network/names-only.ts';
+import type { TaskInPlace } from '../../../../model/workload/in-place.ts';
+import { inPlaceOf } from '../../../state/in-place.ts';
 import { UNREADY } from '../../../../model/network/selected-endpoints.ts';
 import { includingSelectors, selectionsOf, selectorRecordOf } from './selections.ts';
 import { withSelectorDraining } from '../../../state/selected-ports.ts';
@@ -380,10 +382,15 @@ export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
   // The node keeps a recallable task until the planners have decided.
   const service = isRecallable(task) ? view.get('service', task.serviceId) : undefined;
   const desired = service === undefined ? task : { ...task, desiredState: runningState(service) };
-  const assigned = withSelectorDraining(view, withDefaultUser(view, desired));
+  const assigned = withSelectorDraining(view, withDefaultUser(view, withInPlace(view, desired)));
   const names = existingVolumes(view, task);
   const guarded = names.length === 0 ? assigned : { ...assigned, existingVolumes: names };
   return hasAnonymousData(view, task) ? { ...guarded, hasAnonymousData: true } : guarded;
+}
+
+function withInPlace(view: StateView, task: Task): TaskInPlace {
+  const inPlace = inPlaceOf(view, task);
+  return inPlace === undefined ? task : { ...task, inPlace };
 }
 
 /**

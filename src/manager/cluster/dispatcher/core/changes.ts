@@ -18,6 +18,7 @@ import {
 } from './assignments.ts';
 import { frontScopes } from './scopes.ts';
 import type { SharedRecords } from './shared-records.ts';
+import { changedInPlace } from '../../../state/in-place.ts';
 import { changedMembers } from './members.ts';
 import { canaryWeightOf, isCanary } from '../../../../model/canary/status.ts';
 import { selectedTasks, selectorsOfTask } from '../../../state/selector-index.ts';
@@ -109,6 +110,14 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         break;
     }
   }
+  for (const { id } of new Set(changes.flatMap((change) => changedInPlace(view, change))))
+    for (const task of view.tasksOfService(id))
+      if (task.nodeId !== '' && isDispatchable(view, task))
+        sink.mark(task.nodeId, 'task', task.id, {
+          kind: 'task',
+          id: task.id,
+          value: assignedTask(view, task),
+        });
   owned.delete(undefined);
   // A service that is being removed has a record too, but its name does not find it.
   for (const { id, spec } of owned.size === 0 ? [] : view.all('service'))

@@ -7,6 +7,7 @@ import type { Change } from '../../../state/actions.ts';
 import type { Follower, StateView } from '../../../state/view.ts';
 import { isServing } from '../../../../model/task-state.ts';
 import { reverseIndex } from '../../../state/reverse-index.ts';
+import { isBetweenRuns, isStarting } from '../../../../model/status/restarts.ts';
 import { selectorsOfTask } from '../../../state/selector-index.ts';
 import { unpublishedPorts } from '../../../../model/routes/task-ports.ts';
 import { traitsOf } from '../../../../model/workload/traits.ts';
@@ -15,7 +16,8 @@ import { traitsOf } from '../../../../model/workload/traits.ts';
 function isCandidate(task: Task): boolean {
   const { status, serviceAnnotations, spec, endpointSpec } = task;
   if (
-    status.state !== 'starting' ||
+    !isStarting(spec, status) ||
+    isBetweenRuns(spec, status) ||
     task.desiredState !== 'running' ||
     !traitsOf(serviceAnnotations).servesWhileStarting
   )

@@ -150,6 +150,10 @@ function exitEvents(entry: Entry, subject: Subject, before: Task | null, task: T
       ...(isOutOfMemory && { oom: 'true' }),
     };
     const output = member === exited[0] ? entry.outputs?.get(task.id) : undefined;
+    if (task.spec.pod === undefined && lastExitOf(member)?.exitCode === 0) {
+      emit(entry, subject, 'completed', message);
+      continue;
+    }
     emit(entry, subject, 'failed', message, { attributes, output });
     if (beginsCrashLoop(member) && isFirstToCrash(entry, task))
       crashLoopEvent(entry, subject, task, { kind: 'task-failed', message });

@@ -192,6 +192,11 @@ export class TaskStorage {
     }
   }
 
+  /** Mounts the volumes in memory again, for a container that has exited and is to start. */
+  revive(owner: TaskId, info: Dockerode.ContainerInspectInfo, signal: AbortSignal): Promise<void> {
+    return this.#requireMemory(info, owner, signal);
+  }
+
   /** Frees the memory of a task that has ended. Its containers stay for their logs. */
   async release(owner: TaskId, members: readonly TaskId[]): Promise<void> {
     const paths = this.#memory.get(owner);
