@@ -265,6 +265,12 @@ class Daemon implements RunningNode {
       socketPath: this.#options.socketPath,
       engineHost: this.#options.engineHost,
       nodeLogin: askHelper,
+      projects: {
+        containers: () => this.#member?.projectContainers() ?? [],
+        isLocal: ({ nodeId }) => nodeId === this.nodeId,
+        openEngine: async (task, signal, caller) =>
+          await this.#requireMember().requireManager().tasks.openEngine(task, signal, caller),
+      },
       events: this.#events,
       observer: this.#audit,
       verifier: () => this.#requireMember().requireManager().identities,

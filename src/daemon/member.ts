@@ -66,6 +66,8 @@ import type { AccessObserver } from '../http/access/gate.ts';
 import { clusterArchive } from './recovery/archive.ts';
 import { clockWarnings, keepSteadyTime, type SteadyClock } from './steady-clock.ts';
 import { resticOf } from './restic.ts';
+import { containersIn } from '../manager/state/project-containers.ts';
+import { type ProjectContainer, projectContainers } from '../model/stack/compose-names.ts';
 
 const random = systemRandom();
 
@@ -347,6 +349,15 @@ export class Member {
 
   get role(): 'manager' | 'worker' {
     return this.#stored.identity.role;
+  }
+
+  /** From this manager's replica, or else from this worker's tasks. */
+  projectContainers(): ProjectContainer[] {
+    if (this.#manager !== null) return containersIn(this.#manager.stateMachine.store);
+    const own = this.#worker?.agent
+      .tasks()
+      .flatMap(({ task, status }) => (task === null ? [] : { ...task, status }));
+    return projectContainers(own ?? [], () => undefined);
   }
 
   async #startManager(start: Membership['start']): Promise<void> {

@@ -67,6 +67,7 @@ import { canonical, deviceWith, hostAddresses } from './host-addresses.ts';
 import { hostMetrics } from '../worker/core/host-metrics.ts';
 import { isLoopback } from '../model/network/ip-address.ts';
 import { type ReadSyncs, SlownessMonitor } from '../worker/slowness-monitor.ts';
+import { parseTarget, socketAddressOf } from '../http/target.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -302,6 +303,7 @@ export class WorkerAssembly {
       },
       {
         runtimes: this.#runtimes,
+        engine: engineHost === null ? undefined : socketAddressOf(parseTarget(engineHost)),
         watchdog,
         networks: this.#predecessors.before({
           reconcile: () => this.#networks.reconcile(),

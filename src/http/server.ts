@@ -50,6 +50,7 @@ import {
   withOrigins,
 } from './web/front.ts';
 import type { AskHelper } from '../model/image-origin.ts';
+import { ContainerRouter, type ProjectSource } from './docker/projects/container-router.ts';
 
 /**
  * The idle timeout. It is longer than a stall of the daemon, during which a request may be waiting on an idle
@@ -91,6 +92,7 @@ export interface HttpServerOptions {
   /** Address of the node's container engine; null: none. */
   readonly engineHost: string | null;
   readonly nodeLogin?: AskHelper;
+  readonly projects?: ProjectSource;
   /** The source of cluster events. */
   readonly events: EventFeed;
   readonly log: Logger;
@@ -150,6 +152,7 @@ export class HttpServer {
     });
     this.#caPem = tls?.credentials.caPem ?? '';
     const engine = engineHost === null || web !== null ? null : new EngineProxy(engineHost, nodeLogin);
+    const containers = engine && new ContainerRouter(engine, options.projects);
     this.#app = Fastify({
       bodyLimit: REQUEST_BYTES_MAX,
       clientErrorHandler: rejectMalformed,
@@ -187,6 +190,7 @@ export class HttpServer {
       callerOf,
       gate,
       engine,
+      containers,
       events,
       log,
       signalOf,
@@ -231,10 +235,16 @@ export class HttpServer {
         gate.admit(caller, CHANNEL_METHOD);
         this.#proxied.delete(client);
         this.#channels.take(client, head, caller, lost);
-      } else if (engine !== null) {
+      } else if (containers !== null) {
         lost.addEventListener('abort', () => client.destroy());
         await gate.admitToEngine(request);
-        await engine.upgrade(request, client, head);
+        const route = await containers.route(
+          request,
+          withoutVersion(request.url ?? '/'),
+          callerOf(request),
+          lost,
+        );
+        await route.engine.upgrade(request, route.url, client, head);
       }
     };
     this.#app.server.on('upgrade', (request, client, head) => {

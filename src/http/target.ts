@@ -15,3 +15,10 @@ export function parseTarget(host: string): Target {
   }
   return { host: (tcp[1] as string).replace(/^\[|\]$/g, ''), port: Number(tcp[2]) };
 }
+
+/** The target as `net.connect` takes it. */
+export function socketAddressOf(
+  target: Target,
+): { readonly path: string } | { readonly host: string; readonly port: number } {
+  return 'socketPath' in target ? { path: target.socketPath } : target;
+}

@@ -8,7 +8,7 @@
  *   `manager.link`.
  *
  * Over a reverse connection, which survives a change of leader, it serves the stream `worker.channel` (ChannelRequest;
- * ChannelFrame both ways).
+ * ChannelFrame both ways), and the stream `worker.engine`, whose `data` frames are a connection to its engine.
  *
  * Invariants: output is byte-exact (`bytes` if it is not valid UTF-8), and resuming from a position neither loses nor
  * repeats a line.

@@ -53,6 +53,7 @@ export interface AgentDependencies {
   onRouting(state: RoutingState, isCurrent: boolean): Promise<void>;
   /** The router's counters; none for services that it does not serve. */
   readonly traffic?: TaskStreamDependencies['traffic'];
+  readonly engine?: TaskStreamDependencies['engine'];
   readonly hostUsage?: TaskStreamDependencies['hostUsage'];
   readonly routeCounters?: SamplerDependencies['routeCounters'];
   /** The routing state on the disk, before the node first describes itself. */

@@ -155,6 +155,7 @@ export class Agent {
       traffic,
       routeCounters,
       hostUsage,
+      engine: this.#dependencies.engine,
       sampler: this.#sampler,
       runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
       canRestart: (taskId) => canRestart(this.#state.tasks.get(taskId), this.#state.tasks),

@@ -24,6 +24,7 @@ import { SwarmdError } from '../../src/base/errors.ts';
 import type { RpcConnection } from '../../src/rpc/types.ts';
 import { aNode } from './fixtures/builders.ts';
 import { apiContext, MemoryLog } from './fixtures/manager.ts';
+import type { ProjectSource } from '../../src/http/docker/projects/container-router.ts';
 
 export interface HttpAnswer {
   readonly status: number;
@@ -55,7 +56,11 @@ export interface ApiNode {
 
 /** Starts the node. `engineHost`: a container engine, real or not. */
 export async function startApiNode(
-  options: { readonly engineHost?: string | null; readonly isWorker?: boolean } = {},
+  options: {
+    readonly engineHost?: string | null;
+    readonly isWorker?: boolean;
+    readonly projects?: ProjectSource;
+  } = {},
 ): Promise<ApiNode> {
   const random = seededRandom(7);
   const log = new MemoryLog();
@@ -124,6 +129,7 @@ export async function startApiNode(
   const server = await HttpServer.listen({
     socketPath,
     engineHost: options.engineHost ?? null,
+    ...(options.projects && { projects: options.projects }),
     events,
     log: silentLogger,
     callerOf: () => api.caller,

@@ -10,7 +10,8 @@ import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { printError, printLine } from '../output/format.ts';
 
 export const DETACH_KEYS = 'ctrl-p,ctrl-q';
-const TASK_ARGUMENT = 'task (id or name such as web.1), or a service with one running task';
+const TASK_ARGUMENT =
+  "task (id or name such as web.1), a project's container, or a service with one running task";
 
 export interface ExecFlags {
   readonly interactive?: boolean;

@@ -1,5 +1,5 @@
 /**
- * A reverse proxy to the node's container engine, for the requests that swarmd does not serve itself.
+ * A reverse proxy to a container engine, for the requests that swarmd does not serve itself.
  *
  * - A request is never retried, except a failed lookup in a registry, with the node's own login.
  * - The client's token is never passed on.
@@ -7,7 +7,7 @@
  * - The API version is lowered to the engine's if that is older.
  */
 import { type IncomingMessage, request, type ServerResponse, STATUS_CODES } from 'node:http';
-import { createConnection, type Socket } from 'node:net';
+import { createConnection } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
@@ -15,10 +15,10 @@ import { errorMessage } from '../../base/errors.ts';
 import { readBounded } from '../../base/read-bounded.ts';
 import type { AskHelper } from '../../model/image-origin.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
-import { parseTarget, type Target } from '../target.ts';
+import { parseTarget, socketAddressOf, type Target } from '../target.ts';
 import { DockerError } from './errors.ts';
 import { VERSION_MAX } from './request.ts';
-import { versionOf, withoutVersion } from './url.ts';
+import { versionOf } from './url.ts';
 
 /** The error message for a request that needs an engine on a node without one. */
 export const NO_ENGINE =
@@ -40,17 +40,24 @@ const privateHeaders: readonly string[] = [OWN_HEADER, 'authorization'];
 /** Rewrites the body of a successful response before it is sent to the client. */
 export type ResponseHook = (body: string) => Promise<string>;
 
+/** The engine of another node. */
+export interface RemoteEngine {
+  /** Where it is, for messages. */
+  readonly name: string;
+  readonly createConnection: () => Duplex;
+}
+
 export class EngineProxy {
   readonly #nodeLogin: AskHelper | undefined;
-  readonly #target: Target;
+  readonly #target: Target | RemoteEngine;
   readonly #host: string;
   /** The engine's minor API version, from its last ping response. */
   #version: number | null = null;
 
-  constructor(host: string, nodeLogin?: AskHelper) {
+  constructor(host: string | RemoteEngine, nodeLogin?: AskHelper) {
     this.#nodeLogin = nodeLogin;
-    this.#host = host;
-    this.#target = parseTarget(host);
+    this.#host = typeof host === 'string' ? host : host.name;
+    this.#target = typeof host === 'string' ? parseTarget(host) : host;
   }
 
   /** Proxies a request and its response. `path` has no version prefix. */
@@ -73,7 +80,10 @@ export class EngineProxy {
     const response = image === null ? first : await this.#lookUpAgain(image, target, first, to);
     const status = response.statusCode ?? 502;
     if (hook !== undefined && status < 300) {
-      const text = await hook(await readText(response));
+      const content = await readBounded(response as AsyncIterable<Buffer>, MERGE_BYTES_MAX);
+      if (content === null)
+        throw new DockerError(502, `the response of the engine at ${this.#host} is too large`);
+      const text = await hook(content.toString());
       const headers = withoutHops(response.rawHeaders, ['content-length']);
       to.writeHead(status, response.statusMessage, headers).end(text);
       return;
@@ -101,18 +111,18 @@ export class EngineProxy {
     return await this.#send('GET', target, { headers, signal: gone.signal });
   }
 
-  /** Proxies an upgraded connection: attach, exec and build sessions. */
-  async upgrade(from: IncomingMessage, client: Duplex, head: Buffer): Promise<void> {
-    const url = from.url ?? '/';
+  /** Proxies an upgraded connection: attach, exec and build sessions. `path` has no version prefix. */
+  async upgrade(from: IncomingMessage, path: string, client: Duplex, head: Buffer): Promise<void> {
     let target: string;
-    let engine: Socket;
+    let engine: Duplex;
     try {
-      target = await this.#versioned(withoutVersion(url), versionOf(url));
+      target = await this.#versioned(path, versionOf(from.url ?? '/'));
       engine = await this.#connect();
     } catch (error) {
       rejectUpgrade(client, this.#unavailable(error));
       return;
     }
+    engine.on('error', () => client.destroy());
     // The client may have lost access meanwhile.
     if (client.destroyed) {
       engine.destroy();
@@ -219,7 +229,7 @@ export class EngineProxy {
           ...this.#target,
           method,
           path,
-          agent: false,
+          ...('createConnection' in this.#target ? {} : { agent: false }),
           ...(headers === undefined ? {} : { headers, setHost: false }),
           ...(signal === undefined ? {} : { signal }),
         },
@@ -232,11 +242,13 @@ export class EngineProxy {
     });
   }
 
-  #connect(): Promise<Socket> {
+  #connect(): Promise<Duplex> {
+    const to = this.#target;
+    // The caller's listener for errors comes later.
+    if ('createConnection' in to) return Promise.resolve(to.createConnection().on('error', () => {}));
     return new Promise((resolve, reject) => {
-      const target = 'socketPath' in this.#target ? { path: this.#target.socketPath } : this.#target;
       // A client that has finished sending may still receive output.
-      const socket = createConnection({ ...target, allowHalfOpen: true });
+      const socket = createConnection({ ...socketAddressOf(to), allowHalfOpen: true });
       socket.once('connect', () => {
         socket.off('error', reject);
         resolve(socket);

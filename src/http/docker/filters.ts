@@ -9,8 +9,8 @@ import { DockerError } from './errors.ts';
 /** Values by key; a key without values is absent. */
 export type Filters = ReadonlyMap<string, readonly string[]>;
 
-/** Parses the parameter, rejecting keys that are not in `known`. */
-export function parseFilters(text: string | undefined, known: readonly string[]): Filters {
+/** Parses the parameter, rejecting keys that are not in `known`, if that is given. */
+export function parseFilters(text: string | undefined, known?: readonly string[]): Filters {
   if (text === undefined || text === '') return new Map();
   const value = tryParseJson(text);
   if (value === null) return new Map();
@@ -18,7 +18,7 @@ export function parseFilters(text: string | undefined, known: readonly string[])
   const filters = new Map<string, readonly string[]>();
   for (const [key, member] of Object.entries(value)) {
     const values = valuesOf(member);
-    if (!known.includes(key)) throw new DockerError(400, `invalid filter '${key}'`);
+    if (known?.includes(key) === false) throw new DockerError(400, `invalid filter '${key}'`);
     if (values.length > 0) filters.set(key, values);
   }
   return filters;

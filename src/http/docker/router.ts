@@ -69,10 +69,13 @@ import { initSwarm, joinSwarm } from './routes/swarm-join.ts';
 import { info, pingHeaders, serverHeaders, version } from './routes/system.ts';
 import { inspectTask, listTasks } from './routes/tasks.ts';
 import { pathOf, versionOf } from './url.ts';
+import type { ContainerRouter } from './projects/container-router.ts';
 
 /** The dependencies of the routes. */
 export interface DockerRoutesOptions {
   readonly engine: EngineProxy | null;
+  /** Null without an engine. */
+  readonly containers: ContainerRouter | null;
   readonly gate: Gate;
   readonly log: Logger;
   readonly events: EventFeed;
@@ -208,7 +211,7 @@ function flushHeadersEarly(reply: FastifyReply): FastifyReply {
 }
 
 function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
-  const { swarmOf, engine } = options;
+  const { swarmOf, engine, containers } = options;
   app.get('/networks', async (request, reply) =>
     sendList(
       reply,
@@ -245,7 +248,7 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
     }
     return await proxyToEngine(options, engine, request, reply);
   });
-  if (engine === null) return;
+  if (engine === null || containers === null) return;
   for (const verb of ['connect', 'disconnect'] as const) {
     app.post(`/networks/:id/${verb}`, async (request, reply) => {
       const parsed = read(request, reply);
@@ -269,9 +272,12 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
   for (const url of ['/containers/json', '/containers/:container/json']) {
     app.get(url, async (request, reply) => {
       const parsed = read(request, reply);
-      return await proxyToEngine(options, engine, request, reply, (body) =>
-        withClusterNetworks(engine, parsed, body),
-      );
+      return await proxyToEngine(options, engine, request, reply, async (body, from) => {
+        const json = await withClusterNetworks(from, parsed, body);
+        return 'container' in parsed.params
+          ? containers.inspected(parsed, json)
+          : await containers.listed(parsed, json);
+      });
     });
   }
   app.delete('/containers/:container', async (request, reply) =>
@@ -363,21 +369,25 @@ export function isEnginePath(path: string): boolean {
 }
 
 async function proxyToEngine(
-  { gate }: DockerRoutesOptions,
-  engine: EngineProxy,
+  { gate, containers, callerOf, signalOf }: DockerRoutesOptions,
+  local: EngineProxy,
   request: FastifyRequest,
   reply: FastifyReply,
-  hook?: ResponseHook,
+  rewrite?: (body: string, from: EngineProxy) => Promise<string>,
 ): Promise<FastifyReply> {
   await gate.admitToEngine(request.raw);
   const version = versionOf(request.originalUrl);
   const body = Buffer.isBuffer(request.body) ? request.body : request.raw;
+  const route = await containers?.route(request.raw, request.url, callerOf(request.raw), signalOf(reply));
+  const { engine = local, url = request.url } = route ?? {};
+  const hook: ResponseHook | undefined =
+    rewrite === undefined ? route?.hook : (text) => rewrite(text, engine);
   // By the path as the engine reads it, since other spellings reach the catch-all route.
   const conceals = request.method === 'GET' && describesContainers(enginePath(request.url));
   const concealing: ResponseHook = async (text) => withoutConcealed((await hook?.(text)) ?? text);
   reply.hijack();
   try {
-    await engine.forward(request.raw, body, request.url, reply.raw, version, conceals ? concealing : hook);
+    await engine.forward(request.raw, body, url, reply.raw, version, conceals ? concealing : hook);
   } catch (error) {
     writeError(reply.raw, toDockerError(error));
   }

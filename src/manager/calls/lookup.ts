@@ -11,6 +11,8 @@ import type {
   Cluster,
 } from '../../model/objects.ts';
 import type { NamedTable, StateView } from '../state/view.ts';
+import { findContainer, SHORT_ID_LENGTH } from '../../model/stack/compose-names.ts';
+import { containersIn } from '../state/project-containers.ts';
 
 interface Candidate {
   readonly id: string;
@@ -56,7 +58,19 @@ export function findService(view: StateView, ref: string): Service {
   return pick('service', ref, live, (service) => service.spec.name);
 }
 
-/** Finds a task by id, unique id prefix or name (`web.1`: the newest task of that slot). */
+/**
+ * The task of a project's container, by the container's id or name. Any deployer can choose a `container_name`,
+ * so that name never replaces the name of a service, or an id as listings show it.
+ */
+export function taskOfContainerRef(view: StateView, ref: string): Task | undefined {
+  if (view.get('task', ref) !== undefined || view.byName('service', ref) !== undefined) return undefined;
+  const isId =
+    ref.length >= SHORT_ID_LENGTH &&
+    [...view.all('service'), ...view.all('task')].some(({ id }) => id.startsWith(ref));
+  return isId ? undefined : findContainer(containersIn(view), ref)?.task;
+}
+
+/** Finds a task by id, unique id prefix, name (`web.1`: the newest task of that slot) or container. */
 export function findTask(view: StateView, ref: string): Task {
   const exact = view.get('task', ref);
   if (exact !== undefined) return exact;
@@ -64,7 +78,8 @@ export function findTask(view: StateView, ref: string): Task {
   const named = tasks
     .filter((task) => `${task.serviceAnnotations.name}.${task.slot}` === ref)
     .sort((a, b) => b.meta.createdAt - a.meta.createdAt);
-  if (named[0] !== undefined) return named[0];
+  const found = named[0] ?? taskOfContainerRef(view, ref);
+  if (found !== undefined) return found;
   return pick('task', ref, tasks, (task) => `${task.serviceAnnotations.name}.${task.slot}`);
 }
 

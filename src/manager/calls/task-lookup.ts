@@ -5,7 +5,7 @@ import type { Service, Task } from '../../model/objects.ts';
 import { podContainers } from '../../model/pod.ts';
 import type { StateView } from '../state/view.ts';
 import { hostnameOf } from '../state/hostname.ts';
-import { findService, findTask } from './lookup.ts';
+import { findService, findTask, taskOfContainerRef } from './lookup.ts';
 
 /** Limit on the task names listed in an error. */
 const NAMES_SHOWN_MAX = 5;
@@ -19,10 +19,12 @@ export function originOf(view: StateView, task: Task): TaskOrigin {
 
 /** Finds a task by id, id prefix or name (`web.1`: the slot's running task), or the only running task of a service. */
 export function findReachableTask(view: StateView, ref: string): Task {
-  const service = serviceNamed(view, ref);
+  const ofContainer = taskOfContainerRef(view, ref);
+  const service = ofContainer === undefined ? serviceNamed(view, ref) : null;
   if (service === null) {
     const task = findTask(view, ref);
-    if (task.status.state === 'running' || task.id.startsWith(ref)) return task;
+    if (task.status.state === 'running' || task.id.startsWith(ref) || task.id === ofContainer?.id)
+      return task;
     return runningTasks(view, task.serviceId).find(({ slot }) => slot === task.slot) ?? task;
   }
   const running = runningTasks(view, service.id);
@@ -41,6 +43,7 @@ export function findReachableTask(view: StateView, ref: string): Task {
 
 /** Finds a service, or else a task. If there is neither, the error is about the service. */
 export function findLogSource(view: StateView, ref: string): Service | Task {
+  if (taskOfContainerRef(view, ref) !== undefined) return findTask(view, ref);
   try {
     return findService(view, ref);
   } catch (error) {

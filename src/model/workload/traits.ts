@@ -37,6 +37,8 @@ export interface Traits {
   readonly createsHostPaths: boolean;
   /** The node remembers the host paths that tasks could write, so that `up` can find the data later. */
   readonly recordsHostPaths: boolean;
+  /** Commands and the Docker API know its containers by Compose's names and labels. */
+  readonly hasComposeNames: boolean;
   /**
    * Of a network: a host has its first address, and its members also reach each other's ingress addresses.
    */
@@ -59,6 +61,7 @@ const SWARM: Traits = {
   keepsFirstReplica: false,
   createsHostPaths: false,
   recordsHostPaths: false,
+  hasComposeNames: false,
   actsAsBridge: false,
   omitsVirtualIps: false,
 };
@@ -75,6 +78,7 @@ const PROJECT: Traits = {
   keepsFirstReplica: true,
   createsHostPaths: true,
   recordsHostPaths: true,
+  hasComposeNames: true,
   actsAsBridge: true,
   omitsVirtualIps: true,
 };
@@ -82,7 +86,7 @@ const PROJECT: Traits = {
 const REPLACING_PROJECT: Traits = { ...PROJECT, keepsContainer: false };
 
 /** What `compose run` creates: a job that may write its project's directories (ADR 99). */
-const ONE_OFF: Traits = { ...SWARM, recordsHostPaths: true };
+const ONE_OFF: Traits = { ...SWARM, recordsHostPaths: true, hasComposeNames: true };
 
 /**
  * The traits of a service's or a network's spec, or of a task's `serviceAnnotations`. A task keeps the traits

@@ -7,7 +7,8 @@
  * - A task whose logs cannot be read reports its error without affecting the others.
  * - Log followers wait out an engine outage.
  */
-import { Socket } from 'node:net';
+import { once } from 'node:events';
+import { Socket, type SocketConnectOpts } from 'node:net';
 import { joinChannels } from '../../base/channel.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
@@ -49,6 +50,8 @@ export interface TaskStreamDependencies {
   canRestart?(taskId: TaskId): boolean;
   /** Opens a reverse connection to a manager that needs channels. */
   connectBack(request: LinkRequest): Promise<null>;
+  /** The node's engine, if it runs containers. */
+  readonly engine?: SocketConnectOpts | undefined;
   readonly traffic?:
     | ((
         query: { readonly services: readonly ServiceId[]; readonly withResponses: boolean },
@@ -103,6 +106,14 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
       'worker.logs': async (params, stream, context) => {
         requireManager(context);
         await serveLogs(dependencies, parsed(readLogSelection(params)), stream, context.signal);
+      },
+      'worker.engine': async (_, stream, context) => {
+        requireManager(context);
+        const { engine } = dependencies;
+        if (engine === undefined) throw new SwarmdError('FAILED_PRECONDITION', 'the node runs no containers');
+        const socket = new Socket({ allowHalfOpen: true, signal: context.signal }).on('error', () => {});
+        await once(socket.connect(engine), 'connect');
+        await joinChannels(stream as unknown as TaskChannel, channelOf(socket));
       },
       'worker.channel': async (params, stream, context) => {
         requireManager(context);
@@ -263,6 +274,10 @@ export async function dial(
   socket = new Socket({ allowHalfOpen: true }),
 ): Promise<TaskChannel> {
   await connect(socket, address, signal);
+  return channelOf(socket);
+}
+
+function channelOf(socket: Socket): TaskChannel {
   return new FrameChannel({
     frames: async function* (): AsyncGenerator<ChannelFrame> {
       // Keep the socket open, so that pending writes are still sent.

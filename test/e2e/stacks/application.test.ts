@@ -13,6 +13,7 @@ import { Engine } from '../lib/engine.ts';
 import { makeTestBed, type TestBed } from '../lib/hosts.ts';
 import { makePostgresImage } from '../../support/postgres-image.ts';
 import type { ExecResult } from '../lib/processes.ts';
+import { send } from '../../support/api-node.ts';
 
 const POSTGRES = 'debian/postgresql:15';
 const PASSWORD = 'correct horse';
@@ -211,6 +212,17 @@ test('a rollback returns to the first image', async () => {
   await succeeds('stack', 'rollback', '--detach=false', '--to', '1', 'teamnotes');
   await expectNotes('milk\nbread\n');
   assert.deepEqual(await runningIds('teamnotes_db', 1), database);
+});
+
+test("a container on another node is found by Compose's name, its labels and its id", async () => {
+  const id = (await succeeds('compose', 'ps', '-q', 'db')).trim();
+  assert.equal(await succeeds('exec', id, 'echo', 'found'), 'found\n');
+  assert.match(await succeeds('compose', 'logs', 'teamnotes-db-1'), /^db-1 {2}\| /);
+  const filters = encodeURIComponent('{"label":["com.docker.compose.service=db"]}');
+  const listed = await send(manager.socketPath, 'GET', `/containers/json?filters=${filters}`);
+  assert.partialDeepStrictEqual(listed.body, [{ Id: id, Names: ['/teamnotes-db-1'] }]);
+  const inspected = await send(manager.socketPath, 'GET', '/containers/teamnotes-db-1/json');
+  assert.partialDeepStrictEqual(inspected.body, { Id: id, State: { Running: true } });
 });
 
 test("compose cp keeps a file's owner", async () => {

@@ -8,6 +8,9 @@ import { naturalCompare } from '../../../presentation/format.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { type ProjectFlags, projectName } from './find-project.ts';
+import { hasStarted, keyOf } from '../../../model/stack/compose-names.ts';
+
+export { hasStarted, keyOf };
 
 export const SERVICES_ARGUMENT = ['[service...]', 'names in the compose file (default: all)'] as const;
 export const INDEX_FLAG = ['--index <number>', 'the replica, from 1'] as const;
@@ -24,17 +27,12 @@ export interface DeployedProject {
   readonly tasks: readonly Task[];
 }
 
-/** `web` for the service `shop_web`. */
-export function keyOf(stack: string, name: string): string {
-  return name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
-}
-
 /** The one of `names` that the files call `key`. Throws NOT_FOUND. */
 export function nameOf(stack: string, names: readonly string[], key: string): string {
   const keys = names.map((name) => keyOf(stack, name));
   const found = names[keys.indexOf(key)];
   if (found !== undefined) return found;
-  throw new SwarmdError('NOT_FOUND', `no such service in project ${stack}: ${key}.${didYouMean(key, keys)}`);
+  throw new SwarmdError('NOT_FOUND', `no such service: ${key} (project ${stack}).${didYouMean(key, keys)}`);
 }
 
 export async function findDeployed(
@@ -63,11 +61,6 @@ export async function findDeployed(
   };
 }
 
-/** Also while it waits for its first health check. */
-export function hasStarted(task: Task): boolean {
-  return isLive(task) && (task.status.state === 'running' || task.status.state === 'starting');
-}
-
 /** Whether the service was stopped or has ended. */
 export function isStartable({ id, spec }: ServiceView, tasks: readonly Task[]): boolean {
   const own = tasks.filter(({ serviceId }) => serviceId === id);
@@ -94,7 +87,11 @@ export async function runningTasks(
     (task) => hasStarted(task) && (index === null || task.slot === index),
   );
   if (first !== undefined) return [first, ...others];
-  throw failedPrecondition(
-    `${index === null ? '' : `replica ${index} of `}service ${key} is not running; see "swarmd compose ps -a"`,
-  );
+  throw notRunning('service', key, index);
+}
+
+/** The wording is Compose's, which scripts match. */
+export function notRunning(kind: 'service' | 'container', name: string, index: number | null): Error {
+  const replica = index === null ? '' : ` container #${index}`;
+  return failedPrecondition(`${kind} "${name}" is not running${replica}; see "swarmd compose ps -a"`);
 }

@@ -6,6 +6,7 @@ import type { CliEnv } from '../../context.ts';
 import { copyIn, copyOut, parseCopyEnd } from '../copy.ts';
 import { DETACH_KEYS, exec } from '../exec.ts';
 import { INDEX_FLAG, runningTasks } from './deployed.ts';
+import { taskToEnter } from './containers.ts';
 
 export interface SessionFlags {
   readonly interactive: boolean;
@@ -51,7 +52,7 @@ export function registerProjectExec(compose: SwarmdCommand, run: Run): void {
     .flag('-d, --detach', 'start the command in the background')
     .value(...INDEX_FLAG);
   runWithApi(withSessionFlags(command), run, async (api, cli, [key = '', ...words]) => {
-    const [task] = await runningTasks(cli, api, command, key);
+    const task = await taskToEnter(cli, api, command, key);
     return await exec(cli, command, task.id, words, {
       ...sessionFlagsOf(cli, command),
       detachKeys: DETACH_KEYS,

@@ -5,7 +5,23 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { parseTime } from '../../flags/time.ts';
 import { type LogFlags, logSelectionOf, printBatch } from '../service/logs.ts';
-import { findDeployed, INDEX_FLAG, indexOf, keyOf, SERVICES_ARGUMENT } from './deployed.ts';
+import {
+  type DeployedProject,
+  findDeployed,
+  INDEX_FLAG,
+  indexOf,
+  keyOf,
+  nameOf,
+  SERVICES_ARGUMENT,
+} from './deployed.ts';
+import { containerTask } from './containers.ts';
+import { sleep } from '../../../base/clock.ts';
+import type { ServiceView, TaskOrigin } from '../../../model/api.ts';
+import { chosenName, hasComposeNames } from '../../../model/stack/compose-names.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+
+/** How often `--follow` looks for services that were deployed since. */
+const SERVICES_POLL_MS = 1_000;
 
 export function registerProjectLogs(compose: SwarmdCommand, run: Run): void {
   const command = compose
@@ -22,6 +38,21 @@ export function registerProjectLogs(compose: SwarmdCommand, run: Run): void {
   runWithApi(command, run, (api, cli, keys) => logs(cli, api, command, keys));
 }
 
+/** The ids of the services and tasks to read, each with its service. Throws NOT_FOUND. */
+function sourcesOf(project: DeployedProject, keys: readonly string[]): Map<string, ServiceView> {
+  const { stack, services } = project;
+  const names = services.map(({ spec }) => spec.name);
+  const tasks = keys.map((key) => containerTask(project, key));
+  const whole =
+    keys.length === 0 ? names : keys.flatMap((key, at) => (tasks[at] ? [] : nameOf(stack, names, key)));
+  const sources = new Map<string, ServiceView>();
+  for (const service of services.filter(({ spec }) => spec.selector === undefined)) {
+    if (whole.includes(service.spec.name)) sources.set(service.id, service);
+    else for (const task of tasks) if (task?.serviceId === service.id) sources.set(task.id, service);
+  }
+  return sources;
+}
+
 async function logs(
   cli: CliEnv,
   api: ApiConnection,
@@ -32,12 +63,22 @@ async function logs(
   const selection = logSelectionOf(cli, command);
   const untilMs = until === undefined ? Infinity : parseTime(command, '--until', until, cli.clock.nowMs());
   const index = indexOf(command);
-  const { stack, services } = await findDeployed(cli, api, command, keys);
-  const width = Math.max(...services.map(({ spec }) => `${keyOf(stack, spec.name)}-1 `.length));
+  const project = await findDeployed(cli, api, command, []);
+  const { stack } = project;
+  const sources = sourcesOf(project, keys);
+  const labelOf = (
+    { spec }: ServiceView,
+    { slot, hostname }: Pick<TaskOrigin, 'slot' | 'hostname'>,
+  ): string =>
+    (hasComposeNames(spec) ? chosenName(slot, spec) : undefined) ??
+    `${keyOf(stack, spec.name)}-${slot || hostname}`;
+  const width = Math.max(
+    ...sources.values().map((service) => labelOf(service, { slot: 1, hostname: '' }).length),
+  );
   const ended = new AbortController();
   const signal = AbortSignal.any([cli.interrupt, ended.signal]);
   let exitCode = 0;
-  const show = async (ref: string): Promise<void> => {
+  const show = async (ref: string, service: ServiceView): Promise<void> => {
     for await (const batch of api.serviceLogs({ ...selection, ref }, { signal })) {
       if (batch.kind === 'notice') {
         exitCode = 1;
@@ -47,18 +88,34 @@ async function logs(
         const records = batch.records
           .filter(({ atMs }) => atMs < untilMs)
           .map((one) => ({ ...one, stream: 'stdout' as const }));
-        const label = `${keyOf(stack, batch.serviceName)}-${batch.slot || batch.hostname}`;
-        printBatch(cli, { ...batch, records }, { ...flags, raw: !logPrefix }, () => label.padEnd(width));
+        const label = `${labelOf(service, batch).padEnd(width)} `;
+        printBatch(cli, { ...batch, records }, { ...flags, raw: !logPrefix }, () => label);
       }
     }
   };
+  const errors: unknown[] = [];
   const failed = (error: unknown): void => {
     if (signal.aborted || hasCode(error, 'NOT_FOUND')) return;
     ended.abort();
-    throw error;
+    errors.push(error);
   };
-  await Promise.all(
-    services.filter(({ spec }) => spec.selector === undefined).map(({ id }) => show(id).catch(failed)),
-  );
+  const readers = [...sources].map(([ref, service]) => show(ref, service).catch(failed));
+  const followLater = async (): Promise<void> => {
+    for (;;) {
+      await sleep(cli.clock, SERVICES_POLL_MS, signal);
+      // The streams outlast a change of leader, and report a lasting failure themselves.
+      for (const service of await api.call('service.list', { stack }, { signal }).catch(() => [])) {
+        const { id, spec } = service;
+        if (sources.has(id) || spec.selector !== undefined || isOneOff(spec)) continue;
+        sources.set(id, service);
+        readers.push(show(id, service).catch(failed));
+      }
+    }
+  };
+  if (selection.follow && keys.length === 0) followLater().catch(failed);
+  // The list may grow meanwhile.
+  for (const reader of readers) await reader;
+  ended.abort();
+  if (errors.length > 0) throw errors[0];
   return exitCode;
 }

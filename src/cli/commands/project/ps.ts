@@ -1,7 +1,7 @@
 /** `compose ps`: a row for each replica, with Compose's names for states. */
 import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
-import { hasEnded, isLive, isUp } from '../../../model/task-state.ts';
+import { hasEnded, isUp } from '../../../model/task-state.ts';
 import { capitalized, humanDuration, shortId } from '../../../presentation/format.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
@@ -9,6 +9,9 @@ import { matchesFilter, parseFilters } from '../../flags/filters.ts';
 import { columnsOf, type ListOptions, printList, type Row } from '../../output/format.ts';
 import { serviceRow, taskName, taskPorts } from '../../output/rows.ts';
 import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { composeName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
+import { clusterLevel } from '../stack/managers.ts';
 
 interface PsFlags extends ListOptions {
   readonly all?: boolean;
@@ -31,7 +34,7 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
     .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
     .option('--orphans', 'also services that are no longer in the file (default)')
     .flag('--no-trunc', 'full ids')
-    .flag('-q, --quiet', 'ids of tasks only');
+    .flag('-q, --quiet', 'ids of containers only');
   runWithApi(command, run, async (api, cli, keys) => {
     const flags = command.opts<PsFlags>();
     const terms = [...flags.filter, ...flags.status.map((state) => `status=${state}`)];
@@ -43,6 +46,8 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
       nodes: await api.call('node.list', {}),
       nowMs: cli.clock.nowMs(),
       full: !flags.trunc,
+      isQuiet: flags.quiet === true,
+      findsContainers: (await clusterLevel(api)) >= LEVEL_0_4,
     };
     const rows = services
       .flatMap((service) => replicaRows(service, listing))
@@ -62,9 +67,13 @@ interface Listing {
   readonly nodes: readonly ClusterNode[];
   readonly nowMs: number;
   readonly full: boolean;
+  readonly isQuiet: boolean;
+  /** Whether all managers know a container by its id and by Compose's name. */
+  readonly findsContainers: boolean;
 }
 
-function replicaRows(service: ServiceView, { stack, tasks, nodes, nowMs, full }: Listing): Row[] {
+function replicaRows(service: ServiceView, listing: Listing): Row[] {
+  const { stack, tasks, nodes, nowMs } = listing;
   const { Image = '', Ports = '' } = serviceRow(service, nowMs);
   const common = { Project: stack, Service: keyOf(stack, service.spec.name), Image, Ports };
   const slots = Map.groupBy(
@@ -75,6 +84,7 @@ function replicaRows(service: ServiceView, { stack, tasks, nodes, nowMs, full }:
     return [
       {
         ID: '',
+        Task: '',
         Name: service.spec.name,
         ...common,
         Node: '',
@@ -84,19 +94,26 @@ function replicaRows(service: ServiceView, { stack, tasks, nodes, nowMs, full }:
         Status: 'Stopped',
       },
     ];
-  return [...slots].flatMap(([Name, history]) => {
-    const task = history.find(hasStarted) ?? history.find(isLive) ?? history[0];
+  return [...slots.values()].flatMap((history) => {
+    const [task] = currentTasks(history);
     if (task === undefined) return [];
     const Node = nodes.find(({ id }) => id === task.nodeId)?.description.hostname ?? '';
     return {
-      ID: shortId(task.id, full),
-      Name,
+      ...namesOf(task, service, listing),
       ...common,
       Ports: [Ports, onHost(task)].filter((text) => text !== '').join(', '),
       Node,
       ...stateOf(task, history.some(hasEnded), nowMs),
     };
   });
+}
+
+/** A task that has no container yet is listed with its own id. Like Compose's, `--quiet` prints whole ids. */
+function namesOf(task: Task, { spec }: ServiceView, { full, isQuiet, findsContainers }: Listing): Row {
+  const taskId = shortId(task.id, full);
+  if (!findsContainers || !hasComposeNames(spec)) return { ID: taskId, Task: taskId, Name: taskName(task) };
+  const ID = shortId(task.status.container?.containerId || task.id, full || isQuiet);
+  return { ID, Task: taskId, Name: composeName(task, spec) };
 }
 
 /** The ports in host mode, which the service's row lacks. */

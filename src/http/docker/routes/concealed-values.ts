@@ -1,6 +1,7 @@
 /** Hides the values of variables from secrets and configs in the engine's descriptions of containers (ADR 75). */
 import { indexValues, MASK, withoutValues } from '../../../model/access/value-search.ts';
 import { CONCEALED_LABEL, type Concealed } from '../../../model/variables/concealed.ts';
+import { parseExactly } from '../exact-json.ts';
 
 type Labels = Readonly<Record<string, string>> | null;
 
@@ -27,14 +28,10 @@ export function describesContainers(path: string): boolean {
 /** The response without those values. */
 export function withoutConcealed(json: string): string {
   if (!json.includes(`"${CONCEALED_LABEL}"`)) return json;
-  const { rawJSON } = JSON as unknown as { rawJSON(this: void, text: string): unknown };
-  const revive = (_key: string, value: unknown, context?: { readonly source?: string }): unknown => {
-    // Parsing would round 64-bit integers.
-    if (typeof value === 'number') return rawJSON(context?.source ?? String(value));
-    if (typeof value === 'object' && value !== null && 'Id' in value) conceal(value as Container);
-    return value;
-  };
-  return `${JSON.stringify(JSON.parse(json, revive))}\n`;
+  const parsed = parseExactly(json, (object) => {
+    if ('Id' in object) conceal(object as Container);
+  });
+  return `${JSON.stringify(parsed)}\n`;
 }
 
 /** Images and users can set the label too, so it may be anything. */

@@ -47,15 +47,18 @@ export class ReverseConnections {
    * already. If it is mistaken, a second request forces a new connection.
    */
   async open(
-    requestLink: (isNew: boolean) => Promise<{ readonly nodeId: string; readonly request: ChannelRequest }>,
+    requestLink: (
+      isNew: boolean,
+    ) => Promise<{ readonly nodeId: string; readonly request: ChannelRequest | null }>,
     signal: AbortSignal,
+    method: 'worker.channel' | 'worker.engine' = 'worker.channel',
   ): Promise<RpcStream> {
     this.#opening += 1;
     try {
       for (const isNew of [false, true]) {
         const { nodeId, request } = await requestLink(isNew);
         const link = this.#links.get(nodeId);
-        if (link !== undefined) return this.#use(link, request, signal);
+        if (link !== undefined) return this.#use(link, method, request, signal);
       }
     } finally {
       this.#opening -= 1;
@@ -68,11 +71,11 @@ export class ReverseConnections {
     for (const { connection } of [...this.#links.values()]) connection.close('the manager is stopping');
   }
 
-  #use(link: Link, request: ChannelRequest, signal: AbortSignal): RpcStream {
+  #use(link: Link, method: string, request: ChannelRequest | null, signal: AbortSignal): RpcStream {
     link.idle?.cancel();
     link.idle = null;
     link.channels += 1;
-    const stream = link.connection.openStream('worker.channel', request, { signal });
+    const stream = link.connection.openStream(method, request, { signal });
     void stream.closed.then(() => {
       link.channels -= 1;
       if (link.channels === 0) this.#startIdleTimer(link);

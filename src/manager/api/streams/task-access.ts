@@ -23,6 +23,7 @@ import type { StoreStateMachine } from '../../state/state-machine.ts';
 import { ReverseConnections } from './reverse-connections.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { DispatcherServer } from '../../cluster/dispatcher/server.ts';
+import { BASE_FEATURE_LEVEL, LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 /** What streams need of a term of leadership. */
 interface Leader {
@@ -144,14 +145,10 @@ export class TaskAccess {
     record: (taskId: TaskId, task: Task | undefined) => Promise<void>,
   ): Promise<TaskChannel> {
     authorize(caller, 'task.channel');
-    const { calls, address, stateMachine } = this.#dependencies;
+    const { stateMachine } = this.#dependencies;
     let recorded: TaskId | null = null;
     const requestLink = async (isNew: boolean) => {
-      const request: TaskLinkRequest = { ref, address, isNew, caller };
-      const { taskId, nodeId } = await calls.atLeader<Linked>(signal, {
-        local: () => this.#linkLocally(request, signal),
-        remote: (connection) => connection.call('api.link', request, { signal }) as Promise<Linked>,
-      });
+      const { taskId, nodeId } = await this.#link({ ref, isNew, caller }, signal);
       const task = stateMachine.store.get('task', taskId);
       if (purpose.kind === 'exec' && purpose.container !== undefined && task !== undefined)
         requireContainer([task], ref, purpose.container);
@@ -160,6 +157,28 @@ export class TaskAccess {
       return { nodeId, request: { taskId, purpose } };
     };
     return (await this.links.open(requestLink, signal)) as unknown as TaskChannel;
+  }
+
+  /** Connects to the engine of a task's node, for a request of the Docker API that was audited as such. */
+  async openEngine({ id: ref, nodeId }: Task, signal: AbortSignal, caller: Caller): Promise<TaskChannel> {
+    authorize(caller, 'engine.change');
+    const node = this.#dependencies.stateMachine.store.get('node', nodeId)?.description;
+    if (node !== undefined && (node.featureLevel ?? BASE_FEATURE_LEVEL) < LEVEL_0_4)
+      throw failedPrecondition(`swarmd on ${node.hostname} is too old to forward the request; upgrade it`);
+    const requestLink = async (isNew: boolean) => ({
+      ...(await this.#link({ ref, isNew, caller }, signal)),
+      request: null,
+    });
+    return (await this.links.open(requestLink, signal, 'worker.engine')) as unknown as TaskChannel;
+  }
+
+  #link(params: Omit<TaskLinkRequest, 'address'>, signal: AbortSignal): Promise<Linked> {
+    const { calls, address } = this.#dependencies;
+    const request: TaskLinkRequest = { ...params, address };
+    return calls.atLeader<Linked>(signal, {
+      local: () => this.#linkLocally(request, signal),
+      remote: (connection) => connection.call('api.link', request, { signal }) as Promise<Linked>,
+    });
   }
 
   /** On the leader: serves another manager's request for logs. */

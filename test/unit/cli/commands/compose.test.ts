@@ -59,7 +59,7 @@ test('up deploys the named services with their dependencies, and keeps the other
 
 test('bad input changes nothing', async (t) => {
   const { compose, services } = await project(t);
-  assert.match(await compose('up cach', 1), /no such service in project app: cach.*cache/);
+  assert.match(await compose('up cach', 1), /no such service: cach \(project app\).*cache/);
   assert.match(await compose('up --scale web=x', 125), /SERVICE=NUMBER/);
   assert.match(await compose('run -v data:/data web', 125), /--volume takes a path/);
   assert.match(await compose('exec --index 0 web sh', 125), /a number from 1/);
@@ -291,6 +291,24 @@ test('a command for some services names the others that keep a copy of what they
   assert.match(await up('tool'), /app_web \(.\/src\) will not see what other services write/);
   await up();
   assert.doesNotMatch(await up('tool'), /will not see/);
+});
+
+test("ps and exec use Compose's names once all managers know them", async (t) => {
+  const { cli, compose } = await project(t, 'services: {a: {image: a, container_name: sql}, b: {image: b}}');
+  await compose('up --no-wait');
+  editList<Task>(cli, 'task.list', (tasks) =>
+    tasks.map((task) => {
+      const container = { containerId: ''.padEnd(64, task.spec.container.image[0]), pid: 0 };
+      return { ...task, status: { ...task.status, container } };
+    }),
+  );
+  assert.equal(await compose('ps --format {{.Name}}={{.ID}}'), 'sql=aaaaaaaaaaaa\napp-b-1=bbbbbbbbbbbb\n');
+  assert.equal(await compose('ps -q b'), `${'b'.repeat(64)}\n`);
+  assert.match(await compose('exec sql sh', 1), /container "sql" is not running/);
+  assert.match(await compose('exec --index 2 b sh', 1), /service "b" is not running container #2/);
+  assert.match(await compose('logs app-b-2', 1), /no such service: app-b-2/);
+  cli.hidesLevel = true;
+  assert.match(await compose('ps --format {{.Name}}={{.ID}}={{.Task}} a'), /^app_a\.1=(\w{12})=\1\n$/);
 });
 
 test('ps shows ports in host mode too', async (t) => {

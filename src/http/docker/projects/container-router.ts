@@ -1,0 +1,160 @@
+/**
+ * Sends a request for a project's container to the engine that has it, on any node (ADR 142).
+ *
+ * Invariants:
+ * - It gets only requests that the gate has admitted to the engine, so the caller is an admin.
+ * - A request for a container of this node needs no leader.
+ * - A name that this node's engine knows keeps its meaning.
+ */
+import type { IncomingMessage } from 'node:http';
+import type { Caller } from '../../../model/access/caller.ts';
+import type { Task } from '../../../model/objects.ts';
+import { findContainer, type ProjectContainer, SHORT_ID_LENGTH } from '../../../model/stack/compose-names.ts';
+import type { TaskChannel } from '../../../model/task-io.ts';
+import { EngineProxy, type ResponseHook } from '../engine-proxy.ts';
+import { parseExactly } from '../exact-json.ts';
+import { parseFilters } from '../filters.ts';
+import { type DockerRequest, param, VERSION_MAX } from '../request.ts';
+import { withClusterNetworks } from '../routes/container-networks.ts';
+import { pathOf } from '../url.ts';
+import { channelStream } from './channel-stream.ts';
+import { type Description, engineFilters, selectContainers, withComposeNames } from './descriptions.ts';
+
+/** What a daemon knows of projects without asking another. */
+export interface ProjectSource {
+  /** On a manager those of the cluster; on a worker its own. */
+  containers(): readonly ProjectContainer[];
+  isLocal(task: Task): boolean;
+  /** A connection to the engine of the task's node, until `signal` aborts. */
+  openEngine(task: Task, signal: AbortSignal, caller: Caller): Promise<TaskChannel>;
+}
+
+/** Where a request goes. */
+export interface EngineRoute {
+  readonly engine: EngineProxy;
+  /** Without a version. */
+  readonly url: string;
+  readonly hook?: ResponseHook;
+}
+
+/** How many commands on other nodes are remembered. A client asks for the exit code after the command's end. */
+const EXECS_MAX = 10_000;
+
+const OBJECT_URL = /^\/(containers|exec)\/([\w.-]+)([/?].*)?$/;
+
+/** Compose lists by its labels alone when it starts services, and would start ours. */
+function isCompose({ headers }: Pick<DockerRequest, 'headers'>): boolean {
+  return /(?:^| )(?:docker-)?compose\//.test(String(headers['user-agent']));
+}
+
+export class ContainerRouter {
+  readonly #local: EngineProxy;
+  readonly #source: ProjectSource | undefined;
+  /** By the engine's id for the command, the oldest first. */
+  readonly #execs = new Map<string, ProjectContainer>();
+
+  constructor(local: EngineProxy, source: ProjectSource | undefined) {
+    this.#local = local;
+    this.#source = source;
+  }
+
+  /** `url` has no version. Throws AMBIGUOUS. */
+  async route(
+    request: IncomingMessage,
+    url: string,
+    caller: Caller,
+    signal: AbortSignal,
+  ): Promise<EngineRoute> {
+    const unchanged = { engine: this.#local, url };
+    const [, kind, ref = '', rest = ''] = OBJECT_URL.exec(url) ?? [];
+    const exec = kind === 'exec' ? this.#execs.get(ref) : undefined;
+    if (exec !== undefined) return { engine: this.#engineOf(exec, caller), url };
+    // `/containers/json`, `create` and `prune` name no container.
+    if (kind !== 'containers' || (pathOf(rest) === '' && request.method !== 'DELETE')) return unchanged;
+    const container = await this.#find(this.#containers(request), ref, signal);
+    if (container === undefined) return unchanged;
+    const route = { engine: this.#engineOf(container, caller), url: `/containers/${container.id}${rest}` };
+    if (route.engine === this.#local || pathOf(rest) !== '/exec') return route;
+    return { ...route, hook: (body) => Promise.resolve(this.#rememberExec(body, container)) };
+  }
+
+  /** Completes an engine's description of one container. */
+  inspected(request: DockerRequest, json: string): string {
+    const all = this.#containers(request);
+    if (all.length === 0) return json;
+    return `${JSON.stringify(withComposeNames([parseExactly(json) as Description], all)[0])}\n`;
+  }
+
+  /**
+   * Completes the list of this node's engine. Containers of other nodes are added only if a filter asks for them:
+   * an agent that runs on every node must not see each container several times.
+   */
+  async listed(request: DockerRequest, json: string): Promise<string> {
+    const all = this.#containers(request);
+    if (all.length === 0) return json;
+    const found = [...(parseExactly(json) as Description[]), ...(await this.#selected(request, all))];
+    const distinct = [...new Map(found.map((one) => [one.Id, one])).values()];
+    distinct.sort((a, b) => Number(b.Created) - Number(a.Created));
+    const limit = Number(param(request.query, 'limit'));
+    return `${JSON.stringify(withComposeNames(limit > 0 ? distinct.slice(0, limit) : distinct, all))}\n`;
+  }
+
+  /** An engine that does not respond contributes nothing. */
+  async #selected(request: DockerRequest, all: readonly ProjectContainer[]): Promise<Description[]> {
+    const { query, caller, version, signal } = request;
+    const filters = parseFilters(param(query, 'filters'));
+    const byNode = Map.groupBy(selectContainers(all, filters), ({ task }) => task.nodeId);
+    const lists = [...byNode.values()].map(async (containers): Promise<Description[]> => {
+      const engine = this.#engineOf(containers[0] as ProjectContainer, caller);
+      const search = new URLSearchParams(
+        Object.keys(query).map((name): [string, string] => [name, param(query, name) ?? '']),
+      );
+      search.set('filters', engineFilters(containers, filters));
+      const found = await engine.json(`/containers/json?${search.toString()}`, version, signal);
+      const ids = new Set(containers.map(({ id }) => id));
+      const list = ((found ?? []) as Description[]).filter(({ Id }) => ids.has(Id));
+      return JSON.parse(await withClusterNetworks(engine, request, JSON.stringify(list))) as Description[];
+    });
+    return (await Promise.all(lists)).flat();
+  }
+
+  /** A node reports its containers' ids, and they become part of a path. */
+  #containers(request: Pick<DockerRequest, 'headers'>): readonly ProjectContainer[] {
+    const all = isCompose(request) ? [] : (this.#source?.containers() ?? []);
+    return all.filter(({ task, id }) => task.spec.runtime === 'docker' && /^[0-9a-f]*$/.test(id));
+  }
+
+  async #find(
+    all: readonly ProjectContainer[],
+    ref: string,
+    signal: AbortSignal,
+  ): Promise<ProjectContainer | undefined> {
+    const isOurs = ({ name, service, id }: ProjectContainer): boolean =>
+      name === ref || service.name === ref || id.startsWith(ref);
+    if (!all.some(isOurs)) return undefined;
+    const own = (await this.#local.json(
+      `/containers/${ref}/json`,
+      VERSION_MAX,
+      signal,
+    )) as Description | null;
+    // The engine also takes `db` for the start of an id.
+    if (own !== null && (own.Name === `/${ref}` || ref.length >= SHORT_ID_LENGTH)) return undefined;
+    return findContainer(all, ref);
+  }
+
+  #engineOf({ task, name }: ProjectContainer, caller: Caller): EngineProxy {
+    const source = this.#source;
+    if (source === undefined || source.isLocal(task)) return this.#local;
+    return new EngineProxy({
+      name: `the node of ${name}`,
+      createConnection: () => channelStream((signal) => source.openEngine(task, signal, caller)),
+    });
+  }
+
+  #rememberExec(body: string, container: ProjectContainer): string {
+    this.#execs.set((JSON.parse(body) as Description).Id, container);
+    const [oldest = ''] = this.#execs.keys();
+    if (this.#execs.size > EXECS_MAX) this.#execs.delete(oldest);
+    return body;
+  }
+}
