@@ -267,6 +267,8 @@ export interface Service {
   /** Digests of the task specs that a service with canaries has run, oldest first. */
   readonly provenVersions?: readonly string[];
   readonly endpoint: ServiceEndpoint;
+  /** By slot, or by node in a global service: the host names from before `Task.hostname`, which stay. */
+  readonly formerHostnames?: Readonly<Record<string, string>>;
   /** When updates added networks, by their ids. It has been on the others since its creation. */
   readonly joinedAt?: Readonly<Record<string, number>>;
   readonly updateStatus?: UpdateStatus;
@@ -388,6 +390,8 @@ export interface Task {
   readonly update?: TaskUpdateMark;
   /** Set on a replacement whose cause no other field shows. */
   readonly origin?: TaskOrigin;
+  /** The host name of its slot, where the spec has none. Absent before feature level 9. */
+  readonly hostname?: string;
   /** The ordinal of slot 1. Absent: 0. */
   readonly firstOrdinal?: number;
   /** The first task of its slot under ordered identity: its desired state stays `ready` until the lower slots are ready. */

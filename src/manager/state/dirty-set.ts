@@ -25,6 +25,7 @@ import { type Plan, type Scope, serviceIds } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
 import { type BudgetGroups, budgetGroups } from './budget-groups.ts';
 import { waitingTasks } from './waiting-tasks.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
 
 /** Whether a task change may give a planner work. Most intermediate states before RUNNING do not. */
 function isRelevant(before: Task, after: Task): boolean {
@@ -40,7 +41,7 @@ function isRelevant(before: Task, after: Task): boolean {
     // Restarts in place count against the failure limit of a job.
     (after.desiredState === 'complete' && !deepEqual(was.members, is.members)) ||
     was.healthy !== is.healthy ||
-    (is.container?.hasLastingVolumes === true && hasRun(before) !== hasRun(after)) ||
+    (hasRun(before) !== hasRun(after) && (is.container?.hasLastingVolumes === true || traitsOf(after.serviceAnnotations).keepsHostname)) ||
     was.error !== is.error ||
     // An old task stops once its successor is prepared, or turns out to need its place.
     (after.delayedStart !== undefined && is.state === 'pending' && was.message !== is.message) ||

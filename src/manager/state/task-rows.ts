@@ -52,6 +52,7 @@ export const taskMembers = [
   'formerSecrets',
   'activeSince',
   'outage',
+  'hostname',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

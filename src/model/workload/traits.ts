@@ -27,6 +27,8 @@ export interface Traits {
   readonly servesWhileStarting: boolean;
   /** A task's own host name and service names resolve to its own address, from its first moment. */
   readonly resolvesOwnNames: boolean;
+  /** All tasks of a slot have the same default host name. */
+  readonly keepsHostname: boolean;
   /**
    * A `node.id` constraint follows the service's data: to a machine's new id, and through a move or restore.
    */
@@ -57,6 +59,7 @@ const SWARM: Traits = {
   keepsWarningsOnExit: false,
   servesWhileStarting: false,
   resolvesOwnNames: false,
+  keepsHostname: false,
   pinFollowsData: false,
   keepsFirstReplica: false,
   createsHostPaths: false,
@@ -74,6 +77,7 @@ const PROJECT: Traits = {
   keepsWarningsOnExit: true,
   servesWhileStarting: true,
   resolvesOwnNames: true,
+  keepsHostname: true,
   pinFollowsData: true,
   keepsFirstReplica: true,
   createsHostPaths: true,

@@ -30,6 +30,7 @@ import { planVolumeHolds } from '../volumes/hold.ts';
 import { planLiveFiles } from '../update/live-files.ts';
 import { planAnonymousRecords } from '../volumes/anonymous-records.ts';
 import { planRecalls } from '../orchestrator/recall.ts';
+import { planFormerHostnames } from '../replacement/hostnames.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -54,6 +55,8 @@ const place: Planner = (view, context) => {
 
 /** The planners in the order of one iteration: clean up, orchestrate, allocate, schedule. */
 export const planners: readonly NamedPlanner[] = [
+  // Before any task gets a successor.
+  { name: 'former-hostnames', plan: planFormerHostnames },
   // Before all that ask whether a task is up.
   { name: 'unreachable', plan: planUnreachable },
   { name: 'recalls', plan: planRecalls },

@@ -13,6 +13,7 @@ import type { PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { mayMeetClaim } from './claims.ts';
 import { takesTurns } from './held-rollouts.ts';
+import { lastingHostname, slotHostname } from './hostnames.ts';
 
 /** The fields that the caller chooses; the rest come from the service. */
 export interface TaskRequest extends Pick<Task, 'awaitsTurn'> {
@@ -54,6 +55,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     status: initialStatus(service, context.nowMs),
     networks: [],
     endpointPorts: [],
+    ...lastingHostname(view, service, template.task, request),
     ...(service.jobIteration === undefined ? {} : { jobIteration: service.jobIteration }),
     desiredState: waits ? 'ready' : runningState(service),
     ...request,
@@ -71,10 +73,11 @@ export function initialStatus(service: Service, at: number): TaskStatus {
 }
 
 /** Adds a copy of `first` for another slot. It shares the nested objects, which saves memory with thousands of tasks. */
-export function addTaskLike({ actions, context }: PlanBuilder, first: Task, slot: number): void {
+export function addTaskLike({ actions, context }: PlanBuilder, service: Service, first: Task, slot: number): void {
+  const named = first.hostname !== undefined && { hostname: slotHostname(service, { slot, nodeId: '' }) };
   actions.push({
     kind: 'create',
     table: 'task',
-    object: { ...first, id: newId<TaskId>(context.random), slot },
+    object: { ...first, id: newId<TaskId>(context.random), slot, ...named },
   });
 }

@@ -5,9 +5,7 @@ import { hasPlaceholder, hasSameTarget } from '../../../model/variables/node-por
 import { networkProvider } from '../../../model/placement/sharing.ts';
 import type { TaskNetworking } from '../../types.ts';
 import type { AssignmentTables } from '../assignments.ts';
-
-/** As long as the host name that an engine gives a container. */
-const HOSTNAME_LENGTH = 12;
+import { HOSTNAME_LENGTH } from '../../../model/network/endpoint-names.ts';
 
 export function isOnHostNetwork({ attachments }: TaskNetworking): boolean {
   return attachments.some(({ engineNetwork }) => engineNetwork === 'host');

@@ -382,7 +382,7 @@ export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
   // The node keeps a recallable task until the planners have decided.
   const service = isRecallable(task) ? view.get('service', task.serviceId) : undefined;
   const desired = service === undefined ? task : { ...task, desiredState: runningState(service) };
-  const assigned = withSelectorDraining(view, withDefaultUser(view, withInPlace(view, desired)));
+  const assigned = withSelectorDraining(view, withDefaultUser(view, withHostname(withInPlace(view, desired))));
   const names = existingVolumes(view, task);
   const guarded = names.length === 0 ? assigned : { ...assigned, existingVolumes: names };
   return hasAnonymousData(view, task) ? { ...guarded, hasAnonymousData: true } : guarded;
@@ -391,6 +391,12 @@ export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
 function withInPlace(view: StateView, task: Task): TaskInPlace {
   const inPlace = inPlaceOf(view, task);
   return inPlace === undefined ? task : { ...task, inPlace };
+}
+
+/** Puts the slot's host name into the spec, where workers of any version find it. */
+function withHostname(task: Task): Task {
+  const { hostname, spec } = task;
+  return hostname === undefined ? task : { ...task, spec: { ...spec, container: { ...spec.container, hostname } } };
 }
 
 /**

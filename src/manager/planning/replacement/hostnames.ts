@@ -1,0 +1,87 @@
+/**
+ * The host name that a slot keeps through all its tasks (ADR 141). Programs such as RabbitMQ store their data
+ * under that name.
+ */
+import { hash } from 'node:crypto';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { earlyHostname, HOSTNAME_LENGTH } from '../../../model/network/endpoint-names.ts';
+import { usesNodeKernel } from '../../../model/network/engine-runtimes.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import { networkProvider } from '../../../model/placement/sharing.ts';
+import { byCreation } from '../../../model/slots/slot.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
+import { hasRun, keepsRunning } from '../../../model/task-state.ts';
+import { hasPlaceholder } from '../../../model/variables/node-ports.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import type { Plan, PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { eachService, finishPlan, newPlanBuilder, updateService } from '../orchestrator/plan-builder.ts';
+
+type Place = Pick<Task, 'slot' | 'nodeId'>;
+
+const ENGINE_SOCKET = /docker[^/]*\.sock$/;
+
+function keyOf({ slot, nodeId }: Place): string {
+  return slot === 0 ? nodeId : String(slot);
+}
+
+function keepsHostnames(view: StateView, { spec }: Service): boolean {
+  return traitsOf(spec).keepsHostname && !isJob(spec) && clusterLevel(view) >= LEVEL_0_4;
+}
+
+/** A program with the engine's socket keeps its container's id, by which it may ask the engine about itself. */
+function needsHostname(view: StateView, spec: TaskSpec): boolean {
+  const { runtime, container, networks } = spec;
+  if (runtime !== 'docker' || container.hostname !== undefined || networkProvider(spec) !== undefined)
+    return false;
+  return (
+    !networks.some(({ target }) => view.get('network', target)?.spec.driver === 'host') &&
+    !container.mounts.some(({ source = '', target }) => ENGINE_SOCKET.test(source) || ENGINE_SOCKET.test(target))
+  );
+}
+
+/** Looks like a container's id. It starts with a letter, so that no program takes it for a number. */
+export function slotHostname({ spec, formerHostnames }: Service, place: Place): string {
+  const key = keyOf(place);
+  return formerHostnames?.[key] ?? `c${hash('sha256', `${spec.name}/${key}`)}`.slice(0, HOSTNAME_LENGTH);
+}
+
+/** The host name of a new task, unless it gets one in another way. */
+export function lastingHostname(view: StateView, service: Service, spec: TaskSpec, place: Place): Pick<Task, 'hostname'> {
+  return keepsHostnames(view, service) && needsHostname(view, spec) ? { hostname: slotHostname(service, place) } : {};
+}
+
+/** The host name that its node gave a task without one. The rules are those of 0.3.0, and must not change. */
+function nameFromNode(view: StateView, task: Task): string | undefined {
+  const { id, spec, networks, nodeId, status } = task;
+  const isPaired =
+    usesNodeKernel(spec.engineRuntime) &&
+    networks.slice(1).some(({ address }) => address !== '') &&
+    view.get('node', nodeId)?.description.serviceRung?.virtualIps !== 'none';
+  const isNamedEarly = (isPaired && earlyHostname(task) !== undefined) || hasPlaceholder(task, /\.Hostname\b/);
+  return (isNamedEarly ? id : status.container?.containerId)?.slice(0, HOSTNAME_LENGTH);
+}
+
+/** Records the names of the tasks that began without a lasting one, so that their successors get them. */
+export function planFormerHostnames(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
+    if (!keepsHostnames(view, service)) continue;
+    const found: Record<string, string> = {};
+    const started = [...view.tasksOfService(service.id)].filter(hasRun).sort(byCreation);
+    for (const [key, tasks] of Map.groupBy(started, keyOf)) {
+      const task = tasks.find(keepsRunning) ?? (tasks.at(-1) as Task);
+      if (task.hostname !== undefined || !needsHostname(view, task.spec)) continue;
+      // The node's description may change later, but not the name that it gave.
+      const known = service.formerHostnames?.[key];
+      if (known && [task.id, task.status.container?.containerId].some((id) => id?.startsWith(known))) continue;
+      const name = nameFromNode(view, task);
+      if (name) found[key] = name;
+    }
+    if (Object.keys(found).length > 0)
+      updateService(builder, { ...service, formerHostnames: { ...service.formerHostnames, ...found } });
+  }
+  return finishPlan(builder);
+}

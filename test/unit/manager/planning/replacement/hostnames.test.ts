@@ -1,0 +1,68 @@
+/** A project's replica keeps its host name. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { assignedTask, endpointOf } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { FakeCluster } from '../../../../support/fakes/cluster.ts';
+import { makeNetwork, makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
+
+function deploy(cluster: FakeCluster, spec = {}, networks = [makeNetwork('a')]): FakeCluster {
+  cluster.apply(networks.map((object) => ({ kind: 'create', table: 'network', object })));
+  const task = makeTaskSpec({ networks: networks.map(({ id }) => ({ target: id, aliases: [] })) });
+  cluster.create({ labels: { [PROJECT_LABEL]: 'true' }, mode: replicated(1), task, ...spec });
+  cluster.settle();
+  return cluster;
+}
+
+function namesIn(cluster: FakeCluster): (string | undefined)[] {
+  cluster.advance(60_000);
+  const tasks = cluster.up().sort((a, b) => a.slot - b.slot);
+  return tasks.map((task) => assignedTask(cluster.store, task).spec.container.hostname);
+}
+
+function assertLasting(cluster: FakeCluster, names: unknown[]): void {
+  for (const change of [
+    () => cluster.updateImage('next'),
+    () => cluster.rollback(),
+    () => cluster.report(cluster.up()[0], 'failed'),
+    () => cluster.setNode(cluster.up()[0].nodeId, 'ready', 'drain'),
+    () => [cluster.scale(0), cluster.settle(), cluster.scale(names.length)],
+  ]) {
+    change();
+    assert.deepEqual(namesIn(cluster), names);
+  }
+  for (const task of cluster.up()) assert.ok(endpointOf(cluster.store, task).names.includes(task.hostname));
+}
+
+test('each slot has its own name, through every replacement and in a new deployment', () => {
+  const cluster = deploy(currentCluster(), { mode: replicated(3) });
+  const names = namesIn(cluster);
+  assert.equal(new Set(names).size, 3);
+  assertLasting(cluster, names);
+  assert.deepEqual(namesIn(deploy(currentCluster())), names.slice(0, 1));
+  assert.equal(new Set(namesIn(deploy(currentCluster(), { mode: { kind: 'global' } }))).size, 2);
+});
+
+for (const ids of [['a'], ['a', 'b']])
+  test(`a task from before the upgrade, on ${ids.length} networks, runs on and passes on its name`, () => {
+    const cluster = deploy(new FakeCluster(), {}, ids.map((id) => makeNetwork(id)));
+    const [{ id, nodeId, status }] = cluster.up();
+    const container = { containerId: '0123456789abcdef', pid: 7 };
+    cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, container } }]);
+    cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+    assert.deepEqual([namesIn(cluster), cluster.up()[0].id], [[undefined], id]);
+    assertLasting(cluster, [ids.length === 1 ? '0123456789ab' : id.slice(0, 12)]);
+  });
+
+test("a stack, a stated name, the engine's socket and the host's network keep their meaning", () => {
+  const having = (container) => deploy(currentCluster(), { task: makeTaskSpec({ container }) });
+  assert.deepEqual(namesIn(having({ hostname: 'db' })), ['db']);
+  for (const cluster of [
+    deploy(currentCluster(), { labels: {} }),
+    having({ mounts: [{ type: 'bind', source: '/run/docker.sock', target: '/s' }] }),
+    deploy(currentCluster(), {}, [makeNetwork('host', { driver: 'host' })]),
+  ])
+    assert.deepEqual(namesIn(cluster), [undefined]);
+});
