@@ -4,6 +4,7 @@
  *
  * - A name has a task's address exactly while an endpoint record with that address exists.
  * - If a service has a virtual IP, its names and aliases resolve to it, and `tasks.` names resolve to its tasks.
+ * - The lasting address of a service's only container takes the place of the virtual IP.
  * - Names of selector services (selector-names.ts) hide other services' short names and aliases in their stack.
  * - Names are lower case, without a trailing dot.
  * - Every lookup has a scope: one network, or the whole cluster for the host's listener.
@@ -392,9 +393,9 @@ export class NameTable implements Names {
       if (addresses.length > 0) found.push({ addresses, endpoint, ports, stack: stack.toLowerCase() });
     };
     const known = new Set<ServiceRecord>();
-    /** Adds the service's virtual IP once, and returns whether the name resolves to it. */
+    /** Adds the service's address once, and returns whether the name resolves to it. */
     const resolvesToVip = (service: ServiceRecord): boolean => {
-      const virtual = tasks === '' ? this.#virtualIp(service, networkId) : undefined;
+      const virtual = tasks === '' ? this.#serviceAddress(service, networkId) : undefined;
       if (virtual === undefined) return false;
       const addresses = addressesOf(virtual);
       const { ports, stack } = service;
@@ -452,6 +453,11 @@ export class NameTable implements Names {
     );
     const chosen = here.find(({ networkId }) => networks.get(networkId)?.ingress === false) ?? here[0];
     return chosen === undefined ? [endpoint.nodeAddress] : addressesOf(chosen);
+  }
+
+  #serviceAddress(service: ServiceRecord, networkId: string): NetworkAttachment | undefined {
+    const own = this.#hasVirtualIps ? service.ownAddresses : undefined;
+    return own?.find((one) => one.networkId === networkId) ?? this.#virtualIp(service, networkId);
   }
 
   #virtualIp(service: ServiceRecord, networkId: string): NetworkAttachment | undefined {

@@ -210,6 +210,12 @@ export interface NetworkAttachment {
   readonly address6?: string;
 }
 
+/** A task's address that its service retains (ADR 141). */
+export interface LastingAddress extends NetworkAttachment {
+  /** Not the current task's. Callers may remember it, so it forwards to the ready tasks. */
+  readonly isSpare?: true;
+}
+
 /** A standalone container that is attached to an attachable network. */
 export interface AttachedContainer extends NetworkAttachment {
   /** Id on the node's engine. */
@@ -267,6 +273,8 @@ export interface Service {
   /** Digests of the task specs that a service with canaries has run, oldest first. */
   readonly provenVersions?: readonly string[];
   readonly endpoint: ServiceEndpoint;
+  /** Absent if it never had any, and before feature level 9. */
+  readonly lastingAddresses?: readonly LastingAddress[];
   /** By slot, or by node in a global service: the host names from before `Task.hostname`, which stay. */
   readonly formerHostnames?: Readonly<Record<string, string>>;
   /** When updates added networks, by their ids. It has been on the others since its creation. */

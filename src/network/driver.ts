@@ -43,6 +43,8 @@ import { ServiceRules } from './service-rules.ts';
 import { isLinked, taskNetworking } from './task-networking.ts';
 import { syncTunnel } from './tunnel.ts';
 import type { OverlayDependencies, OverlayOptions } from './overlay-options.ts';
+import { Announcements } from './announcements.ts';
+import { traitsOf } from '../model/workload/traits.ts';
 
 /** State of one network on the node. */
 export interface NetworkStatus {
@@ -75,6 +77,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   /** Null on a node that cannot load rules into a task. */
   readonly #ownAddresses: OwnAddresses | null;
   readonly #links: PodLinks;
+  readonly #announcements = new Announcements();
   #monitor: KernelMonitor | null = null;
   readonly #drift: DriftRepair;
   /** Null on a node without overlay networks. */
@@ -227,6 +230,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
 
   async started(task: Task, state: StartedTask, signal: AbortSignal): Promise<void> {
     const { networks } = this.#routing;
+    if (this.#settings.overlay && traitsOf(task.serviceAnnotations).keepsAddress) this.#announcements.send(task, state, networks);
     const hasLink = isLinked(task, this.#options.linksPods);
     if (hasLink) await this.#links.connect(task, state, () => this.prepare(task, networks, signal), signal);
     const addresses = taskAddresses(task, networks, hasLink);

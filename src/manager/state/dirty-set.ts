@@ -26,6 +26,7 @@ import type { Follower, StateView } from './view.ts';
 import { type BudgetGroups, budgetGroups } from './budget-groups.ts';
 import { waitingTasks } from './waiting-tasks.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
+import { hasStaticAddress } from '../../model/workload/exclusivity.ts';
 
 /** Whether a task change may give a planner work. Most intermediate states before RUNNING do not. */
 function isRelevant(before: Task, after: Task): boolean {
@@ -36,6 +37,7 @@ function isRelevant(before: Task, after: Task): boolean {
     before.specVersion !== after.specVersion ||
     before.prepull?.isDone !== after.prepull?.isDone ||
     before.outage !== after.outage ||
+    (before.networks.length !== after.networks.length && traitsOf(after.serviceAnnotations).keepsAddress) ||
     before.removedAt !== after.removedAt ||
     taskPhase(before) !== taskPhase(after) ||
     // Restarts in place count against the failure limit of a job.
@@ -271,6 +273,7 @@ export class DirtySet implements Follower, Scope {
         // A service that leaves a budget's group changes what the others may do.
         if (change.after === null || change.before?.spec.disruptionBudget !== undefined)
           this.#markAffected(change.before ?? undefined);
+        this.#markAddressHolders(change.before, change.after);
         this.allocation = true;
         break;
       case 'task':
@@ -317,6 +320,14 @@ export class DirtySet implements Follower, Scope {
     if (service === undefined) return;
     for (const id of this.#dependencies.affectedBy(service)) this.services.add(id);
     for (const id of this.#budgets.membersWith(service)) this.services.add(id);
+  }
+
+  /** No service retains an address while another service asks for it as a fixed one. */
+  #markAddressHolders(before: Service | null, after: Service | null): void {
+    if (before?.specVersion === after?.specVersion) return;
+    if (![before, after].some((one) => one?.spec.task.networks.some(hasStaticAddress))) return;
+    for (const { id, spec, lastingAddresses } of this.#view.all('service'))
+      if (lastingAddresses !== undefined || traitsOf(spec).keepsAddress) this.services.add(id);
   }
 
   #taskChanged(before: Task | null, after: Task | null): void {

@@ -134,6 +134,10 @@ export interface ServiceRecord {
   /** Ports with `hostIps`. They are separate so that older workers, which would ignore that field, leave them closed. */
   readonly boundPorts?: readonly PortConfig[];
   readonly virtualIps: readonly NetworkAttachment[];
+  /** Those of its only container. Its names lead there instead of to the virtual IPs. */
+  readonly ownAddresses?: readonly NetworkAttachment[];
+  /** Those of its earlier containers, which forward to its endpoints. */
+  readonly spareAddresses?: readonly NetworkAttachment[];
   /** Absent: none. */
   readonly sessionAffinity?: EndpointSpec['sessionAffinity'];
   /** The images of its tasks and of its rollback spec. Nodes do not prune them; see also needs.ts. */

@@ -29,6 +29,8 @@ export interface Traits {
   readonly resolvesOwnNames: boolean;
   /** All tasks of a slot have the same default host name. */
   readonly keepsHostname: boolean;
+  /** The names of a single replica lead to its own address, which its later tasks get too. */
+  readonly keepsAddress: boolean;
   /**
    * A `node.id` constraint follows the service's data: to a machine's new id, and through a move or restore.
    */
@@ -60,6 +62,7 @@ const SWARM: Traits = {
   servesWhileStarting: false,
   resolvesOwnNames: false,
   keepsHostname: false,
+  keepsAddress: false,
   pinFollowsData: false,
   keepsFirstReplica: false,
   createsHostPaths: false,
@@ -78,6 +81,7 @@ const PROJECT: Traits = {
   servesWhileStarting: true,
   resolvesOwnNames: true,
   keepsHostname: true,
+  keepsAddress: true,
   pinFollowsData: true,
   keepsFirstReplica: true,
   createsHostPaths: true,

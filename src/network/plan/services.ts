@@ -30,6 +30,7 @@ import { dispatchPorts, type PortDispatch } from './selectors.ts';
 import { localRoute, proxiedNeighbour } from './routes.ts';
 import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
+import { SKIP_FORWARDED, spareAddressPart } from './spare-addresses.ts';
 
 /** The name of swarmd's table in each family. */
 export const TABLE = 'swarmd';
@@ -99,8 +100,9 @@ export function servicePart(
   settings: RuleSettings,
 ): RulePart {
   const vips = vipFrontends(service, tasks, networks, settings);
+  const spares = spareFrontends(service, tasks, networks, settings);
   const published = ingress === undefined ? [] : meshFrontends(service, tasks, publishers, ingress, settings);
-  const balancers = vips.flatMap(balancersOf).map((frontend) => ({ ...frontend, mark: vipMark(settings) }));
+  const balancers = [...vips, ...spares].flatMap(balancersOf).map((frontend) => ({ ...frontend, mark: vipMark(settings) }));
   const [affinity, chains] = frontendChains([...balancers, ...published], family);
   const dispatchers = vips.flatMap(({ id, dispatch }) =>
     dispatch === undefined || dispatch.frontends.length === 0
@@ -108,7 +110,7 @@ export function servicePart(
       : [[frontendChain(id), dispatch.chain] as const],
   );
   const shared = [
-    ...vipSets(family, vips),
+    ...vipSets(family, vips, spares),
     ...portMaps(published, family),
     ...(ingress === undefined ? [] : [exposedPorts(service, tasks, ingress, settings.nodeId)]),
     ...(family === 'ip' ? [boundPorts(allPorts(service))] : []),
@@ -118,8 +120,9 @@ export function servicePart(
     tables: [
       [family, { sets: [...shared.filter(isFilled), ...affinity], chains: [...chains, ...dispatchers] }],
       ['bridge', { sets: bridgeSets(vips).filter(isFilled), chains: [] }],
+      ['bridge', spareAddressPart(spares)],
     ],
-    routes: vips.map(({ network, address }) =>
+    routes: (family === 'ip' ? vips : [...vips, ...spares]).map(({ network, address }) =>
       family === 'ip' ? localRoute(address) : proxiedNeighbour(address, bridgeName(network)),
     ),
     backends: [...balancers, ...published].flatMap(({ backends }) => backends),
@@ -161,6 +164,15 @@ function vipFrontends(
   });
 }
 
+/** A spare address forwards while the service has backends, and none of them has that address. */
+function spareFrontends(service: ServiceRecord, tasks: readonly EndpointRecord[], networks: FamilyView['networks'], settings: RuleSettings): VipFrontend[] {
+  const { spareAddresses: virtualIps } = service;
+  if (virtualIps === undefined) return [];
+  return vipFrontends({ ...service, mode: 'vip', virtualIps }, tasks, networks, settings).filter(
+    ({ address, backends }) => backends.length > 0 && backends.every((one) => one.address !== address),
+  );
+}
+
 function frontendOf(service: ServiceRecord): Pick<Frontend, 'sticky' | 'port'> {
   return { sticky: service.sessionAffinity === 'client-ip', port: null };
 }
@@ -174,18 +186,18 @@ function map(type: string, elements: Iterable<readonly [string, string]>): NftSe
 }
 
 /** The sets that lead to the chains of virtual IPs. */
-function vipSets(family: 'ip' | 'ip6', frontends: readonly VipFrontend[]): TablePart['sets'] {
+function vipSets(family: 'ip' | 'ip6', frontends: readonly VipFrontend[], spares: readonly VipFrontend[] = []): TablePart['sets'] {
   const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
   const open = frontends.filter((frontend) => balancersOf(frontend).length > 0);
   const addresses = frontends.map(({ address }) => address);
-  const itself = open
+  const itself = [...open, ...spares]
     .flatMap(balancersOf)
     .flatMap(({ backends }) => backends.filter(({ local, atNode }) => local && atNode !== true))
     .map(({ address }) => `${address} . ${address}`);
-  const verdicts = (keyOf: (frontend: VipFrontend) => string): [string, string][] =>
-    open.map((frontend) => [keyOf(frontend), `goto ${frontendChain(frontend.id)}`]);
-  const fromTasks = verdicts(({ network, address }) => `"${bridgeName(network)}" . ${address}`);
-  const fromHost = verdicts(({ address }) => address);
+  const verdicts = (some: readonly VipFrontend[], keyOf: (frontend: VipFrontend) => string): [string, string][] =>
+    some.map((frontend) => [keyOf(frontend), `goto ${frontendChain(frontend.id)}`]);
+  const fromTasks = verdicts([...open, ...spares], ({ network, address }) => `"${bridgeName(network)}" . ${address}`);
+  const fromHost = verdicts(open, ({ address }) => address);
   return [
     ['virtual', set(type, addresses)],
     ['itself', set(`${type} . ${type}`, itself)],
@@ -217,6 +229,7 @@ function serviceTable(
         'prerouting',
         chain(
           'type nat hook prerouting priority -110',
+          SKIP_FORWARDED,
           `${PROTOCOLS} iifname . ${family} daddr vmap @services`,
           ...reach.prerouting,
           ...mesh.prerouting,

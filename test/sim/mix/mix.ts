@@ -27,6 +27,7 @@ import { goodCopies } from './promises/good-copies.ts';
 import { recoveredData } from './promises/recovered-data.ts';
 import { doubtOf } from '../../../src/manager/state/volume-doubts.ts';
 import type { Store, StoreContents } from '../../../src/manager/state/store.ts';
+import { replicaIdentities } from './promises/addresses.ts';
 
 /** The events under faults, unless a run says otherwise. */
 export const MIX_EVENTS = 4_000;
@@ -75,6 +76,7 @@ export class Mix {
     this.ledger.checks.push(
       knownVolumes(this.ledger),
       leftovers(this.ledger),
+      replicaIdentities(this.ledger),
       rollouts(this.ledger),
       withheld(this.ledger),
       restartsInPlace(this.ledger),

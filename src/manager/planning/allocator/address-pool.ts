@@ -1,7 +1,8 @@
 /**
  * Address allocation within one network, for the duration of one plan and on top of the leases in the view.
  * Invariants:
- * - An address belongs to at most one task, node or service. The network and broadcast addresses are never allocated.
+ * - An address that a task, node or service holds is not allocated.
+ * - The network and broadcast addresses are never allocated.
  * - The address of a terminated task is reused only when no other is free, least recently freed first.
  * - Tasks get addresses upward from the last one allocated; nodes and services get theirs from the top of the range.
  * - Only an explicitly requested address may lie outside the network's IP range, or be a reserved one.

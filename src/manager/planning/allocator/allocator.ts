@@ -25,6 +25,7 @@ import { planPorts } from './port-allocation.ts';
 import { findVirtualIpNeeds, allocateVirtualIps } from './virtual-ips.ts';
 import { unpublishedPorts, withRoutedPorts } from '../../../model/routes/task-ports.ts';
 import { overlayIndex } from '../../state/overlay-index.ts';
+import { availableAddresses } from './lasting-addresses.ts';
 
 /** Status message of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';
@@ -91,7 +92,7 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const addressesOf = ({ task, requested }: WaitingTask): Result<Task['networks']> => {
     if (!requested.ok) return requested;
     const missing = reasons.get(task.serviceId);
-    return missing === undefined ? takeAddresses(requested.value, pools) : refuse(missing);
+    return missing === undefined ? takeAddresses(requested.value, pools, availableAddresses(view, task)) : refuse(missing);
   };
   const taskActions = allocateTasks(waiting, addressesOf, portsOf, context.nowMs);
   if (late.length > 0 && networks.ingress !== null)
@@ -222,13 +223,16 @@ function allocateTasks(
 function takeAddresses(
   requested: readonly RequestedNetwork[],
   pools: ReadonlyMap<string, NetworkPool>,
+  lasting: readonly NetworkAttachment[],
 ): Result<Task['networks']> {
   const taken: (NetworkAttachment & { readonly aliases: readonly string[] })[] = [];
   for (const { network, config } of requested) {
+    const pool = pools.get(network.id);
+    const own = lasting.find(({ networkId }) => networkId === network.id);
     const attachment: Result<NetworkAttachment> =
       !isManaged(network) || config.namesOnly === true
         ? ok({ networkId: network.id, address: '' })
-        : (pools.get(network.id)?.allocateForTask(config) ?? refuse(`network ${network.spec.name} is gone`));
+        : ((own ? pool?.passOn(own) : pool?.allocateForTask(config)) ?? refuse(`network ${network.spec.name} is gone`));
     if (attachment.ok) {
       taken.push({ ...attachment.value, aliases: config.aliases });
       continue;

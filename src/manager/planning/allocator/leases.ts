@@ -196,6 +196,7 @@ export class Leases implements Follower {
 
   #countService(service: Service | null, by: 1 | -1): void {
     this.#each(service?.endpoint.virtualIps ?? [], (leases, address) => leases.countHeld(address, by));
+    this.#each(service?.lastingAddresses ?? [], (leases, address) => leases.countHeld(address, by));
     for (const { target, ipv4Address, ipv6Address } of service?.spec.task.networks ?? []) {
       const address = ipv4Address ?? ipv6Address;
       if (address !== undefined) this.#edit(target, (leases) => tally(leases.fixed, address, by));

@@ -73,6 +73,12 @@ export class NetworkPool {
     return ok(this.#attachment(address));
   }
 
+  /** Gives a task an address that its service holds. */
+  passOn(lasting: NetworkAttachment): Result<NetworkAttachment> {
+    this.#unplaced++;
+    return ok(lasting);
+  }
+
   /** Allocates the requested or any free address to a standalone container, which already has a node. */
   allocateForContainer(requested: string | undefined): Result<NetworkAttachment> {
     const allocated = this.allocateForTask(requested === undefined ? {} : { ipv4Address: requested });

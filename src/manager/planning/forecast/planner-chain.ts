@@ -31,6 +31,8 @@ import { planLiveFiles } from '../update/live-files.ts';
 import { planAnonymousRecords } from '../volumes/anonymous-records.ts';
 import { planRecalls } from '../orchestrator/recall.ts';
 import { planFormerHostnames } from '../replacement/hostnames.ts';
+import { planLastingAddresses } from '../allocator/lasting-addresses.ts';
+import { planLostAddresses } from '../orchestrator/lost-addresses.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -82,12 +84,14 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'canaries', plan: planCanaries },
   { name: 'canary-ends', plan: planCanaryEnds },
   { name: 'updates', plan: planUpdates },
+  { name: 'lost-addresses', plan: planLostAddresses },
   // After the planners that create tasks, which may have an earlier template.
   { name: 'live-files', plan: planLiveFiles },
   { name: 'rollout-progress', plan: planRolloutProgress },
   { name: 'sharing', plan: planFollowing },
   { name: 'delayed-starts', plan: planStarts },
   { name: 'allocator', plan: allocate },
+  { name: 'lasting-addresses', plan: planLastingAddresses },
   { name: 'scheduler', plan: place, concludes: true },
 ];
 

@@ -30,6 +30,7 @@ import { formerTasks, goneAt, isExclusive, reachableVolume } from './claims.ts';
 import { takesTurns, yieldsTo } from './held-rollouts.ts';
 import { recoveryWait } from './recovery.ts';
 import type { Remedy, Wait } from './wait.ts';
+import { addressUserFinder } from './shared-addresses.ts';
 
 /** What the gates of one service look at. The state must not change while they are in use. */
 export interface GateContext {
@@ -60,6 +61,7 @@ const GATES: readonly ((context: GateContext) => Gate)[] = [
   recoveryGate,
   backOffGate,
   predecessorGate,
+  addressGate,
 ];
 
 export function gatesOf(context: GateContext): readonly Gate[] {
@@ -186,6 +188,15 @@ function predecessorGate({ view, service, time }: GateContext): Gate {
     if (goneMs <= time.nowMs) return null;
     const until = Math.min(goneMs, patienceEndsAt(view, service, task, old, time.nowMs));
     return until > time.nowMs ? { ...oldTaskWait(service, task, old), until } : null;
+  };
+}
+
+/** Two tasks never run with one address, however long the old task takes to stop. */
+function addressGate({ view, service }: GateContext): Gate {
+  const usersOf = addressUserFinder(view, service);
+  return (task) => {
+    const [user] = usersOf(task);
+    return user === undefined ? null : oldTaskWait(service, task, user);
   };
 }
 

@@ -47,6 +47,8 @@ export const rules = {
   update: { ...PLAIN, overlap: 'if-asked' },
   /** The task that it shares with was replaced, or their group has to move. */
   sharing: { ...PLAIN, delay: 'inherited', keepsUpdate: true },
+  /** It waits for an address that a failed node cannot free. */
+  address: { ...PLAIN, delay: 'inherited', keepsUpdate: true },
   /** It was about to start in the state from which the cluster was recovered. */
   recovery: { ...PLAIN, keepsUpdate: true },
   /** It has run for longer than its service allows. */

@@ -5,6 +5,7 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import { SLOW_START_LABEL } from '../../../model/workload/slow-start.ts';
 import { get } from '../yaml/reader.ts';
 import type { MappingNode } from '../yaml/tree.ts';
+import { VIRTUAL_IP_LABEL } from '../../../model/network/lasting-addresses.ts';
 
 /** The spec with a project's defaults. Compose's `no` would also leave a server down after a drain or a reboot. */
 export function withProjectLifecycle(
@@ -21,6 +22,7 @@ export function withProjectLifecycle(
       // An unhealthy canary must fail its trial.
       ...(spec.canary === undefined && { [SLOW_START_LABEL]: 'true' }),
       ...(!hasPolicy && { [DEFAULT_RESTART_LABEL]: 'true' }),
+      ...(get(deploy, 'endpoint_mode') && spec.endpoint.mode === 'vip' && { [VIRTUAL_IP_LABEL]: 'true' }),
       ...labels,
     },
     task: hasPolicy ? task : { ...task, restart: { ...task.restart, condition: 'on-failure' } },

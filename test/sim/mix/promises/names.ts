@@ -33,6 +33,15 @@ function problemsOn(network: string, ledger: Ledger, store: Store, workers: read
     const table = new NameTable();
     if (host.routing !== null) table.update(host.routing);
     for (const run of runs) {
+      const { serviceId, serviceAnnotations } = run.record.task;
+      const { virtualIps = [], spareAddresses = [] } = host.routing?.services.get(serviceId) ?? {};
+      const reaching = new Set([
+        ...runs.filter(({ record }) => record.task.serviceId === serviceId).map(addressOf),
+        ...[...virtualIps, ...spareAddresses].map(({ address }) => address.split('/')[0]),
+      ]);
+      const targets = table.scope(networkId)?.targets(serviceAnnotations.name) ?? [];
+      if (targets.some(({ endpoint, addresses }) => endpoint === null && !reaching.has(addresses[0])))
+        problems.push(`names: on ${host.name}, ${serviceAnnotations.name} leads to no ready task`);
       for (const name of namesOf(store, run)) {
         ledger.count(run.record.specs[0].mode.kind.endsWith('job') ? 'check.jobName' : 'check.name');
         const found = table

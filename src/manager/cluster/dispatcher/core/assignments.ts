@@ -63,6 +63,7 @@ import { traitsOf } from '../../../../model/workload/traits.ts';
 import { hasAnonymousData } from '../../../state/anonymous-records.ts';
 import { isServed, servesAsLast } from '../../../state/last-endpoints.ts';
 import { runningState } from '../../../../model/workload/service-mode.ts';
+import { hasOneAddress } from '../../../../model/network/lasting-addresses.ts';
 
 /**
  * Whether the task is sent to its node. A task that may still run waits until the node is attached to all its
@@ -177,6 +178,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
   const stopTimeout = stopTimeoutOf(service.spec);
   const networkNames = networkNamesOf(service);
   const draining = drainingOf(service.spec);
+  const { own, spare } = Object.groupBy(service.lastingAddresses ?? [], (one) => (one.isSpare ? 'spare' : 'own'));
   return {
     id: service.id,
     name: service.spec.name,
@@ -184,6 +186,8 @@ function serviceRecordOf(service: Service): ServiceRecord {
     mode: service.spec.endpoint.mode,
     ...recordPorts(service.endpoint.ports),
     virtualIps: service.endpoint.virtualIps,
+    ...(own && hasOneAddress(service.spec) && { ownAddresses: own }),
+    ...(spare && { spareAddresses: spare }),
     ...(sessionAffinity === undefined ? {} : { sessionAffinity }),
     images: imagesOf(service),
     ...(networkPolicy && { networkPolicy }),
