@@ -266,6 +266,8 @@ export interface Service {
   readonly spec: ServiceSpec;
   /** Incremented when a user changes the spec, but not by autoscaling. Tasks carry the value they were created from. */
   readonly specVersion: number;
+  /** In a project, the feature level at which a deployment last changed its container. Absent below 9. */
+  readonly taskLevel?: number;
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
   /** The rights of the non-admin who last updated it, within which the leader continues or rolls back that update. */

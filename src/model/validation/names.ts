@@ -9,7 +9,7 @@ export const NAME_LENGTH_MAX = 63;
 /** Longest name of a secret or config. */
 export const FILE_OBJECT_NAME_LENGTH_MAX = 64;
 
-const DNS_LABEL = /^[A-Za-z0-9](?:[A-Za-z0-9_-]*[A-Za-z0-9])?$/;
+export const DNS_LABEL = /^[A-Za-z0-9](?:[A-Za-z0-9_-]*[A-Za-z0-9])?$/;
 const FILE_OBJECT_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?$/;
 
 /** Checks the name of a service or network: it becomes a DNS name, which may have several labels. */

@@ -31,6 +31,8 @@ export interface Traits {
   readonly keepsHostname: boolean;
   /** The names of a single replica lead to its own address, which its later tasks get too. */
   readonly keepsAddress: boolean;
+  /** A container's domain name is also the kernel's, which the command `domainname` prints. */
+  readonly setsKernelDomain: boolean;
   /**
    * A `node.id` constraint follows the service's data: to a machine's new id, and through a move or restore.
    */
@@ -63,6 +65,7 @@ const SWARM: Traits = {
   resolvesOwnNames: false,
   keepsHostname: false,
   keepsAddress: false,
+  setsKernelDomain: false,
   pinFollowsData: false,
   keepsFirstReplica: false,
   createsHostPaths: false,
@@ -82,6 +85,7 @@ const PROJECT: Traits = {
   resolvesOwnNames: true,
   keepsHostname: true,
   keepsAddress: true,
+  setsKernelDomain: true,
   pinFollowsData: true,
   keepsFirstReplica: true,
   createsHostPaths: true,

@@ -20,6 +20,7 @@ import { keepUnmarkedTask } from '../../compat/stacks/translations.ts';
 import { keepEquivalent } from './equivalent.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
+import { keepIgnoredKeys } from '../../compat/stacks/ignored-keys.ts';
 
 /** The problems that one error lists. Looking for more would cost a search for a similar name each. */
 const PROBLEMS_MAX = 20;
@@ -174,7 +175,7 @@ export function planServices(
     const { dockerEcho } = found.spec;
     const echo = dockerEcho === undefined ? {} : { dockerEcho };
     const stated = keepEquivalent(
-      keepUnmarkedTask({ ...resolved.value, task, ...echo }, found.spec),
+      keepIgnoredKeys(keepUnmarkedTask({ ...resolved.value, task, ...echo }, found.spec), found),
       found.spec,
     );
     const spec = rescaled?.has(named.name) === true ? stated : keepScaledReplicas(stated, found.spec);

@@ -8,7 +8,7 @@ import { changed, StackCluster, target } from '../../support/fixtures/stack-clus
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 import { applyAll, makeService, makeStore, makeTask } from '../../support/fixtures/planner.ts';
 import { plainSetup } from '../../support/fixtures/worker.ts';
-import { LEVEL_0_3 } from '../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../src/base/feature-level.ts';
 import { refuse } from '../../../src/base/result.ts';
 import { recordTypes, resolveName } from '../../../src/dns/resolve.ts';
 import { NameTable } from '../../../src/dns/table.ts';
@@ -26,6 +26,7 @@ import { rejectTmpfsPath } from '../../../src/worker/runtime/docker/channels.ts'
 import { containerCreateOptions } from '../../../src/worker/runtime/docker/container-options.ts';
 import { features } from '../../../src/manager/state/features.ts';
 import { bridgeConflict } from '../../../src/network/plan/subnet.ts';
+import { hasOneAddress } from '../../../src/model/network/lasting-addresses.ts';
 
 const labels = { [PROJECT_LABEL]: 'true', [STACK_LABEL]: 'shop' };
 
@@ -259,4 +260,21 @@ test('a changed subnet is refused before it stops the tasks with fixed addresses
   );
   await cluster.run(2);
   assert.deepEqual(addresses(cluster, 'shop_low'), ['172.28.0.2/24']);
+});
+
+test('domainname applies, but alone it restarts no service of an earlier release', async () => {
+  const cluster = await deployed(project('services: {old: {image: a}}'));
+  applyAll(cluster.store, [{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  const domainsAfter = async (keys: string): Promise<unknown[]> => {
+    await cluster.apply(project(`services: {old: {${keys}}, new: {${keys}}}`));
+    return ['shop_old', 'shop_new'].map((name) => cluster.service(name).spec.task.container.domainname);
+  };
+  assert.deepEqual(await domainsAfter('image: a, domainname: ""'), [undefined, undefined]);
+  assert.deepEqual(await domainsAfter('image: a, domainname: a.test'), [undefined, 'a.test']);
+  assert.deepEqual(await domainsAfter('image: b, domainname: a.test'), ['a.test', 'a.test']);
+});
+
+test('endpoint_mode: vip asks for the virtual IP', () => {
+  const { services } = load('services: {a: {image: a}, b: {image: a, deploy: {endpoint_mode: vip}}}');
+  assert.deepEqual(services.map(hasOneAddress), [true, false]);
 });

@@ -63,6 +63,8 @@ import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
+import { withTaskLevel } from '../../../compat/stacks/ignored-keys.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;
@@ -132,7 +134,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   // A removed service ends every chain that leads to it.
   const removed = plan.removed.map(({ spec }) => ({ ...spec, dependsOn: [] }));
   requireNoCycle(view, [...removed, ...plan.definition.services]);
-  const updated = writtenServices(context, plan, request);
+  const updated = writtenServices(view, context, plan, request);
   const retried =
     request.retry === true
       ? retriedServices(view, plan, updated, context.nowMs())
@@ -254,6 +256,7 @@ function restored(view: StateView, stack: string, number: number | null): StackD
 
 /** The services that the plan creates or updates, by name. */
 function writtenServices(
+  view: StateView,
   context: DeploymentContext,
   plan: DeploymentPlan,
   { definition, by }: DeploymentRequest,
@@ -270,6 +273,7 @@ function writtenServices(
       written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
     }
   }
+  for (const [name, service] of written) written.set(name, withTaskLevel(service, view.get('service', service.id), clusterLevel(view)));
   return written;
 }
 

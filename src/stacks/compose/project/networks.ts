@@ -2,11 +2,12 @@
 import { ENCRYPTED_OPTION, MTU_OPTION } from '../../../model/defaults.ts';
 import { EXPOSE_LABEL, parseExposed } from '../../../model/network/expose.ts';
 import { parseIpAddress, parseIpPrefix } from '../../../model/network/ip-address.ts';
-import type { NetworkAttachmentConfig, NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
+import type { ContainerSpec, NetworkAttachmentConfig, NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
 import { PROJECT_LABEL } from '../../../model/stack/project.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import { get, itemsOf, optional, text, warn } from '../yaml/reader.ts';
 import type { MappingNode } from '../yaml/tree.ts';
+import { DNS_LABEL } from '../../../model/validation/names.ts';
 
 /** Options of a bridge that ask for what an overlay does anyway. */
 const SATISFIED_OPTION =
@@ -74,6 +75,15 @@ export function withProjectNetworking(
     ...(exposed.length > 0 && { [EXPOSE_LABEL]: exposed.sort().join() }),
   };
   return { ...spec, task: { ...task, networks, container: { ...task.container, labels } } };
+}
+
+/** Compose takes any text, such as what an unset variable leaves of a name. */
+export function readDomainname(service: MappingNode, path: string, { warnings }: LoadContext): Pick<ContainerSpec, 'domainname'> {
+  const domainname = optional(service, path, 'domainname', text)?.replace(/\.$/, '') ?? '';
+  if (domainname.split('.').every((label) => DNS_LABEL.test(label))) return { domainname };
+  const { mark } = get(service, 'domainname') ?? service;
+  if (domainname !== '') warn(warnings, mark, `${path}.domainname`, 'ignored: write a name such as example.com');
+  return {};
 }
 
 /** False only if the file shows that the IPv6 address has no IPv4 partner. */

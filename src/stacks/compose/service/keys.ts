@@ -107,7 +107,7 @@ export const serviceKeys: KeyTable = {
     cpuset: USE_DEPLOY,
     develop: 'it is for development on one machine',
     device_cgroup_rules: ONE_HOST,
-    domainname: 'use `x-domainname`',
+    domainname: 'only `swarmd up` applies it; use `x-domainname`',
     external_links: 'connect the services with a network instead',
     mac_address: ONE_HOST,
     models: 'models are not supported',
@@ -123,6 +123,9 @@ export const serviceKeys: KeyTable = {
     volume_driver: 'set the driver on the volume, under top-level `volumes`',
   },
 };
+
+/** A project also applies some of the keys that Swarm ignores. */
+export const projectServiceKeys: KeyTable = { ...serviceKeys, known: [...serviceKeys.known, 'domainname'] };
 
 /** The extension keys for init containers and sidecars, by spec field. */
 export const podKeys = { initContainers: 'x-init-containers', sidecars: 'x-sidecars' } as const;

@@ -33,7 +33,7 @@ import {
 import { readContainer, warnOfProcessLimits } from './container.ts';
 import { deploySection, readMode, readPlacement, readResources, readRestart } from './deploy.ts';
 import { readEngineSettings, runtimeOf } from './engine.ts';
-import { loggingKeys, portKeys, serviceKeys } from './keys.ts';
+import { loggingKeys, portKeys, projectServiceKeys, serviceKeys } from './keys.ts';
 import { portsOnNode, readNetworkMode, readServiceNetworks, withNamesOnly } from './networks.ts';
 import { readPod } from './pod.ts';
 import { readNetworkPolicy } from './network-policy.ts';
@@ -49,6 +49,7 @@ import { noteTemplates } from '../project/differences.ts';
 import { withProjectLifecycle } from '../project/lifecycle.ts';
 import { isLoopback } from '../../../model/network/ip-address.ts';
 import { CONTAINER_NAME_LABEL } from '../../../model/stack/compose-names.ts';
+import { readDomainname } from '../project/networks.ts';
 
 export function readService(
   name: string,
@@ -58,7 +59,7 @@ export function readService(
   defaultNetworkName: string,
 ): ServiceSpec {
   const path = `services.${name}`;
-  checkKeys(service, path, serviceKeys, context.warnings);
+  checkKeys(service, path, context.isProject === true ? projectServiceKeys : serviceKeys, context.warnings);
   const selector = readSelector(service, path, context);
   const runtimes = runtimeOf(optional(service, path, 'runtime', text));
   const { runtime } = runtimes;
@@ -86,6 +87,7 @@ export function readService(
     ...plain.task,
     ...runtimes,
     container: {
+      ...(context.isProject === true && readDomainname(service, path, context)),
       ...readContainer(service, path, runtime, context, declared),
       ...readEngineSettings(withoutSharedModes(service), deploy, path, context, declared),
     },

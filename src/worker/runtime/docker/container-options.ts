@@ -111,9 +111,7 @@ export function containerCreateOptions(
     ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),
     ...(container.args === undefined ? {} : { Cmd: [...container.args] }),
     ...(hostname === undefined ? {} : { Hostname: hostname }),
-    ...(container.domainname === undefined || ownHosts(task, setup).length > 0
-      ? {}
-      : { Domainname: container.domainname }),
+    ...engineDomain(task, setup),
     ...(container.user === undefined ? {} : { User: container.user }),
     ...(container.dir === undefined ? {} : { WorkingDir: container.dir }),
     ...(container.tty === undefined ? {} : { Tty: container.tty }),
@@ -262,6 +260,16 @@ export function declaredAttachments({ attachments }: TaskNetworking): Attachment
 
 function hostnameOf(task: Task, { isPaired }: TaskNetworking): string | undefined {
   return task.spec.container.hostname ?? (isPaired && earlyHostname(task));
+}
+
+const KERNEL_DOMAIN_LENGTH_MAX = 64;
+
+/** The engine puts the domain into its hosts file and into the kernel. */
+function engineDomain(task: Task, setup: TaskSetup): Pick<Dockerode.ContainerCreateOptions, 'Domainname'> {
+  const { domainname } = task.spec.container;
+  if (domainname === undefined) return {};
+  const isInKernel = traitsOf(task.serviceAnnotations).setsKernelDomain && domainname.length <= KERNEL_DOMAIN_LENGTH_MAX;
+  return isInKernel || ownHosts(task, setup).length === 0 ? { Domainname: domainname } : {};
 }
 
 /**

@@ -1,0 +1,28 @@
+/**
+ * 0.3.0 ignored some keys of a project's files. They must not restart a service that it has deployed, so they
+ * apply with the next other change of that service's tasks.
+ */
+import { deepEqual } from '../../base/deep-equal.ts';
+import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import type { Service } from '../../model/objects.ts';
+import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
+import { isOfProject } from '../../model/stack/project.ts';
+import { keepEquivalent } from '../../stacks/plan/equivalent.ts';
+
+function withoutIgnored({ domainname: _domainname, ...container }: ContainerSpec): ContainerSpec {
+  return container;
+}
+
+/** `spec` with the task of `found`, if only such keys would change that task. */
+export function keepIgnoredKeys(spec: ServiceSpec, found: Service): ServiceSpec {
+  if (found.taskLevel !== undefined || !isOfProject(spec)) return spec;
+  const task = { ...spec.task, container: withoutIgnored(spec.task.container) };
+  const former = keepEquivalent({ ...spec, task }, found.spec);
+  return deepEqual({ ...former.task, placement: found.spec.task.placement }, found.spec.task) ? former : spec;
+}
+
+/** Records that a deployment has created the service or changed its container, with all keys. */
+export function withTaskLevel(service: Service, before: Service | undefined, taskLevel: number): Service {
+  const isNew = !deepEqual(service.spec.task.container, before?.spec.task.container);
+  return isNew && taskLevel >= LEVEL_0_4 && isOfProject(service.spec) ? { ...service, taskLevel } : service;
+}
