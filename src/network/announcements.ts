@@ -29,8 +29,10 @@ export class Announcements {
       const own = localAddresses(namespace.run(() => readFileSync('/proc/thread-self/net/fib_trie', 'utf8')));
       for (const { networkId, address } of task.networks) {
         const network = networks.get(networkId);
-        if (network?.ingress !== false || network.driver !== undefined || !own.has(bareAddress(address))) continue;
-        const socket = new Socket({ fd: namespace.tcpSocket(4), pauseOnCreate: true });
+        if (network?.ingress !== false || network.driver !== undefined || !own.has(bareAddress(address)))
+          continue;
+        const options = { fd: namespace.tcpSocket(4), pauseOnCreate: true };
+        const socket = new Socket(options);
         const close = (): void => void socket.destroy();
         socket.on('error', close).setTimeout(TIMEOUT_MS, close).unref();
         socket.connect(DNS_PORT, bareAddress(network.gateway), close);

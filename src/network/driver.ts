@@ -230,7 +230,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
 
   async started(task: Task, state: StartedTask, signal: AbortSignal): Promise<void> {
     const { networks } = this.#routing;
-    if (this.#settings.overlay && traitsOf(task.serviceAnnotations).keepsAddress) this.#announcements.send(task, state, networks);
+    if (this.#settings.overlay && traitsOf(task.serviceAnnotations).keepsAddress)
+      this.#announcements.send(task, state, networks);
     const hasLink = isLinked(task, this.#options.linksPods);
     if (hasLink) await this.#links.connect(task, state, () => this.prepare(task, networks, signal), signal);
     const addresses = taskAddresses(task, networks, hasLink);

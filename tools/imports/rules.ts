@@ -134,6 +134,12 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...ORCHESTRATION, ...PLACEMENT, 'manager/planning/update/dirty.ts'],
     pure: true,
   },
+  // An address passes from a task to its successor.
+  {
+    files: ['manager/planning/allocator/lasting-addresses.ts'],
+    mayImport: [...ORCHESTRATION, 'manager/planning/allocator/**'],
+    pure: true,
+  },
   // These ask the scheduler where a task would go.
   {
     files: [

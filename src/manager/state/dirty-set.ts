@@ -43,7 +43,8 @@ function isRelevant(before: Task, after: Task): boolean {
     // Restarts in place count against the failure limit of a job.
     (after.desiredState === 'complete' && !deepEqual(was.members, is.members)) ||
     was.healthy !== is.healthy ||
-    (hasRun(before) !== hasRun(after) && (is.container?.hasLastingVolumes === true || traitsOf(after.serviceAnnotations).keepsHostname)) ||
+    (hasRun(before) !== hasRun(after) &&
+      (is.container?.hasLastingVolumes === true || traitsOf(after.serviceAnnotations).keepsHostname)) ||
     was.error !== is.error ||
     // An old task stops once its successor is prepared, or turns out to need its place.
     (after.delayedStart !== undefined && is.state === 'pending' && was.message !== is.message) ||

@@ -27,9 +27,11 @@ export function endpointNames(task: Task, node: ClusterNode): Pick<EndpointRecor
     hostname === undefined ? null : expandTemplate(hostname, taskTemplateData(task, node.description));
   const shortId =
     task.spec.runtime === 'docker' ? (task.status.container?.containerId.slice(0, 12) ?? '') : '';
-  const names = [expanded?.ok === true ? expanded.value : '', shortId, task.hostname ?? earlyHostname(task) ?? ''].filter(
-    (name) => name !== '',
-  );
+  const names = [
+    expanded?.ok === true ? expanded.value : '',
+    shortId,
+    task.hostname ?? earlyHostname(task) ?? '',
+  ].filter((name) => name !== '');
   return names.length === 0 ? {} : { names };
 }
 

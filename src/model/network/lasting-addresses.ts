@@ -11,10 +11,17 @@ export function hasOneAddress(spec: ServiceSpec): boolean {
   const { mode, endpoint, task, labels, canary, autoscale, selector } = spec;
   if (!traitsOf(spec).keepsAddress || labels[VIRTUAL_IP_LABEL] === 'true') return false;
   const isSingle = mode.kind === 'replicated' && mode.replicas <= 1 && task.runtime === 'docker';
-  return isSingle && endpoint.mode === 'vip' && (canary ?? autoscale ?? selector ?? task.container.probes) === undefined;
+  return (
+    isSingle &&
+    endpoint.mode === 'vip' &&
+    (canary ?? autoscale ?? selector ?? task.container.probes) === undefined
+  );
 }
 
-export function includesAddress(list: readonly NetworkAttachment[], { networkId, address }: NetworkAttachment): boolean {
+export function includesAddress(
+  list: readonly NetworkAttachment[],
+  { networkId, address }: NetworkAttachment,
+): boolean {
   return address !== '' && list.some((one) => one.networkId === networkId && one.address === address);
 }
 

@@ -102,7 +102,9 @@ export function servicePart(
   const vips = vipFrontends(service, tasks, networks, settings);
   const spares = spareFrontends(service, tasks, networks, settings);
   const published = ingress === undefined ? [] : meshFrontends(service, tasks, publishers, ingress, settings);
-  const balancers = [...vips, ...spares].flatMap(balancersOf).map((frontend) => ({ ...frontend, mark: vipMark(settings) }));
+  const balancers = [...vips, ...spares]
+    .flatMap(balancersOf)
+    .map((frontend) => ({ ...frontend, mark: vipMark(settings) }));
   const [affinity, chains] = frontendChains([...balancers, ...published], family);
   const dispatchers = vips.flatMap(({ id, dispatch }) =>
     dispatch === undefined || dispatch.frontends.length === 0
@@ -165,7 +167,12 @@ function vipFrontends(
 }
 
 /** A spare address forwards while the service has backends, and none of them has that address. */
-function spareFrontends(service: ServiceRecord, tasks: readonly EndpointRecord[], networks: FamilyView['networks'], settings: RuleSettings): VipFrontend[] {
+function spareFrontends(
+  service: ServiceRecord,
+  tasks: readonly EndpointRecord[],
+  networks: FamilyView['networks'],
+  settings: RuleSettings,
+): VipFrontend[] {
   const { spareAddresses: virtualIps } = service;
   if (virtualIps === undefined) return [];
   return vipFrontends({ ...service, mode: 'vip', virtualIps }, tasks, networks, settings).filter(
@@ -186,7 +193,11 @@ function map(type: string, elements: Iterable<readonly [string, string]>): NftSe
 }
 
 /** The sets that lead to the chains of virtual IPs. */
-function vipSets(family: 'ip' | 'ip6', frontends: readonly VipFrontend[], spares: readonly VipFrontend[] = []): TablePart['sets'] {
+function vipSets(
+  family: 'ip' | 'ip6',
+  frontends: readonly VipFrontend[],
+  spares: readonly VipFrontend[] = [],
+): TablePart['sets'] {
   const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
   const open = frontends.filter((frontend) => balancersOf(frontend).length > 0);
   const addresses = frontends.map(({ address }) => address);
@@ -194,9 +205,14 @@ function vipSets(family: 'ip' | 'ip6', frontends: readonly VipFrontend[], spares
     .flatMap(balancersOf)
     .flatMap(({ backends }) => backends.filter(({ local, atNode }) => local && atNode !== true))
     .map(({ address }) => `${address} . ${address}`);
-  const verdicts = (some: readonly VipFrontend[], keyOf: (frontend: VipFrontend) => string): [string, string][] =>
-    some.map((frontend) => [keyOf(frontend), `goto ${frontendChain(frontend.id)}`]);
-  const fromTasks = verdicts([...open, ...spares], ({ network, address }) => `"${bridgeName(network)}" . ${address}`);
+  const verdicts = (
+    some: readonly VipFrontend[],
+    keyOf: (frontend: VipFrontend) => string,
+  ): [string, string][] => some.map((frontend) => [keyOf(frontend), `goto ${frontendChain(frontend.id)}`]);
+  const fromTasks = verdicts(
+    [...open, ...spares],
+    ({ network, address }) => `"${bridgeName(network)}" . ${address}`,
+  );
   const fromHost = verdicts(open, ({ address }) => address);
   return [
     ['virtual', set(type, addresses)],

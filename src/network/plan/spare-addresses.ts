@@ -29,7 +29,9 @@ function arpReply(address: string, mac: string): string {
 }
 
 /** What the addresses add to the bridge table. For IPv6, proxy NDP answers. */
-export function spareAddressPart(spares: readonly { readonly network: FamilyNetwork; readonly address: string }[]): TablePart {
+export function spareAddressPart(
+  spares: readonly { readonly network: FamilyNetwork; readonly address: string }[],
+): TablePart {
   const family = spares[0]?.network.family;
   if (family === undefined) return { sets: [], chains: [] };
   const name = `spare_${family}`;
@@ -46,7 +48,10 @@ export function spareAddressPart(spares: readonly { readonly network: FamilyNetw
       ['spare_arp', { kind: 'map', options: ['type ipv4_addr : verdict'], elements }],
     ],
     chains: [
-      ...spares.map(({ network, address }) => [chainOf(address), { hook: '', rules: [arpReply(address, network.mac)] }] as const),
+      ...spares.map(
+        ({ network, address }) =>
+          [chainOf(address), { hook: '', rules: [arpReply(address, network.mac)] }] as const,
+      ),
       [name, { hook, rules: [mark, 'iifname != "vx*" arp daddr ip vmap @spare_arp'] }],
     ],
   };

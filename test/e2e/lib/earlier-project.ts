@@ -47,6 +47,7 @@ networks:
 
 /** The next `up` replaces the tasks of 0.2.0 by itself; those of a later release are replaced by force. */
 export async function assertProjectKeepsItsData(manager: Daemon, release: Release): Promise<void> {
+  const hostname = await manager.run('exec', 'shop_app', 'hostname');
   if (release === '0.2.0') {
     const diff = await upProject(manager);
     assert.match(diff, /networks: \[shop_default\] -> \[shop_default\.v2\]/);
@@ -57,6 +58,7 @@ export async function assertProjectKeepsItsData(manager: Daemon, release: Releas
     );
   for (const name of ['shop_db', 'shop_app'])
     assert.equal(await manager.run('exec', name, 'cat', '/data/row', '/anonymous/row'), `${name}\n${name}\n`);
+  assert.equal(await manager.run('exec', 'shop_app', 'hostname'), hostname);
   assert.match(await manager.run('exec', 'shop_app', 'ping', '-c1', 'db'), /from 192\.168\.77\.10/);
   if (release !== '0.2.0') return;
   await waitFor('the end of the seed', async () => {

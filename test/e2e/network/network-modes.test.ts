@@ -20,6 +20,8 @@ import {
   VIRTUAL_IP,
 } from '../lib/plain-nodes.ts';
 
+const SPARE = '10.16.1.99';
+
 let bed: TestBed;
 
 before(async () => {
@@ -74,13 +76,16 @@ test('virtual IPs and published ports in every network mode', async (t) => {
         for (const { host } of nodes)
           await host.run(['sysctl', '-qw', 'net.bridge.bridge-nf-call-iptables=0']);
       }
-      await route(nodes, [task]);
+      await route(nodes, [task], {
+        spareAddresses: [{ networkId: one.networks[1].id, address: `${SPARE}/24` }],
+      });
       const { virtualIps } = await callEngineJson<{ virtualIps: boolean }>(one.agent, {
         method: 'GET',
         path: '/status',
       });
       assert.equal(virtualIps, virtualIp !== null);
-      if (virtualIp !== null) assert.equal(await seen(one.host, caller.enter, VIRTUAL_IP), virtualIp);
+      for (const address of virtualIp === null ? [] : [VIRTUAL_IP, SPARE])
+        assert.equal(await seen(one.host, caller.enter, address), virtualIp);
       assert.equal(await seen(bed.client, [], one.host.address), client);
       for (const node of nodes) await node.process.stop();
     });

@@ -262,11 +262,13 @@ test('a changed subnet is refused before it stops the tasks with fixed addresses
   assert.deepEqual(addresses(cluster, 'shop_low'), ['172.28.0.2/24']);
 });
 
+const MARKED = `deploy: {labels: [${PROJECT_LABEL}=true]}`;
+
 test('domainname applies, but alone it restarts no service of an earlier release', async () => {
-  const cluster = await deployed(project('services: {old: {image: a}}'));
+  const cluster = await deployed(project(`services: {old: {image: a, ${MARKED}}}`));
   applyAll(cluster.store, [{ kind: 'raise-level', level: LEVEL_0_4 }]);
   const domainsAfter = async (keys: string): Promise<unknown[]> => {
-    await cluster.apply(project(`services: {old: {${keys}}, new: {${keys}}}`));
+    await cluster.apply(project(`services: {old: {${keys}, ${MARKED}}, new: {${keys}, ${MARKED}}}`));
     return ['shop_old', 'shop_new'].map((name) => cluster.service(name).spec.task.container.domainname);
   };
   assert.deepEqual(await domainsAfter('image: a, domainname: ""'), [undefined, undefined]);
@@ -276,5 +278,8 @@ test('domainname applies, but alone it restarts no service of an earlier release
 
 test('endpoint_mode: vip asks for the virtual IP', () => {
   const { services } = load('services: {a: {image: a}, b: {image: a, deploy: {endpoint_mode: vip}}}');
-  assert.deepEqual(services.map(hasOneAddress), [true, false]);
+  assert.deepEqual(
+    services.map((spec) => hasOneAddress({ ...spec, labels: { ...spec.labels, ...labels } })),
+    [true, false],
+  );
 });

@@ -63,7 +63,7 @@ import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
-import { withTaskLevel } from '../../../compat/stacks/ignored-keys.ts';
+import { withTaskLevel } from '../../../stacks/plan/ignored-keys.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 
 export interface DeploymentContext {
@@ -273,7 +273,8 @@ function writtenServices(
       written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
     }
   }
-  for (const [name, service] of written) written.set(name, withTaskLevel(service, view.get('service', service.id), clusterLevel(view)));
+  for (const [name, service] of written)
+    written.set(name, withTaskLevel(service, view.get('service', service.id), clusterLevel(view)));
   return written;
 }
 

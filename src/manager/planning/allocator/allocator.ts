@@ -92,7 +92,9 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const addressesOf = ({ task, requested }: WaitingTask): Result<Task['networks']> => {
     if (!requested.ok) return requested;
     const missing = reasons.get(task.serviceId);
-    return missing === undefined ? takeAddresses(requested.value, pools, availableAddresses(view, task)) : refuse(missing);
+    return missing === undefined
+      ? takeAddresses(requested.value, pools, availableAddresses(view, task))
+      : refuse(missing);
   };
   const taskActions = allocateTasks(waiting, addressesOf, portsOf, context.nowMs);
   if (late.length > 0 && networks.ingress !== null)
@@ -232,7 +234,8 @@ function takeAddresses(
     const attachment: Result<NetworkAttachment> =
       !isManaged(network) || config.namesOnly === true
         ? ok({ networkId: network.id, address: '' })
-        : ((own ? pool?.passOn(own) : pool?.allocateForTask(config)) ?? refuse(`network ${network.spec.name} is gone`));
+        : ((own ? pool?.passOn(own) : pool?.allocateForTask(config)) ??
+          refuse(`network ${network.spec.name} is gone`));
     if (attachment.ok) {
       taken.push({ ...attachment.value, aliases: config.aliases });
       continue;

@@ -59,7 +59,9 @@ function nextAddresses(view: StateView, service: Service): LastingAddress[] {
 function withOwners(addresses: readonly NetworkAttachment[], owners: readonly Task[]): LastingAddress[] {
   return addresses
     .map(attachmentOf)
-    .map((one) => (owners.some(({ networks }) => includesAddress(networks, one)) ? one : { ...one, isSpare: true }));
+    .map((one) =>
+      owners.some(({ networks }) => includesAddress(networks, one)) ? one : { ...one, isSpare: true },
+    );
 }
 
 function isDynamicOn({ spec }: Task, { networkId }: NetworkAttachment): boolean {
@@ -67,7 +69,11 @@ function isDynamicOn({ spec }: Task, { networkId }: NetworkAttachment): boolean 
 }
 
 /** A service frees an address when it leaves the network, or when any service asks for it as a fixed one. */
-function mayRetain(view: StateView, { spec }: Service, { networkId, address, address6 = '' }: NetworkAttachment): boolean {
+function mayRetain(
+  view: StateView,
+  { spec }: Service,
+  { networkId, address, address6 = '' }: NetworkAttachment,
+): boolean {
   const { fixed } = view.derived(leasesOf).on(networkId);
   return (
     spec.task.networks.some(({ target }) => target === networkId) &&
@@ -90,7 +96,9 @@ export function availableAddresses(view: StateView, task: Task): NetworkAttachme
   const others = [...view.tasksOfService(service.id)].filter((one) => one.id !== task.id && !isStopped(one));
   // Only the oldest of several new tasks, since they are allocated in one plan.
   if (others.some((one) => one.status.state === 'new' && byCreation(one, task) < 0)) return [];
-  const taken = others.filter((one) => !handsOverAddress(view, one, task)).flatMap(({ networks }) => networks);
+  const taken = others
+    .filter((one) => !handsOverAddress(view, one, task))
+    .flatMap(({ networks }) => networks);
   return service.lastingAddresses
     .filter((one) => isDynamicOn(task, one) && !includesAddress(taken, one))
     .sort((a, b) => Number(a.isSpare === true) - Number(b.isSpare === true))

@@ -17,7 +17,8 @@ export function planLostAddresses(view: StateView, context: PlanContext): Plan {
     if (service.lastingAddresses === undefined) continue;
     const usersOf = addressUserFinder(view, service);
     for (const task of view.tasksOfService(service.id)) {
-      const isStuck = (user: Task): boolean => !isDesired(user) && user.nodeId !== task.nodeId && isOutOfReach(view, user);
+      const isStuck = (user: Task): boolean =>
+        !isDesired(user) && user.nodeId !== task.nodeId && isOutOfReach(view, user);
       if (isHeldBack(task) && usersOf(task).some(isStuck)) requests.set(task, { cause: 'address' });
     }
   }

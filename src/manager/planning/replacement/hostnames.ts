@@ -38,7 +38,9 @@ function needsHostname(view: StateView, spec: TaskSpec): boolean {
     return false;
   return (
     !networks.some(({ target }) => view.get('network', target)?.spec.driver === 'host') &&
-    !container.mounts.some(({ source = '', target }) => ENGINE_SOCKET.test(source) || ENGINE_SOCKET.test(target))
+    !container.mounts.some(
+      ({ source = '', target }) => ENGINE_SOCKET.test(source) || ENGINE_SOCKET.test(target),
+    )
   );
 }
 
@@ -49,8 +51,15 @@ export function slotHostname({ spec, formerHostnames }: Service, place: Place): 
 }
 
 /** The host name of a new task, unless it gets one in another way. */
-export function lastingHostname(view: StateView, service: Service, spec: TaskSpec, place: Place): Pick<Task, 'hostname'> {
-  return keepsHostnames(view, service) && needsHostname(view, spec) ? { hostname: slotHostname(service, place) } : {};
+export function lastingHostname(
+  view: StateView,
+  service: Service,
+  spec: TaskSpec,
+  place: Place,
+): Pick<Task, 'hostname'> {
+  return keepsHostnames(view, service) && needsHostname(view, spec)
+    ? { hostname: slotHostname(service, place) }
+    : {};
 }
 
 /** The host name that its node gave a task without one. The rules are those of 0.3.0, and must not change. */
@@ -60,7 +69,8 @@ function nameFromNode(view: StateView, task: Task): string | undefined {
     usesNodeKernel(spec.engineRuntime) &&
     networks.slice(1).some(({ address }) => address !== '') &&
     view.get('node', nodeId)?.description.serviceRung?.virtualIps !== 'none';
-  const isNamedEarly = (isPaired && earlyHostname(task) !== undefined) || hasPlaceholder(task, /\.Hostname\b/);
+  const isNamedEarly =
+    (isPaired && earlyHostname(task) !== undefined) || hasPlaceholder(task, /\.Hostname\b/);
   return (isNamedEarly ? id : status.container?.containerId)?.slice(0, HOSTNAME_LENGTH);
 }
 
@@ -76,7 +86,8 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
       if (task.hostname !== undefined || !needsHostname(view, task.spec)) continue;
       // The node's description may change later, but not the name that it gave.
       const known = service.formerHostnames?.[key];
-      if (known && [task.id, task.status.container?.containerId].some((id) => id?.startsWith(known))) continue;
+      if (known && [task.id, task.status.container?.containerId].some((id) => id?.startsWith(known)))
+        continue;
       const name = nameFromNode(view, task);
       if (name) found[key] = name;
     }

@@ -17,7 +17,8 @@ export function isOutOfReach(view: StateView, task: Task): boolean {
 
 /** Whether `holder` is going to stop before `next` has to start. */
 export function handsOverAddress(view: StateView, holder: Task, next: Task): boolean {
-  const stopsFirst = !isDesired(holder) || (next.delayedStart?.afterTask === holder.id && !isHeldBack(holder));
+  const stopsFirst =
+    !isDesired(holder) || (next.delayedStart?.afterTask === holder.id && !isHeldBack(holder));
   return isHeldBack(next) && stopsFirst && !isOutOfReach(view, holder);
 }
 
@@ -25,5 +26,6 @@ export function handsOverAddress(view: StateView, holder: Task, next: Task): boo
 export function addressUserFinder(view: StateView, service: Service): (held: Task) => Task[] {
   if (service.lastingAddresses === undefined) return () => [];
   const started = [...view.tasksOfService(service.id)].filter(mayHaveStarted);
-  return (held) => started.filter(({ networks }) => held.networks.some((one) => includesAddress(networks, one)));
+  return (held) =>
+    started.filter(({ networks }) => held.networks.some((one) => includesAddress(networks, one)));
 }

@@ -73,7 +73,12 @@ export function initialStatus(service: Service, at: number): TaskStatus {
 }
 
 /** Adds a copy of `first` for another slot. It shares the nested objects, which saves memory with thousands of tasks. */
-export function addTaskLike({ actions, context }: PlanBuilder, service: Service, first: Task, slot: number): void {
+export function addTaskLike(
+  { actions, context }: PlanBuilder,
+  service: Service,
+  first: Task,
+  slot: number,
+): void {
   const named = first.hostname !== undefined && { hostname: slotHostname(service, { slot, nodeId: '' }) };
   actions.push({
     kind: 'create',

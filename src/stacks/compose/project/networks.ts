@@ -2,7 +2,12 @@
 import { ENCRYPTED_OPTION, MTU_OPTION } from '../../../model/defaults.ts';
 import { EXPOSE_LABEL, parseExposed } from '../../../model/network/expose.ts';
 import { parseIpAddress, parseIpPrefix } from '../../../model/network/ip-address.ts';
-import type { ContainerSpec, NetworkAttachmentConfig, NetworkSpec, ServiceSpec } from '../../../model/spec.ts';
+import type {
+  ContainerSpec,
+  NetworkAttachmentConfig,
+  NetworkSpec,
+  ServiceSpec,
+} from '../../../model/spec.ts';
 import { PROJECT_LABEL } from '../../../model/stack/project.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import { get, itemsOf, optional, text, warn } from '../yaml/reader.ts';
@@ -78,11 +83,16 @@ export function withProjectNetworking(
 }
 
 /** Compose takes any text, such as what an unset variable leaves of a name. */
-export function readDomainname(service: MappingNode, path: string, { warnings }: LoadContext): Pick<ContainerSpec, 'domainname'> {
+export function readDomainname(
+  service: MappingNode,
+  path: string,
+  { warnings }: LoadContext,
+): Pick<ContainerSpec, 'domainname'> {
   const domainname = optional(service, path, 'domainname', text)?.replace(/\.$/, '') ?? '';
   if (domainname.split('.').every((label) => DNS_LABEL.test(label))) return { domainname };
   const { mark } = get(service, 'domainname') ?? service;
-  if (domainname !== '') warn(warnings, mark, `${path}.domainname`, 'ignored: write a name such as example.com');
+  if (domainname !== '')
+    warn(warnings, mark, `${path}.domainname`, 'ignored: write a name such as example.com');
   return {};
 }
 

@@ -268,7 +268,8 @@ const KERNEL_DOMAIN_LENGTH_MAX = 64;
 function engineDomain(task: Task, setup: TaskSetup): Pick<Dockerode.ContainerCreateOptions, 'Domainname'> {
   const { domainname } = task.spec.container;
   if (domainname === undefined) return {};
-  const isInKernel = traitsOf(task.serviceAnnotations).setsKernelDomain && domainname.length <= KERNEL_DOMAIN_LENGTH_MAX;
+  const isInKernel =
+    traitsOf(task.serviceAnnotations).setsKernelDomain && domainname.length <= KERNEL_DOMAIN_LENGTH_MAX;
   return isInKernel || ownHosts(task, setup).length === 0 ? { Domainname: domainname } : {};
 }
 

@@ -17,7 +17,9 @@ export function replicaIdentities(ledger: Ledger): PromiseCheck {
         ledger.breach(`names: ${describeRun(run)} has a new host name`);
       hostnames.set(key, task.hostname);
       const service = ledger.store?.get('service', task.serviceId);
-      const own = dynamicAddresses(run).filter((one) => service?.lastingAddresses?.some(({ address }) => address === one));
+      const own = dynamicAddresses(run).filter((one) =>
+        service?.lastingAddresses?.some(({ address }) => address === one),
+      );
       if (own.length === 0) return;
       ledger.count('check.lastingAddress');
       for (const other of ledger.runs()) {

@@ -178,7 +178,9 @@ function serviceRecordOf(service: Service): ServiceRecord {
   const stopTimeout = stopTimeoutOf(service.spec);
   const networkNames = networkNamesOf(service);
   const draining = drainingOf(service.spec);
-  const { own, spare } = Object.groupBy(service.lastingAddresses ?? [], (one) => (one.isSpare ? 'spare' : 'own'));
+  const { own, spare } = Object.groupBy(service.lastingAddresses ?? [], (one) =>
+    one.isSpare ? 'spare' : 'own',
+  );
   return {
     id: service.id,
     name: service.spec.name,
@@ -400,7 +402,9 @@ function withInPlace(view: StateView, task: Task): TaskInPlace {
 /** Puts the slot's host name into the spec, where workers of any version find it. */
 function withHostname(task: Task): Task {
   const { hostname, spec } = task;
-  return hostname === undefined ? task : { ...task, spec: { ...spec, container: { ...spec.container, hostname } } };
+  return hostname === undefined
+    ? task
+    : { ...task, spec: { ...spec, container: { ...spec.container, hostname } } };
 }
 
 /**

@@ -194,8 +194,8 @@ export function visiblePart({ item, ingressId }: Publication, common: readonly S
       value: {
         ...open,
         virtualIps: visible(open.virtualIps),
-...(open.ownAddresses && { ownAddresses: visible(open.ownAddresses) }),
-...(open.spareAddresses && { spareAddresses: visible(open.spareAddresses) }),
+        ...(open.ownAddresses && { ownAddresses: visible(open.ownAddresses) }),
+        ...(open.spareAddresses && { spareAddresses: visible(open.spareAddresses) }),
         ...(selector && { selector }),
         ...(open.networkNames && { networkNames: visible(open.networkNames) }),
       },

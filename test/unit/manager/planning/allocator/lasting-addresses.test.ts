@@ -3,7 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { NameTable } from '../../../../../src/dns/table.ts';
-import { assignedNetworkOf, endpointOf, serviceItem } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import {
+  assignedNetworkOf,
+  endpointOf,
+  serviceItem,
+} from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import { VIRTUAL_IP_LABEL } from '../../../../../src/model/network/lasting-addresses.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
@@ -40,7 +44,9 @@ function site(spec = {}, cluster = currentCluster(3)) {
     return table.scope('net').targets('web')[0].addresses[0];
   };
   const ruleFor = (address) =>
-    planRules(state(), { nodeId: 'n1', address: '192.0.2.1', features }).tables[0].chains.get(frontendChain(address))?.rules[0];
+    planRules(state(), { nodeId: 'n1', address: '192.0.2.1', features }).tables[0].chains.get(
+      frontendChain(address),
+    )?.rules[0];
   /** The address of the only task, to which the name must lead. */
   const own = (afterMs = 60_000) => {
     cluster.advance(afterMs);
@@ -54,7 +60,10 @@ function site(spec = {}, cluster = currentCluster(3)) {
 
 function move(cluster: FakeCluster): void {
   const constraints = [`node.id!=${cluster.up()[0].nodeId}`];
-  cluster.update(({ task, ...spec }) => ({ ...spec, task: { ...task, placement: { ...task.placement, constraints } } }));
+  cluster.update(({ task, ...spec }) => ({
+    ...spec,
+    task: { ...task, placement: { ...task.placement, constraints } },
+  }));
 }
 
 test('the address lasts through an update, a rollback, a move, a crash and scaling', () => {
@@ -118,7 +127,10 @@ test('the upgrade adopts the address of a running task, and the virtual IP goes 
 });
 
 test('a stack, and a service that asks for it, have the virtual IP', () => {
-  for (const { named, vip } of [site({ labels: {} }), site({ labels: { ...labels, [VIRTUAL_IP_LABEL]: 'true' } })])
+  for (const { named, vip } of [
+    site({ labels: {} }),
+    site({ labels: { ...labels, [VIRTUAL_IP_LABEL]: 'true' } }),
+  ])
     assert.equal(named(), vip);
 });
 

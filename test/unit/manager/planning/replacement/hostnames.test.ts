@@ -47,7 +47,11 @@ test('each slot has its own name, through every replacement and in a new deploym
 
 for (const ids of [['a'], ['a', 'b']])
   test(`a task from before the upgrade, on ${ids.length} networks, runs on and passes on its name`, () => {
-    const cluster = deploy(new FakeCluster(), {}, ids.map((id) => makeNetwork(id)));
+    const cluster = deploy(
+      new FakeCluster(),
+      {},
+      ids.map((id) => makeNetwork(id)),
+    );
     const [{ id, nodeId, status }] = cluster.up();
     const container = { containerId: '0123456789abcdef', pid: 7 };
     cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, container } }]);

@@ -7,7 +7,7 @@ import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
 import { isOfProject } from '../../model/stack/project.ts';
-import { keepEquivalent } from '../../stacks/plan/equivalent.ts';
+import { keepEquivalent } from './equivalent.ts';
 
 function withoutIgnored({ domainname: _domainname, ...container }: ContainerSpec): ContainerSpec {
   return container;
