@@ -333,6 +333,8 @@ export interface ContainerStatus {
   readonly exitCode?: number;
   /** It mounts anonymous volumes that the next task of its slot takes over. */
   readonly hasLastingVolumes?: true;
+  /** `task.control` has paused it. The short pause of a backup is not reported. */
+  readonly paused?: true;
 }
 
 export interface TaskStatus {

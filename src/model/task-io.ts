@@ -4,6 +4,7 @@
  * Over its connection to the leader, a worker serves:
  * - the stream `worker.logs` (LogSelection; LogWish[] in, WorkerLogs out);
  * - the call `worker.stats` (task IDs in, TaskStats[] out);
+ * - the calls `worker.control` (ControlRequest in), `worker.processes` and `worker.image` (a task ID in);
  * - the call `worker.link` (LinkRequest), on which it opens a reverse connection to the given manager and calls
  *   `manager.link`.
  *
@@ -129,6 +130,34 @@ export type TaskChannel = Channel<ChannelFrame, ChannelFrame>;
 export interface ChannelRequest {
   readonly taskId: TaskId;
   readonly purpose: ChannelPurpose;
+}
+
+/** What is done to the main container of a running task. */
+export type TaskAction =
+  /** `signal` is a name, with or without `SIG`, or a number. */
+  | { readonly kind: 'signal'; readonly signal: string }
+  | { readonly kind: 'pause' }
+  | { readonly kind: 'unpause' };
+
+export interface ControlRequest {
+  readonly taskId: TaskId;
+  readonly action: TaskAction;
+  /** The idempotency key. */
+  readonly once?: string;
+}
+
+/** The processes of a container, as `ps -ef` on its node lists them. */
+export interface TaskProcesses {
+  readonly titles: readonly string[];
+  readonly rows: readonly (readonly string[])[];
+}
+
+/** The image of a container, as its engine has it. Of an image that was removed, only the id is known. */
+export interface TaskImage {
+  readonly id: string;
+  readonly platform?: string;
+  readonly sizeBytes?: number;
+  readonly createdAtMs?: number;
 }
 
 /** A task's current resource usage. Absent fields are not available for its runtime. */

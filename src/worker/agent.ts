@@ -44,6 +44,7 @@ import { type BackupHooks, runBackupHooks } from './tasks/hooks.ts';
 import { PortWatcher } from './tasks/port-faults.ts';
 import { TaskProbes } from './tasks/probes.ts';
 import { NodeSampler } from './tasks/sampler.ts';
+import { TaskControls } from './tasks/controls.ts';
 import { taskStreamHandlers } from './tasks/streams.ts';
 import type { Needs, Runtime } from './types.ts';
 import { WorkerStore } from './store.ts';
@@ -73,6 +74,7 @@ export class Agent {
   readonly #fence: TaskFence;
   readonly #probes: TaskProbes;
   readonly #ports: PortWatcher;
+  readonly #controls = new TaskControls();
   readonly #sampler: NodeSampler;
   readonly #reverseDialer: ReverseDialer;
   readonly #leaderless: Leaderless;
@@ -157,6 +159,7 @@ export class Agent {
       hostUsage,
       engine: this.#dependencies.engine,
       sampler: this.#sampler,
+      controls: this.#controls,
       runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
       canRestart: (taskId) => canRestart(this.#state.tasks.get(taskId), this.#state.tasks),
       connectBack: (request) => this.#reverseDialer.connectBack(request),

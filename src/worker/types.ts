@@ -12,7 +12,16 @@ import type { ContainerStatus, NodeDescription, PortMapping, Task } from '../mod
 import type { MemberRecord } from '../model/network/policy-members.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../model/routes/records.ts';
 import type { TaskId } from '../model/ids.ts';
-import type { ChannelPurpose, LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
+import type {
+  ChannelPurpose,
+  LogBatch,
+  LogRequest,
+  TaskAction,
+  TaskChannel,
+  TaskImage,
+  TaskProcesses,
+  TaskStats,
+} from '../model/task-io.ts';
 import type { Concealed } from '../model/variables/concealed.ts';
 import type { Observation } from './core/local-task.ts';
 
@@ -140,6 +149,11 @@ export interface TaskSetup {
 /** The channels that a runtime opens. The worker dials ports itself. */
 export type TaskPurpose = Exclude<ChannelPurpose, { readonly kind: 'dial' }>;
 
+export interface ContainerDetails {
+  processes(taskId: TaskId, signal: AbortSignal): Promise<TaskProcesses>;
+  image(taskId: TaskId, signal: AbortSignal): Promise<TaskImage>;
+}
+
 export interface TaskAddress {
   readonly host: string;
   readonly port: number;
@@ -211,6 +225,10 @@ export interface Runtime {
   addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress>;
   /** Whether any of the task's containers is paused, or has been since the monotonic time `sinceMs`. */
   wasPaused?(taskId: TaskId, sinceMs?: number): boolean;
+  /** Acts on the main container. Throws FAILED_PRECONDITION if its state does not allow that. */
+  control?(taskId: TaskId, action: TaskAction, signal: AbortSignal): Promise<void>;
+  /** What only a runtime of containers knows about a task's main container. */
+  readonly details?: ContainerDetails | undefined;
   /** A task's resource usage; null if it is not running. */
   stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null>;
   /** The runtime's part of the node description; null while it is unreachable. */

@@ -21,9 +21,18 @@ import type { MetricValues } from '../../model/metrics.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ChannelPurpose } from '../../model/task-io.ts';
 import { DenialLog } from './denials.ts';
-import { callSubject, channelSubject, reasonOf, short, type Subject, targetOf } from './entries.ts';
+import {
+  callSubject,
+  channelSubject,
+  controlSubject,
+  reasonOf,
+  short,
+  type Subject,
+  targetOf,
+} from './entries.ts';
 import { AuditOutbox } from './outbox.ts';
 import { Repeats } from './repeats.ts';
+import type { ApiParams, ApiResult } from '../../model/api.ts';
 
 /** The longest that a client of a manager's unix socket waits for its record. */
 export const LOCAL_WAIT_MS = 200;
@@ -89,8 +98,12 @@ export class Auditor implements AccessObserver {
     if (method === 'node.leave') this.#forget();
     else if (method === 'node.init' && (params as { readonly force?: unknown }).force === true)
       await this.forcedNewCluster(caller);
-    else if (audit === 'after') await this.#outbox.offer(entry('change', 'succeeded'), this.#localWaitMs());
-    else if (effect === 'reveal') {
+    else if (audit === 'after') {
+      const subject =
+        method === 'task.control' &&
+        controlSubject(result as ApiResult<typeof method>, (params as ApiParams<typeof method>).action);
+      await this.#outbox.offer({ ...entry('change', 'succeeded'), ...subject }, this.#localWaitMs());
+    } else if (effect === 'reveal') {
       const read = entry('reveal', 'succeeded');
       await (audit === 'counted'
         ? this.#tokenReads.add(read, caller.identityId, () => this.#record(caller, read))

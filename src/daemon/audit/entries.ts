@@ -7,8 +7,9 @@ import { withoutUrlSecrets } from '../../manager/records/audit/difference.ts';
 import { findContract } from '../../model/access/permissions.ts';
 import { AUDIT_NAME_MAX, AUDIT_TEXT_MAX, type AuditEntry, clip } from '../../model/audit/record.ts';
 import { STACK_LABEL, type Task } from '../../model/objects.ts';
-import type { ChannelPurpose } from '../../model/task-io.ts';
+import type { ChannelPurpose, TaskAction } from '../../model/task-io.ts';
 import { holdsCredential } from '../../stacks/plan/fields.ts';
+import type { NamedTask } from '../../model/api/services.ts';
 
 export type Subject = Pick<AuditEntry, 'objects' | 'stack' | 'detail'>;
 
@@ -30,11 +31,19 @@ export function reasonOf(message: string): string {
 export function channelSubject(taskId: string, task: Task | undefined, purpose: ChannelPurpose): Subject {
   const detail = purposeText(purpose);
   if (task === undefined) return { objects: [{ kind: 'task', id: taskId, name: taskId }], detail };
+  return taskSubject(task, detail);
+}
+
+export function controlSubject(task: NamedTask, action: TaskAction): Subject {
+  return taskSubject(task, action.kind === 'signal' ? `signal: ${action.signal}` : action.kind);
+}
+
+function taskSubject(task: NamedTask, detail: string): Subject {
   const { name, labels } = task.serviceAnnotations;
   const stack = labels[STACK_LABEL];
   const objects = [
     { kind: 'service', id: task.serviceId, name: short(name) },
-    { kind: 'task', id: taskId, name: short(`${name}.${task.slot === 0 ? task.nodeId : task.slot}`) },
+    { kind: 'task', id: task.id, name: short(`${name}.${task.slot === 0 ? task.nodeId : task.slot}`) },
   ];
   return { objects, ...(stack === undefined ? {} : { stack: short(stack) }), detail };
 }

@@ -30,6 +30,7 @@ import { objectHandlers } from './objects.ts';
 import { payloadHandlers } from './payloads.ts';
 import { rootRotationHandlers } from './root-rotation.ts';
 import { serviceHandlers } from './services.ts';
+import { taskControlHandlers } from './task-control.ts';
 import { taskRemovalHandlers } from './task-removal.ts';
 import { frameworkHandlers } from '../controllers/frameworks/methods.ts';
 import { kubernetesHandlers } from '../controllers/kubernetes/methods.ts';
@@ -70,6 +71,7 @@ export const handlers: Required<Handlers> = {
   ...routeErrorHandlers,
   ...sampleHandlers,
   ...serviceHandlers,
+  ...taskControlHandlers,
   ...taskRemovalHandlers,
   ...stackHandlers,
   ...statsHandlers,

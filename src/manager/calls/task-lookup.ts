@@ -6,6 +6,9 @@ import { podContainers } from '../../model/pod.ts';
 import type { StateView } from '../state/view.ts';
 import { hostnameOf } from '../state/hostname.ts';
 import { findService, findTask, taskOfContainerRef } from './lookup.ts';
+import { findService, findTask } from './lookup.ts';
+import type { NodeId } from '../../model/ids.ts';
+import type { RpcConnection } from '../../rpc/types.ts';
 
 /** Limit on the task names listed in an error. */
 const NAMES_SHOWN_MAX = 5;
@@ -15,6 +18,20 @@ export function originOf(view: StateView, task: Task): TaskOrigin {
   const { id: taskId, serviceId, slot, nodeId, serviceAnnotations } = task;
   const hostname = hostnameOf(view, nodeId);
   return { taskId, serviceId, serviceName: serviceAnnotations.name, slot, nodeId, hostname };
+}
+
+/** The connection of the task's node to this leader. Throws if there is none. */
+export function connectionTo(
+  view: StateView,
+  leader: { connectionOf(nodeId: NodeId): RpcConnection | null },
+  { id, nodeId }: Task,
+): { readonly nodeId: NodeId; readonly connection: RpcConnection } {
+  if (nodeId === '') throw failedPrecondition(`task ${id} is not assigned to a node yet`);
+  const connection = leader.connectionOf(nodeId);
+  if (connection !== null) return { nodeId, connection };
+  // A ready node is about to reconnect to this leader, so a retry may succeed.
+  const code = view.get('node', nodeId)?.status.state === 'ready' ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
+  throw new SwarmdError(code, `task ${id} is on node ${hostnameOf(view, nodeId)}, which is not connected`);
 }
 
 /** Finds a task by id, id prefix or name (`web.1`: the slot's running task), or the only running task of a service. */

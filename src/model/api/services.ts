@@ -1,5 +1,5 @@
 /** The methods of services, tasks, routes and certificates. */
-import { LEVEL_0_3 } from '../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { IdentityTerms, IdentityView } from '../access/identity.ts';
 import type {
   Keyed,
@@ -16,6 +16,11 @@ import type { RouteErrorsView, RouteView } from '../routes/api.ts';
 import type { ServiceSpec } from '../spec.ts';
 import type { TaskView } from '../status/conditions.ts';
 import { about, onLeader, onManager } from './contract.ts';
+import type { Task } from '../objects.ts';
+import type { TaskAction, TaskImage, TaskProcesses } from '../task-io.ts';
+
+/** What names a task, also after its record is gone. */
+export type NamedTask = Pick<Task, 'id' | 'serviceId' | 'serviceAnnotations' | 'slot' | 'nodeId'>;
 
 export const serviceContracts = {
   ...about('service', {
@@ -85,6 +90,16 @@ export const serviceContracts = {
       retriedBy: 'manager',
       level: [LEVEL_0_3, 'removing a task'],
     }),
+    /** It commits nothing, so the task's node remembers the idempotency key. */
+    'task.control': onLeader<{ ref: string; action: TaskAction } & Keyed, NamedTask>('deployer', 'change', {
+      locks: 'none',
+      retriedBy: 'manager',
+      audit: 'after',
+      level: [LEVEL_0_4, "acting on a task's container"],
+    }),
+    /** Command lines may have values that viewers do not get. */
+    'task.processes': onLeader<{ ref: string }, TaskProcesses>('deployer', 'read'),
+    'task.image': onLeader<{ ref: string }, TaskImage>('viewer', 'read'),
     /** The resource usage of a service's running tasks, of one task, or of all tasks (null). */
     'task.stats': onLeader<{ service: string | null }, TaskStatsView>('viewer', 'read'),
   }),

@@ -370,6 +370,19 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   'task.inspect': { summary: 'Returns a task.', parameters: { ref, at } },
   'task.explain': { summary: 'Explains why a task is on its node, or on none.', parameters: { ref } },
   'task.remove': { summary: 'Stops a task, which its service replaces.', parameters: { ref, once } },
+  'task.control': {
+    summary: "Acts on a task's running container, and returns which task that was.",
+    parameters: {
+      ref,
+      action: anyObject.meta({
+        description: 'Its `kind` is `pause`, `unpause`, or `signal` with a `signal` such as `SIGHUP`.',
+        type: 'object',
+      }),
+      once,
+    },
+  },
+  'task.processes': { summary: "Lists the processes of a task's container.", parameters: { ref } },
+  'task.image': { summary: "Describes the image of a task's container.", parameters: { ref } },
   'task.stats': { summary: 'Returns the resource usage of running tasks.', parameters: { service } },
   ...grantShapes(once),
   'network.create': {

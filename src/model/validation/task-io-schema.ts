@@ -19,9 +19,11 @@ import { TERMINAL_SIZE_MAX } from '../task-io.ts';
 import type {
   ChannelPurpose,
   ChannelRequest,
+  ControlRequest,
   LinkRequest,
   LogSelection,
   LogWish,
+  TaskAction,
   TerminalSize,
 } from '../task-io.ts';
 import { LOG_REFS_MAX, LOG_SEARCH_LENGTH_MAX } from '../log-filter.ts';
@@ -81,6 +83,13 @@ const purpose = variants<ChannelPurpose>({
 });
 const taskIds = list(taskId);
 
+const taskAction = variants<TaskAction>({
+  signal: { signal: z.string().regex(/^[A-Za-z0-9+-]{1,16}$/, 'expected a signal, such as SIGHUP or 1') },
+  pause: {},
+  unpause: {},
+});
+const controlRequest = object<ControlRequest>({ taskId, action: taskAction, once: text.optional() });
+
 const channelRequest = object<ChannelRequest>({ taskId, purpose });
 const channelParams = object<TaskChannelParams>({ ref: nonEmptyText, purpose });
 const linkRequest = object<LinkRequest>({ address: nonEmptyText, isNew: z.boolean() });
@@ -116,6 +125,15 @@ export function readChannelRequest(value: unknown): Result<ChannelRequest> {
 /** Parses the parameter of a `worker.link` call. */
 export function readLinkRequest(value: unknown): Result<LinkRequest> {
   return parse(linkRequest, value);
+}
+
+/** Parses the parameter of a `worker.control` call. */
+export function readControlRequest(value: unknown): Result<ControlRequest> {
+  return parse(controlRequest, value);
+}
+
+export function readTaskId(value: unknown): Result<TaskId> {
+  return parse(taskId, value);
 }
 
 /** Parses the parameter of a `worker.stats` call. */

@@ -43,6 +43,7 @@ const EXIT_NOTICE_MS = 1_000;
 
 export class PodRuntime implements Runtime {
   readonly kind: RuntimeKind;
+  readonly details: Runtime['details'];
   readonly #containers: Containers;
   readonly #clock: Clock;
   readonly #restarting: RestartingPods;
@@ -51,6 +52,7 @@ export class PodRuntime implements Runtime {
 
   constructor(containers: Containers, clock: Clock) {
     this.kind = containers.kind;
+    this.details = containers.details;
     this.#clock = clock;
     this.#containers = containers;
     this.#restarting = new RestartingPods(containers, clock);
@@ -68,6 +70,8 @@ export class PodRuntime implements Runtime {
     await this.#containers.groupVolumes?.(...args);
   readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>
     this.#containers.addressOf(this.#holder(taskId), ...rest);
+  readonly control: NonNullable<Containers['control']> = async (...args) =>
+    await this.#containers.control?.(...args);
   readonly describe: Containers['describe'] = (signal) => this.#containers.describe(signal);
   readonly canFence = (): boolean => this.#containers.canFence?.() ?? true;
   readonly directories = (): readonly string[] => this.#containers.directories?.() ?? [];

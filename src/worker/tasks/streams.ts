@@ -11,7 +11,7 @@ import { once } from 'node:events';
 import { Socket, type SocketConnectOpts } from 'node:net';
 import { joinChannels } from '../../base/channel.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
-import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { ContainerStatus } from '../../model/objects.ts';
@@ -30,17 +30,20 @@ import type {
 } from '../../model/task-io.ts';
 import {
   readChannelRequest,
+  readControlRequest,
   readLinkRequest,
   readLogSelection,
   readLogWishes,
+  readTaskId,
   readTaskIds,
 } from '../../model/validation/task-io-schema.ts';
 import type { RpcContext, RpcHandlers, RpcStream } from '../../rpc/types.ts';
 import { NetworkNamespace } from '../../system/network-namespace.ts';
 import { hasProcess } from '../runtime/docker/liveness.ts';
 import { FrameChannel, unexpectedFrame, writeBytes } from '../runtime/frame-channel.ts';
-import type { Runtime, TaskAddress } from '../types.ts';
+import type { ContainerDetails, Runtime, TaskAddress } from '../types.ts';
 import { NodeSampler, type SamplerDependencies } from './sampler.ts';
+import { TaskControls } from './controls.ts';
 
 export interface TaskStreamDependencies {
   readonly clock: Clock;
@@ -62,6 +65,8 @@ export interface TaskStreamDependencies {
   readonly hostUsage?: (() => HostUsage | undefined) | undefined;
   /** Shared by all connections, so that its counters outlive a leader. */
   readonly sampler?: NodeSampler;
+  /** Also shared by all connections. */
+  readonly controls?: TaskControls;
 }
 
 /** Delay before a task's logs are requested again after an engine outage. */
@@ -75,7 +80,18 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
     const services = parseServiceIds(params);
     return (await dependencies.traffic?.({ services, withResponses }, context.signal)) ?? [];
   };
-  const { sampler = new NodeSampler(dependencies) } = dependencies;
+  const detail = async (
+    name: keyof ContainerDetails,
+    params: unknown,
+    context: RpcContext,
+  ): Promise<unknown> => {
+    requireManager(context);
+    const taskId = parsed(readTaskId(params));
+    const { details } = await dependencies.runtimeOf(taskId, context.signal);
+    if (details === undefined) throw failedPrecondition(`task ${taskId} is a process, not a container`);
+    return await details[name](taskId, context.signal);
+  };
+  const { sampler = new NodeSampler(dependencies), controls = new TaskControls() } = dependencies;
   return {
     notifications: {},
     calls: {
@@ -91,6 +107,14 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
         requireManager(context);
         return await statsOf(dependencies, parsed(readTaskIds(params)), context.signal);
       },
+      'worker.control': async (params, context) => {
+        requireManager(context);
+        const request = parsed(readControlRequest(params));
+        await controls.run(await dependencies.runtimeOf(request.taskId, context.signal), request);
+        return null;
+      },
+      'worker.processes': (params, context) => detail('processes', params, context),
+      'worker.image': (params, context) => detail('image', params, context),
       'worker.traffic': (params, context) => traffic(params, context, true),
       'worker.demand': (params, context) => traffic(params, context, false),
       [ERRORS_METHOD]: async (_, context) => {

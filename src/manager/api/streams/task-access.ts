@@ -5,7 +5,7 @@
  * manager and the task's node, whichever manager leads.
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { type ErrorCode, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
 import { type Caller, OWN_CALLER } from '../../../model/access/caller.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../../../model/api.ts';
@@ -15,7 +15,7 @@ import type { RpcContext, RpcStream } from '../../../rpc/types.ts';
 import { logSourceId, reachableTask } from '../../access/visibility.ts';
 import { admitEntry } from '../../admission/confinement.ts';
 import { serviceLogs } from './logs.ts';
-import { originOf, requireContainer } from '../../calls/task-lookup.ts';
+import { connectionTo, requireContainer } from '../../calls/task-lookup.ts';
 import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
 import { queryLogs } from './log-query.ts';
 import { withoutSecrets } from './log-secrets.ts';
@@ -226,18 +226,9 @@ export class TaskAccess {
     const { dispatcher } = this.#leadership();
     const found = reachableTask({ caller, view: store }, ref);
     admitEntry(store, caller, found);
-    const { id: taskId, nodeId, ...task } = found;
-    if (nodeId === '') throw failedPrecondition(`task ${taskId} is not assigned to a node yet`);
-    const connection = dispatcher.connectionOf(nodeId);
-    if (connection === null) {
-      const { hostname } = originOf(store, { id: taskId, nodeId, ...task });
-      // A ready node is about to reconnect to this leader, so a retry may succeed.
-      const isUp = store.get('node', nodeId)?.status.state === 'ready';
-      const code = isUp ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
-      throw new SwarmdError(code, `task ${taskId} is on node ${hostname}, which is not connected`);
-    }
+    const { nodeId, connection } = connectionTo(store, dispatcher, found);
     const request: LinkRequest = { address, isNew };
     await connection.call('worker.link', request, { signal, timeoutMs: LINK_WAIT_MS });
-    return { taskId, nodeId };
+    return { taskId: found.id, nodeId };
   }
 }

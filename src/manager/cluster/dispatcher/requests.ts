@@ -29,6 +29,7 @@ import { NODE_CONDITIONS } from '../../../model/status/node-conditions.ts';
 import { type OverlayReport, PATH_KINDS } from '../../../model/network/overlay-report.ts';
 import { storedStatus } from '../../../model/status/texts.ts';
 import { SLOWNESS_KINDS } from '../../../model/status/slowness.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 /** Characters kept of a status message or error; the task's logs have the rest. */
 const STATUS_TEXT_MAX = 1_024;
@@ -170,6 +171,7 @@ const containerStatus = openObject<ContainerStatus>({
   pid: amount,
   exitCode: ifValid(z.int()),
   hasLastingVolumes: ifValid(z.literal(true)),
+  paused: ifValid(z.literal(true)),
 });
 
 const memberRun = openObject<MemberRun>({
@@ -243,6 +245,13 @@ export function parseSessionRequest(params: unknown): SessionRequest {
   const request = sessionRequest.safeParse(params);
   if (request.success) return request.data;
   throw new SwarmdError('INVALID_ARGUMENT', 'the session request has no valid node description');
+}
+
+/** The status without what a cluster of that feature level does not store. */
+export function statusAtLevel(reported: TaskStatus, level: number): TaskStatus {
+  if (level >= LEVEL_0_4 || reported.container?.paused === undefined) return reported;
+  const { paused: _, ...container } = reported.container;
+  return { ...reported, container };
 }
 
 /** Converts a status report to actions. One malformed update rejects the whole report. */

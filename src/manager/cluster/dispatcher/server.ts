@@ -61,6 +61,7 @@ import {
   parseSessionRequest,
   sessionIdOf,
   withdrawalOf,
+  statusAtLevel,
 } from './requests.ts';
 import { requirePeer } from '../../access/peers.ts';
 import { prepullingNode } from '../../state/prepulls.ts';
@@ -404,7 +405,10 @@ export class DispatcherServer {
       // A global service's task names its node before the scheduler admits it. A report must not skip that step.
       const isAssigned = task.nodeId === nodeId && compareTaskStates(task.status.state, 'assigned') >= 0;
       if (report.status.isPrepull === true ? prepullingNode(task) !== nodeId : !isAssigned) return [];
-      return { ...report, status: cleanStatus(store, task, report.status) };
+      return {
+        ...report,
+        status: cleanStatus(store, task, statusAtLevel(report.status, clusterLevel(store))),
+      };
     });
     const hasOutput = actions.some(({ output }) => output !== undefined);
     const admitted = hasOutput ? await Promise.all(actions.map((one) => this.#outputs.admit(one))) : actions;

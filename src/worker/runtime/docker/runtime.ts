@@ -68,6 +68,7 @@ import type {
 } from '../../types.ts';
 import { diedWithPidOwner, networkOwner } from './shared.ts';
 import { requireExistingVolumes } from '../existing-volumes.ts';
+import { DockerControl } from './control.ts';
 import { PauseTimes } from '../pause-times.ts';
 import { DockerFence } from './fence.ts';
 import { HostsFiles } from './hosts-files.ts';
@@ -127,6 +128,7 @@ export class DockerRuntime implements Runtime {
   readonly #exits: DockerExits;
   readonly #logRotation: LogRotation;
   readonly #liveness: DockerLiveness;
+  readonly details: DockerControl;
   readonly #pauses: PauseTimes;
   readonly #fence: DockerFence;
   readonly #images: DockerImages;
@@ -173,6 +175,7 @@ export class DockerRuntime implements Runtime {
       },
     });
     this.#containers = new DockerContainers(this.#engine);
+    this.details = new DockerControl(this.#engine, this.#clock, (...args) => this.#required(...args));
     this.#logRotation = new LogRotation(this.#containers);
     const isConnected = (): boolean => this.#engine.factsNow !== null;
     this.#liveness = new DockerLiveness({ clock: this.#clock, isConnected, hasProcess });
@@ -205,6 +208,7 @@ export class DockerRuntime implements Runtime {
     return this.#engine.directories;
   }
 
+  readonly control: DockerControl['control'] = (...args) => this.details.control(...args);
   readonly wasPaused: PauseTimes['wasPaused'] = (...args) => this.#pauses.wasPaused(...args);
 
   async prepare(
@@ -471,6 +475,7 @@ export class DockerRuntime implements Runtime {
     this.#notes.delete(taskId);
     this.#exits.forget(taskId);
     this.#pauses.forget(taskId);
+    this.details.forget(taskId);
     this.#gates.forget(taskId);
     this.#revived.forget(taskId);
     this.#liveness.observe(taskId, null);
@@ -511,7 +516,8 @@ export class DockerRuntime implements Runtime {
     const stored = info.Config.Labels?.[NOTE_LABEL]?.slice(0, NOTE_LENGTH_MAX) ?? [];
     const note = [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
     const state = { ...taskState(taskId, info, this.wasPaused(taskId, 0)), ...(note === '' ? {} : { note }) };
-    if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
+    if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined)
+      return this.details.withPause(state, info.State.Paused);
     const error =
       this.#apiMounts?.stopReason(info.Id, state.finishedAtMs) ??
       (await this.#exits.interruption(taskId, info, signal));

@@ -8,12 +8,12 @@
  */
 import { join } from 'node:path';
 import { type Clock, sleep, type Timer } from '../../../base/clock.ts';
-import { errorMessage, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { Random } from '../../../base/random.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import type { NodeDescription, Task } from '../../../model/objects.ts';
-import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
+import type { LogBatch, LogRequest, TaskAction, TaskChannel, TaskStats } from '../../../model/task-io.ts';
 import { checkedHealth, initialHealth } from '../../core/health.ts';
 import { TaskApiSocket } from './sandbox/api-socket.ts';
 import { downloadsOf, fetchArtifacts, removeDownloads } from '../artifacts/downloads.ts';
@@ -68,6 +68,7 @@ import type {
 } from '../../types.ts';
 import type { WatchdogTargets } from '../../fence/types.ts';
 import { ProbeScheduler } from '../../tasks/probe-scheduler.ts';
+import { signalName } from '../signal-name.ts';
 
 export interface ProcessRuntimeOptions {
   readonly dataDir: string;
@@ -354,6 +355,14 @@ export class ProcessRuntime implements Runtime {
     if (own !== undefined) return { host: own, port };
     const mapping = ports.find(({ protocol, targetPort }) => protocol === 'tcp' && targetPort === port);
     return { host: '127.0.0.1', port: mapping?.hostPort ?? port };
+  }
+
+  async control(taskId: TaskId, action: TaskAction): Promise<void> {
+    if (action.kind !== 'signal')
+      throw failedPrecondition(`cannot ${action.kind} task ${taskId}: it is a process, not a container`);
+    const run = await readRun(taskDirectory(this.#root, taskId));
+    if (run === null || !isAlive(run) || !(await signalTask(run, signalName(action.signal))))
+      throw failedPrecondition(`task ${taskId} is not running`);
   }
 
   wasPaused(taskId: TaskId, sinceMs?: number): boolean {

@@ -233,6 +233,16 @@ describe('a service with access that is not granted', () => {
     });
   }
 
+  test('its task cannot be signalled, and its processes cannot be listed', async () => {
+    const cluster = new TeamCluster(9);
+    await cluster.deployAs(LOCAL_ADMIN, PRIVILEGED);
+    await cluster.run(1);
+    const { id: ref } = taskOf(cluster, 'shop_web');
+    const action = { kind: 'signal', signal: 'HUP' } as const;
+    await cluster.denies(() => cluster.as(DEPLOYER, 'task.control', { ref, action }), /not granted/);
+    await cluster.denies(() => cluster.as(DEPLOYER, 'task.processes', { ref }), /not granted/);
+  });
+
   test('its task can be removed', async () => {
     const cluster = new TeamCluster(8);
     await cluster.deployAs(LOCAL_ADMIN, PRIVILEGED);

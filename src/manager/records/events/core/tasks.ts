@@ -47,6 +47,10 @@ export function taskEvents(entry: Entry, before: Task | null, after: Task | null
   if (before === null) return;
   const { name } = subject;
   const { state } = after.status;
+  if (after.status.container?.paused !== before.status.container?.paused && !isTerminalState(state)) {
+    const action = after.status.container?.paused ? 'paused' : 'unpaused';
+    emit(entry, subject, action, `${name} ${action}`);
+  }
   if (isRecallable(after)) {
     if (isDesired(before))
       emit(entry, subject, 'unreachable', `${name} unreachable`, { cause: stopCause(entry.view, after) });

@@ -180,9 +180,9 @@ it('masks every field that a table does not list, with the keys inside it', () =
 /** Methods that change the state, but need more than a cluster in memory. Those with secrets are in following.test.ts and sign-in.test.ts;
  * canary-stacks.test.ts has the promotion, and ../frameworks/access.test.ts the calls of frameworks.
  * project-data.test.ts deletes volumes, and integration/backup-targets.test.ts has the targets. `task.remove` and
- * `kubernetes.write` are below. */
+ * `kubernetes.write` are below, and e2e/stacks/application.test.ts has `task.control`. */
 const ELSEWHERE =
-  /^(?:task\.remove|kubernetes\.write|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
+  /^(?:task\.(?:remove|control)|kubernetes\.write|source\.|backup-target\.|framework\.|image\.|oidc\.|trust\.|network\.(?:dis)?connect$|volume\.(?!abandon)|webhook\.test$|service\.promote$|certificate\.retry$)/;
 
 it('records the removal of a task, once', async () => {
   const cluster = new StackCluster(8);

@@ -1,0 +1,83 @@
+/** Signals and pauses a task's container, and reads its processes and its image. */
+import type Dockerode from 'dockerode';
+import type { Clock } from '../../../base/clock.ts';
+import { failedPrecondition, hasCode } from '../../../base/errors.ts';
+import type { TaskId } from '../../../model/ids.ts';
+import type { TaskAction, TaskImage, TaskProcesses } from '../../../model/task-io.ts';
+import type { ContainerDetails, RuntimeTaskState } from '../../types.ts';
+import type { DockerEngine } from './engine.ts';
+import { withoutDeadlock } from '../../volumes/stores/freezer.ts';
+
+type Inspect = (taskId: TaskId, signal: AbortSignal) => Promise<Dockerode.ContainerInspectInfo>;
+
+export class DockerControl implements ContainerDetails {
+  readonly #engine: DockerEngine;
+  readonly #clock: Clock;
+  readonly #inspect: Inspect;
+  /**
+   * Whether a pause of the container would be a user's. Backups pause containers too, and reporting each of
+   * those pauses would cost two writes and reset the time for which the task has been healthy.
+   */
+  readonly #isPausedByUser = new Map<TaskId, boolean | 'pausing'>();
+
+  constructor(engine: DockerEngine, clock: Clock, inspect: Inspect) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#inspect = inspect;
+  }
+
+  async control(taskId: TaskId, action: TaskAction, signal: AbortSignal): Promise<void> {
+    const { Id, State } = await this.#inspect(taskId, signal);
+    const refusal = (state: string): Error =>
+      failedPrecondition(`the container of task ${taskId} is ${state}`);
+    const post = (path: string): Promise<unknown> =>
+      this.#engine.json('POST', `/containers/${Id}/${path}`, signal);
+    if (!State.Running) throw refusal('not running');
+    if (action.kind === 'signal')
+      return void (await post(`kill?signal=${encodeURIComponent(action.signal)}`));
+    const pauses = action.kind === 'pause';
+    if (State.Paused === pauses) throw refusal(pauses ? 'already paused' : 'not paused');
+    if (pauses) this.#isPausedByUser.set(taskId, 'pausing');
+    // Only an inspection shows the deadlock.
+    const calls = post(action.kind).then(() => this.#inspect(taskId, signal));
+    await withoutDeadlock(Id, calls, this.#clock).finally(
+      () => pauses && this.#isPausedByUser.set(taskId, true),
+    );
+  }
+
+  /** Adds a user's pause to the state. A pause from before this daemon's start counts as a user's. */
+  withPause(state: RuntimeTaskState, isPaused: boolean): RuntimeTaskState {
+    const known = this.#isPausedByUser.get(state.taskId);
+    const isShown = isPaused && known !== false;
+    if (known !== 'pausing') this.#isPausedByUser.set(state.taskId, isShown);
+    return isShown ? { ...state, container: { ...state.container, paused: true } } : state;
+  }
+
+  forget(taskId: TaskId): void {
+    this.#isPausedByUser.delete(taskId);
+  }
+
+  async processes(taskId: TaskId, signal: AbortSignal): Promise<TaskProcesses> {
+    const { Id, State } = await this.#inspect(taskId, signal);
+    if (!State.Running) return { titles: [], rows: [] };
+    const top = await this.#engine.json<{ Titles: string[]; Processes: string[][] | null }>(
+      'GET',
+      `/containers/${Id}/top`,
+      signal,
+    );
+    return { titles: top.Titles, rows: top.Processes ?? [] };
+  }
+
+  async image(taskId: TaskId, signal: AbortSignal): Promise<TaskImage> {
+    const { Image: id } = await this.#inspect(taskId, signal);
+    try {
+      const info = await this.#engine.json<Dockerode.ImageInspectInfo>('GET', `/images/${id}/json`, signal);
+      const platform = [info.Os, info.Architecture, info.Variant].filter(Boolean).join('/');
+      const createdAtMs = Date.parse(info.Created);
+      return { id, platform, sizeBytes: info.Size, ...(createdAtMs > 0 && { createdAtMs }) };
+    } catch (error) {
+      if (hasCode(error, 'NOT_FOUND')) return { id };
+      throw error;
+    }
+  }
+}
