@@ -6,7 +6,6 @@ import { podContainers } from '../../model/pod.ts';
 import type { StateView } from '../state/view.ts';
 import { hostnameOf } from '../state/hostname.ts';
 import { findService, findTask, taskOfContainerRef } from './lookup.ts';
-import { findService, findTask } from './lookup.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 
