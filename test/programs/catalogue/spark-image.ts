@@ -1,5 +1,5 @@
 /** An image with the layout of the official `spark`, made from conda-forge's pyspark and OpenJDK and this machine's Python. */
-import { existsSync, globSync, realpathSync, statSync } from 'node:fs';
+import { globSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import {
   busyboxEntries,
@@ -10,20 +10,12 @@ import {
 } from '../../../examples/voting/lib/node-image.ts';
 import type { TarEntry } from '../../../examples/voting/lib/tar.ts';
 import type { Engine } from '../../e2e/lib/engine.ts';
-import { execChecked } from '../../e2e/lib/processes.ts';
+import { condaPrefix } from '../downloads.ts';
 
 export const SPARK_IMAGE = 'conda/spark:4';
 
 /** Ten JVMs share one machine. */
 const SMALL_JVM = '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData';
-
-/** Installs a package into `prefix`, unless an earlier run has. */
-async function condaPrefix(prefix: string, ...args: string[]): Promise<string> {
-  const create = ['micromamba', 'create', '-y', '-p', prefix, '--override-channels', '-c', 'conda-forge'];
-  if (!existsSync(join(prefix, 'conda-meta')))
-    await execChecked([...create, ...args], { timeoutMs: 900_000 });
-  return prefix;
-}
 
 function copies(from: string, pattern: string, to: string): (TarEntry & { readonly kind: 'file' })[] {
   return globSync(pattern, { cwd: from })
