@@ -239,6 +239,8 @@ export interface ClusterNode {
   readonly stateIndex?: number;
   /** When it last came back from a silence, unless it has stayed down since. Absent before feature level 9. */
   readonly returnedAt?: number;
+  /** Its last return from a silence that began within 30 s of the return before. */
+  readonly flappedAt?: number;
   /** Absent before feature level 9. */
   readonly election?: Election;
   /** The host:port of the node's RPC server, as reported by the node. */

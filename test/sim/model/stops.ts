@@ -191,12 +191,8 @@ function graceOf(state: State, task: Task): number | undefined {
       : undefined;
   const stated = serviceOf(state, task)?.spec.unreachableGraceMs;
   if (stated !== undefined || !isCurrent) return stated;
-  const backForMs = Math.abs(
-    (nodeOf(state, task)?.status.since ?? 0) - (nodeOf(state, task)?.returnedAt ?? -Infinity),
-  );
   const waits =
     task.outage === 'waiting' ||
-    backForMs < SHORT_OUTAGE_MS ||
     companions(state, task).some((one) => one.spec.whenCutOff !== 'stop' && isUnique(state, one));
   return waits ? SHORT_OUTAGE_MS : undefined;
 }

@@ -1,13 +1,15 @@
 /** The dispatcher's writes to nodes, serialized per node so that a late "down" cannot overwrite a newer "ready". */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import type { ClusterNode } from '../../../model/objects.ts';
+import { type ClusterNode, stateSince } from '../../../model/objects.ts';
 import type { Action, Proposer } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { removed } from './responses.ts';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import { isSilent } from '../../../model/status/node-status.ts';
+import { isDue } from '../../state/deadline.ts';
+import { OUTAGE_GRACE_MS } from '../../../model/defaults.ts';
 
 /** Limit on attempts after version conflicts. */
 const ATTEMPTS_MAX = 20;
@@ -71,5 +73,7 @@ export function withTransition(view: StateView, before: ClusterNode, after: Clus
   const level = clusterLevel(view);
   if (state === before.status.state || level < LEVEL_0_3) return after;
   const isBack = level >= LEVEL_0_4 && isSilent(before.status) && since !== undefined;
-  return { ...after, stateIndex: view.index + 1, ...(isBack && { returnedAt: since }) };
+  if (!isBack) return { ...after, stateIndex: view.index + 1 };
+  const hasFlapped = !isDue(before.returnedAt ?? -Infinity, OUTAGE_GRACE_MS, stateSince(before));
+  return { ...after, stateIndex: view.index + 1, returnedAt: since, ...(hasFlapped && { flappedAt: since }) };
 }

@@ -137,6 +137,13 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
   }
   if (isOutdated(view, service, task, standIns) || !hasItsPlace(view, service, node, task, standIns))
     return 'give-up';
+  // A link that flaps would otherwise cost requests and a new stand-in each time.
+  const { flappedAt = -Infinity } = node;
+  const hasStandIn = mayRunTwice && standIns.some((one) => isDesired(one) && holdsPlace(one));
+  if (hasStandIn && !isDue(flappedAt, OUTAGE_GRACE_MS, context.nowMs)) {
+    wakeBy(builder, flappedAt + OUTAGE_GRACE_MS);
+    return 'wait';
+  }
   if (!standIns.some(isServing)) return 'recall';
   if (isDue(sinceMs, REPORT_MS, context.nowMs)) return isUp({ status: task.status }) ? 'recall' : 'give-up';
   wakeBy(builder, sinceMs + REPORT_MS);

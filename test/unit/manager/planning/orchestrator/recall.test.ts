@@ -147,16 +147,18 @@ test('a fenced task goes on within its fence, and is given up in the log before 
   assert.deepEqual([isGone(version - 1), isGone(version), standIns()], [false, true, 1]);
 });
 
-test('a link that flaps for ten minutes causes one stand-in', () => {
+test('a stand-in serves for as long as a link flaps', () => {
   for (const upMs of [2_000, 8_000, 25_000]) {
-    const { cluster, stay, assertKept, standIns } = site({ mode: replicated(3) });
+    const { cluster, stay, serving, assertKept, standIns } = site({ mode: replicated(3) });
     for (let ms = 0; ms < 600_000; ms += 4_000 + upMs) {
       stay('down', 4_000);
+      assert.equal(serving().length, 3);
       stay('ready', upMs);
     }
-    cluster.advance(5_000);
+    cluster.advance(30_000);
     assertKept();
-    assert.equal(standIns(), 1);
+    // The first return does not look like a flap yet.
+    assert.equal(standIns(), upMs < 5_000 ? 1 : 2);
   }
 });
 
