@@ -177,7 +177,7 @@ export class ManagerLink {
       try {
         if (session === null) await sleep(clock, RECONNECT_BASE_MS, signal);
         else {
-          await session.announce('leave', LEAVE_NOTICE_MS);
+          await session.announce('leave', Math.ceil(untilMs - clock.monotonicMs()));
           break;
         }
       } catch (error) {

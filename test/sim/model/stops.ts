@@ -191,8 +191,11 @@ function graceOf(state: State, task: Task): number | undefined {
       : undefined;
   const stated = serviceOf(state, task)?.spec.unreachableGraceMs;
   if (stated !== undefined || !isCurrent) return stated;
+  const node = nodeOf(state, task);
+  const steadyMs = Math.abs((node?.status.since ?? 0) - (node?.flappedAt ?? -Infinity));
   const waits =
     task.outage === 'waiting' ||
+    (task.outage === 'over' && steadyMs < SHORT_OUTAGE_MS) ||
     companions(state, task).some((one) => one.spec.whenCutOff !== 'stop' && isUnique(state, one));
   return waits ? SHORT_OUTAGE_MS : undefined;
 }

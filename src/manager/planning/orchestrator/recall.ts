@@ -140,7 +140,7 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
   // A link that flaps would otherwise cost requests and a new stand-in each time.
   const { flappedAt = -Infinity } = node;
   const hasStandIn = mayRunTwice && standIns.some((one) => isDesired(one) && holdsPlace(one));
-  if (hasStandIn && !isDue(flappedAt, OUTAGE_GRACE_MS, context.nowMs)) {
+  if (hasStandIn && task.outage !== 'dormant' && !isDue(flappedAt, OUTAGE_GRACE_MS, context.nowMs)) {
     wakeBy(builder, flappedAt + OUTAGE_GRACE_MS);
     return 'wait';
   }

@@ -20,7 +20,7 @@ import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { isFenced, overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { Action } from '../../state/actions.ts';
-import { surelyDueAt } from '../../state/deadline.ts';
+import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
@@ -79,7 +79,7 @@ function outageOf(
 ): NonNullable<Task['outage']> {
   const { context } = builder;
   if (node === undefined || !mayOutlastOutage(node) || !hasBegun(task)) return 'given-up';
-  const graceMs = graceOf(view, task);
+  const graceMs = graceOf(view, task, node);
   const dueMs = graceMs === 0 ? -Infinity : surelyDueAt(stateSince(node), graceMs, context);
   if (context.nowMs >= dueMs) return clusterLevel(view) >= LEVEL_0_4 ? 'recallable' : 'given-up';
   wakeBy(builder, dueMs);
@@ -93,14 +93,17 @@ function hasBegun(task: Task): boolean {
 }
 
 /** How long the task gets no successor. */
-function graceOf(view: StateView, task: Task): number {
+function graceOf(view: StateView, task: Task, node: ClusterNode): number {
   if (isFenced(task.spec)) {
-    // Its successor is prepared at once, and waits for the fence. The end of a run could not be taken back.
+    // Its successor is prepared at once, and waits for the fence. The end of a run may be final.
     const isFinal = task.desiredState === 'complete' || task.spec.restart.condition === 'none';
     return isFinal && clusterLevel(view) >= LEVEL_0_4 ? OUTAGE_GRACE_MS : 0;
   }
   const stated = view.get('service', task.serviceId)?.spec.unreachableGraceMs;
   if (stated !== undefined || clusterLevel(view) < LEVEL_0_4) return stated ?? 0;
+  // It was recalled although its link flaps, so its stand-in found no node. Nor would the next.
+  const isFlapping = !isDue(node.flappedAt ?? -Infinity, OUTAGE_GRACE_MS, stateSince(node));
+  if (isFlapping && task.outage === 'over') return OUTAGE_GRACE_MS;
   const waits = (one: Task): boolean => {
     const service = view.get('service', one.serviceId);
     return service !== undefined && !isFenced(one.spec) && !toleratesStandIn(view, service, one);

@@ -162,6 +162,18 @@ test('a stand-in serves for as long as a link flaps', () => {
   }
 });
 
+test('a flapping link stops causing stand-ins that find no node', () => {
+  const { cluster, stay, assertKept } = site(pinned);
+  const created = new Set();
+  for (let flaps = 0; flaps < 20; flaps++) {
+    stay('down', 4_000);
+    for (const { id } of cluster.tasks()) created.add(id);
+    stay('ready', 8_000);
+    assertKept();
+  }
+  assert.equal(created.size, 3);
+});
+
 test('a silent task keeps its traffic only while no other could take it', () => {
   const hasTraffic = (spec) => {
     const { cluster, task, stay } = site(spec);
