@@ -78,11 +78,23 @@ function isKeptAway(state: Healed, task: Task, node: ClusterNode, homes: readonl
   return awaited.some((home) => isOutOfReach(home) || (home.node !== node && !hasChoice(home)));
 }
 
+function hasCopyElsewhere(
+  { records }: State,
+  { serviceAnnotations, slot }: Task,
+  node: ClusterNode,
+): boolean {
+  return records.some(
+    ({ id, nodeId }) => id.endsWith(`/${serviceAnnotations.name}/${slot}`) && nodeId !== node.id,
+  );
+}
+
 function takes(state: Healed, task: Task, node: ClusterNode): boolean {
   if (task.nodeId !== '' && task.nodeId !== node.id) return false;
   const homes = homesOf(state, task);
   // A slot that has never started there has no claim to the exemptions of a return.
   const isHome = homes.some((home) => home.node === node && home.isOwn && home.hasData);
+  // Nor to a drained node, if it has its own copy on another.
+  if (node.spec.availability === 'drain' && !isHome && hasCopyElsewhere(state, task, node)) return false;
   const lacksProvider = (name: string): boolean =>
     isGlobal(serviceNamed(state, name)) &&
     providerOf(state, placedOn(task, node), name)?.spec.runtime !== 'docker';
