@@ -315,7 +315,7 @@ export class WorkerAssembly {
         readBindings,
         outputs: new FailureOutputs(clock, this.#runtimes),
         diskPressure: this.#host,
-        drain: new RequestDrain(readConnections, clock),
+        drain: new RequestDrain(readConnections, readListeners, clock),
         connect: (...dial) => dependencies.connect(...dial),
         openKeepalive: (address, token, signal) => dependencies.openKeepalive(address, token, signal),
         clock,

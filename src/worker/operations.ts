@@ -23,6 +23,7 @@ import {
   type Operation,
   type WorkerEffect,
   type WorkerEvent,
+  stopsOnceIdle,
 } from './core/local-task.ts';
 import { splitPod } from './core/pod.ts';
 import { mayBeginAnew } from './core/resume.ts';
@@ -195,17 +196,19 @@ export class OperationRunner {
     }
   }
 
-  /** Waits for the routers' requests to a stopping task; null if it has no routes. */
+  /** Waits for the requests to a stopping task; null if there is nothing to wait for. */
   #drain(effect: RunEffect, abort: AbortController): Promise<void> | null {
     const { task } = effect;
     const { drain, assignments } = this.#dependencies;
     if (drain === undefined || task === null || !awaitsUnrouting(task)) return null;
     const { service, network } = assignments();
     const draining = taskDraining(task.endpointSpec, service.get(task.serviceId)?.draining ?? null);
-    if (draining === null) return null;
-    return this.#withTimeout(effect, abort, draining.drainMs, async () => {
+    if (draining === null && !stopsOnceIdle(task)) return null;
+    return this.#withTimeout(effect, abort, draining?.drainMs ?? 0, async () => {
       const state = await this.#runtime(effect.runtime).inspect(task.id, abort.signal);
-      if (state !== null) await drain.finished(task, state, draining, network, abort.signal);
+      if (state === null) return;
+      if (stopsOnceIdle(task)) await drain.idle(state, abort.signal);
+      if (draining !== null) await drain.finished(task, state, draining, network, abort.signal);
     });
   }
 

@@ -45,6 +45,10 @@ export interface Traits {
   readonly recordsHostPaths: boolean;
   /** Commands and the Docker API know its containers by Compose's names and labels. */
   readonly hasComposeNames: boolean;
+  /** A mount of a built image names its content, so that another build replaces the tasks. */
+  readonly pinsMountedImages: boolean;
+  /** A stopping task is drained only for as long as it has connections. */
+  readonly stopsOnceIdle: boolean;
   /**
    * Of a network: a host has its first address, and its members also reach each other's ingress addresses.
    */
@@ -71,6 +75,8 @@ const SWARM: Traits = {
   createsHostPaths: false,
   recordsHostPaths: false,
   hasComposeNames: false,
+  pinsMountedImages: false,
+  stopsOnceIdle: false,
   actsAsBridge: false,
   omitsVirtualIps: false,
 };
@@ -91,6 +97,8 @@ const PROJECT: Traits = {
   createsHostPaths: true,
   recordsHostPaths: true,
   hasComposeNames: true,
+  pinsMountedImages: true,
+  stopsOnceIdle: true,
   actsAsBridge: true,
   omitsVirtualIps: true,
 };

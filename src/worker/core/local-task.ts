@@ -14,6 +14,7 @@ import type { TaskInPlace } from '../../model/workload/in-place.ts';
 import { isBetweenRuns, isStarting, wholeMember } from '../../model/status/restarts.ts';
 import type { PortFault } from '../../model/routes/port-faults.ts';
 import type { Mount, RuntimeKind } from '../../model/spec.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
 
 /** A task's state as reported by its runtime, plus the results of its probes. */
 export interface Observation {
@@ -220,6 +221,19 @@ export const UNROUTED_WAIT_MS = 5_000;
  * program accept connections in flight. Open connections have this time plus the stop grace period to finish.
  */
 export const DRAIN_MS = 1_000;
+
+/**
+ * Whether the `stop` operation waits for the task's connections, in place of the whole {@link DRAIN_MS}.
+ * Sockets show neither a client that has cached the task's address, nor one that sends datagrams.
+ */
+export function stopsOnceIdle({ serviceAnnotations, endpointSpec, endpointPorts }: Task): boolean {
+  return (
+    traitsOf(serviceAnnotations).stopsOnceIdle &&
+    endpointSpec?.mode !== 'dnsrr' &&
+    endpointPorts.every(({ protocol }) => protocol === 'tcp')
+  );
+}
+
 /** Maximum backoff while a runtime is unreachable. */
 export const OUTAGE_CAP_MS = 5_000;
 

@@ -26,6 +26,7 @@ import {
   type WorkerEffect,
   type WorkerEvent,
   type WorkerState,
+  stopsOnceIdle,
 } from './local-task.ts';
 import { rebuildAfter, withEvidence } from './rebuild.ts';
 import { reportedStatus, wasUp } from './resume.ts';
@@ -197,7 +198,11 @@ function applyAssignments(
   for (const id of event.unrouted ?? []) {
     const local = draft.tasks.get(id);
     if (local === undefined || local.stopAt === null) continue;
-    draft.tasks.set(id, { ...local, stopAt: Math.min(local.stopAt, draft.nowMs + DRAIN_MS) });
+    const isFixed = local.task === null || !stopsOnceIdle(local.task);
+    draft.tasks.set(id, {
+      ...local,
+      stopAt: isFixed ? Math.min(local.stopAt, draft.nowMs + DRAIN_MS) : null,
+    });
     affected.add(id);
   }
   const gone = event.complete

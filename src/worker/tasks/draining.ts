@@ -12,7 +12,8 @@ import type { Draining } from '../../model/routes/task-ports.ts';
 import type { AssignedNetwork } from '../../model/session/messages.ts';
 import { ownPortOf } from '../../model/variables/node-ports.ts';
 import type { RuntimeTaskState } from '../types.ts';
-import { readTcpTables } from './listening-sockets.ts';
+import { readTcpTables, type ReadListeners } from './listening-sockets.ts';
+import { DRAIN_MS } from '../core/local-task.ts';
 
 /** A TCP connection that may still carry a response. */
 export interface OpenConnection {
@@ -80,9 +81,11 @@ export function routerConnectionCheck(
 
 export class RequestDrain {
   readonly #read: ReadConnections;
+  readonly #listeners: ReadListeners;
   readonly #clock: Clock;
 
-  constructor(read: ReadConnections, clock: Clock) {
+  constructor(read: ReadConnections, listeners: ReadListeners, clock: Clock) {
+    this.#listeners = listeners;
     this.#read = read;
     this.#clock = clock;
   }
@@ -98,7 +101,20 @@ export class RequestDrain {
     const { pid } = state.container;
     if (state.phase !== 'running' || pid <= 0) return;
     const isOfRouter = routerConnectionCheck(task, state, ports, networks);
-    const isBusy = async (): Promise<boolean> => (await this.#read(pid)).some(isOfRouter);
+    await this.#while(async () => (await this.#read(pid)).some(isOfRouter), drainMs, signal);
+  }
+
+  /** Resolves when no client is connected to the task, or after {@link DRAIN_MS}. Its own calls do not count. */
+  async idle({ phase, container: { pid } }: RuntimeTaskState, signal: AbortSignal): Promise<void> {
+    if (phase !== 'running') return;
+    const ports = pid > 0 ? await this.#listeners(pid) : null;
+    if (ports?.size === 0) return;
+    const isBusy = async (): Promise<boolean> =>
+      ports === null || (await this.#read(pid)).some(({ localPort }) => ports.has(localPort));
+    await this.#while(isBusy, DRAIN_MS, signal);
+  }
+
+  async #while(isBusy: () => Promise<boolean>, drainMs: number, signal: AbortSignal): Promise<void> {
     const deadlineMs = this.#clock.monotonicMs() + drainMs;
     for (let attempt = 1; this.#clock.monotonicMs() < deadlineMs; attempt++) {
       // A listing is not atomic, and can skip a socket while others close. So an empty one is confirmed.

@@ -15,10 +15,12 @@ import {
   RequestDrain,
   routerConnectionCheck,
 } from '../../../../src/worker/tasks/draining.ts';
+import type { RuntimeTaskState } from '../../../../src/worker/types.ts';
 import { FakeRuntime, noTaskNetworks } from '../../../support/fakes/runtime.ts';
 import { network, service } from '../../../support/fixtures/routing.ts';
 import { makeTask, plainDescription, plainSetup } from '../../../support/fixtures/worker.ts';
 import { waitFor } from '../../../support/wait.ts';
+import { DRAIN_MS } from '../../../../src/worker/core/local-task.ts';
 
 for (const host of ['127.0.0.1', undefined]) {
   test(`a connection to ${host ?? 'all addresses'} is seen with its peer until the peer closes it`, async (t) => {
@@ -81,7 +83,11 @@ test('a stop waits for requests to its own task only, and for the drain time at 
     nodeAddress: '',
     hostname: '',
     platform: () => plainDescription.platform,
-    drain: new RequestDrain(async () => open, clock),
+    drain: new RequestDrain(
+      async () => open,
+      async () => null,
+      clock,
+    ),
     assignments: () => ({
       ...noAssignments().tables,
       service: new Map(tasks.map(({ serviceId }) => [serviceId, record])),
@@ -106,4 +112,25 @@ test('a stop waits for requests to its own task only, and for the drain time at 
   assert.equal((await stoppedAfter(598_000)).length, 2);
   assert.equal((await stoppedAfter(1_000)).length, tasks.length);
   assert.deepEqual(new Set(outcomes), new Set(['done']));
+});
+
+test('a task is idle unless a client is connected, or its sockets cannot be read', async () => {
+  const listening = new Map([[80, 0]]);
+  for (const [listeners, localPort, isIdle] of [
+    [listening, 40_000, true],
+    [listening, 80, false],
+    [null, 40_000, false],
+  ] as const) {
+    const clock = new ManualClock();
+    const drain = new RequestDrain(
+      async () => [{ localPort, peer: '' }],
+      async () => listeners,
+      clock,
+    );
+    const state = { phase: 'running', container: { pid: 1 } } as RuntimeTaskState;
+    const idle = drain.idle(state, new AbortController().signal).then(() => true);
+    assert.equal(await Promise.race([idle, setImmediate(false)]), isIdle);
+    clock.advance(DRAIN_MS);
+    await idle;
+  }
 });
