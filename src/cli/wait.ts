@@ -16,8 +16,10 @@ import { dueText } from '../presentation/schedule.ts';
 import { promotionHint } from '../presentation/canary.ts';
 import { FailureOutput } from './failure-output.ts';
 import { crashingMember, restartsOf } from '../model/status/restarts.ts';
-import { hasEnded, isLive, isUnreachable } from '../model/task-state.ts';
+import { hasEnded, isLive, isUnreachable, isUp } from '../model/task-state.ts';
 import { policyFor } from '../model/workload/update-policy.ts';
+import { isUpToDate } from '../model/task-currency.ts';
+import { formatDuration } from '../model/quantities.ts';
 
 export const POLL_MS = 200;
 const FAST_POLL_MS = 50;
@@ -54,6 +56,8 @@ export interface WaitOptions {
   readonly output?: FailureOutput | undefined;
   /** A service whose tasks are this old is not monitored. */
   readonly provenAfterMs?: number | undefined;
+  /** Among several services: says when its tasks are up, and what the command still waits for. */
+  readonly announcesStart?: boolean;
   /** Sees each poll. */
   readonly onPoll?: (result: PollResult) => void;
   /** The services that the same command has given up on. A service that requires one is not waited for. */
@@ -394,9 +398,20 @@ function longWait({ service, tasks }: PollResult): string | undefined {
     .filter((task) => isLive(task) && !(isGlobal(service) && isUnreachable(task)))
     .flatMap(conditionsOf)
     .find(({ reason }) =>
-      ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown', 'Retrying'].includes(reason),
+      ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown', 'Retrying', 'AwaitingPort'].includes(reason),
     );
   return (service.dependencyStatus?.wait ?? held)?.message;
+}
+
+/** The line for a service whose tasks are all up, and only have to be monitored. */
+function startText({ view, service, tasks }: PollResult): string | undefined {
+  const periodMs = monitorMs(service);
+  const { state } = service.updateStatus ?? {};
+  const up = tasks.filter((task) => isLive(task) && isUp(task) && isUpToDate(service, task));
+  if (periodMs === 0 || view.desired === 0 || Math.min(view.done, up.length) < view.desired) return undefined;
+  const watch = `monitoring it for ${formatDuration(periodMs)} (--monitor)`;
+  if (state === undefined) return `started; ${watch}`;
+  return state === 'updating' || state === 'completed' ? `the new version serves; ${watch}` : undefined;
 }
 
 /** One line on a service that is not done yet. */
@@ -425,7 +440,7 @@ export async function waitForServices(
       const options = optionsOf(ref);
       let converged = '';
       const onPoll = (result: PollResult): void => {
-        const wait = longWait(result);
+        const wait = longWait(result) ?? (options.announcesStart === true ? startText(result) : undefined);
         converged = convergedText(result);
         if (!options.quiet) progress.update(ref, wait ?? pendingText(result), wait !== undefined);
       };

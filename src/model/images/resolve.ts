@@ -1,7 +1,7 @@
 /** Resolves the names of pushed images to exact references. */
 import { imageReferenceProblem } from '../image-reference.ts';
 import { containersOf, mapContainers } from '../pod.ts';
-import type { ServiceSpec } from '../spec.ts';
+import type { ServiceSpec, TaskSpec } from '../spec.ts';
 import type { ClusterImage } from './objects.ts';
 import { clusterDigest, clusterReference, imageName } from './reference.ts';
 
@@ -11,6 +11,31 @@ export type NamedImage = Pick<ClusterImage, 'id' | 'names' | 'platform'>;
 /** The images of the services' containers. */
 export function imagesOfServices(services: readonly ServiceSpec[]): string[] {
   return [...new Set(services.flatMap(({ task }) => containersOf(task).map(({ image }) => image)))];
+}
+
+/** The sources of the task's image mounts. */
+export function mountedImages(task: TaskSpec): string[] {
+  return containersOf(task).flatMap(({ mounts }) =>
+    mounts.flatMap(({ type, source = '' }) => (type === 'image' ? source : [])),
+  );
+}
+
+/** Gives image mounts their exact references. A name that the service is `deployed` with stays as it is. */
+export function withExactMounts(
+  spec: ServiceSpec,
+  images: readonly NamedImage[],
+  deployed?: ServiceSpec,
+): ServiceSpec {
+  const kept = deployed === undefined ? [] : mountedImages(deployed.task);
+  const task = mapContainers(spec.task, (container) => ({
+    ...container,
+    mounts: container.mounts.map((mount) => {
+      const { type, source = '' } = mount;
+      const found = type === 'image' && !kept.includes(source) ? exactImage(images, source) : null;
+      return found === null ? mount : { ...mount, source: found.image };
+    }),
+  }));
+  return { ...spec, task };
 }
 
 /** A reference with a digest is no name. */

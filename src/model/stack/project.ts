@@ -121,6 +121,10 @@ export interface HeldImage {
   readonly name: string;
   /** Whether it was built, loaded or tagged there, and not pulled. */
   readonly isLocal: boolean;
+  /** The engine cannot tell, so `isLocal` is false. Only a registry knows whether it has the image. */
+  readonly isOriginUnknown?: boolean;
+  /** Whether it declares a `VOLUME`. */
+  readonly hasVolumes?: boolean;
   readonly architecture: string;
   /** A digest of its layers, command and variables. Ids differ between image stores. */
   readonly content: string;
@@ -147,6 +151,8 @@ export interface EngineInventory {
   readonly volumes: readonly HeldVolume[];
   readonly images: readonly HeldImage[];
   readonly usedImages?: readonly UsedImage[];
+  /** The ids of the stack's containers whose image has lost its name to another image. Absent before 0.4. */
+  readonly outdatedContainers?: readonly string[];
   /** The IPv4 addresses of the stack's running containers, with their prefix lengths. */
   readonly addresses: readonly string[];
   /** Whether Docker Compose runs a project of the stack's name. */

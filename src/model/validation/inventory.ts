@@ -19,6 +19,8 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
     z.object({
       name,
       isLocal: z.boolean(),
+      isOriginUnknown: z.boolean().exactOptional(),
+      hasVolumes: z.boolean().exactOptional(),
       architecture: name,
       content: name,
       changedAt: z.number(),
@@ -27,6 +29,7 @@ export const engineInventorySchema: z.ZodType<EngineInventory> = z.object({
     }),
   ),
   usedImages: z.array(z.object({ image: name, usedAt: z.number(), isHeld: z.boolean() })).exactOptional(),
+  outdatedContainers: z.array(name).exactOptional(),
   addresses: z.array(name),
   runsCompose: z.boolean(),
   lateWrites: z.array(z.string().max(4_096)).exactOptional(),

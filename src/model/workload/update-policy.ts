@@ -8,6 +8,7 @@ import type { ServiceSpec, UpdateConfig } from '../spec.ts';
 import { overlapObstacle } from './exclusivity.ts';
 import { isZero, resolveCount } from './rollout-limits.ts';
 import type { TaskCount } from './rollout.ts';
+import { updatesSafely } from './safe-update.ts';
 
 /** How many slots change at a time, and in which order. */
 interface Pace {
@@ -55,6 +56,8 @@ interface Failures {
   readonly awaitsAvailability: boolean;
   /** Whether a container that restarts inside its pod counts as a failed task. */
   readonly countsRestarts: boolean;
+  /** Whether a new task that routers cannot reach counts as failed, and replaces no old task. */
+  readonly needsRoutablePorts: boolean;
 }
 
 /** Which slots the update reaches, and what becomes of the old tasks meanwhile. */
@@ -133,6 +136,7 @@ function resolveFailures({ rollout }: ServiceSpec, config: UpdateConfig): Failur
     maxFailureRatio,
     awaitsAvailability: isRollout,
     countsRestarts: !isRollout,
+    needsRoutablePorts: false,
   };
 }
 
@@ -157,13 +161,24 @@ function resolveScope({ identity, rollout, mode }: ServiceSpec, { overlaps }: Pa
   };
 }
 
-function resolvePolicy(spec: ServiceSpec, config: UpdateConfig): UpdatePolicy {
+/**
+ * The old task stays for the monitor period, so that it still serves when its successor crashes. The next slot
+ * waits as long, or else every slot would have two tasks at once.
+ */
+function resolveSafeUpdate({ delayMs, monitorMs }: UpdateConfig): Partial<UpdatePolicy> {
+  return { settlingMs: monitorMs, restMs: Math.max(delayMs, monitorMs), needsRoutablePorts: true };
+}
+
+function resolvePolicy(spec: ServiceSpec, kind: 'update' | 'rollback'): UpdatePolicy {
+  const config = spec[kind];
   const pace = resolvePace(spec, config);
+  const isSafe = kind === 'update' && pace.overlaps && pace.pacing === 'parallelism' && updatesSafely(spec);
   return {
     ...pace,
     ...resolveTiming(spec, config),
     ...resolveFailures(spec, config),
     ...resolveScope(spec, pace),
+    ...(isSafe && resolveSafeUpdate(config)),
   };
 }
 
@@ -176,7 +191,7 @@ const resolved = {
 /** The policy of the spec's updates, or of its rollbacks, whatever the service is doing now. */
 export function policyFor(spec: ServiceSpec, kind: 'update' | 'rollback'): UpdatePolicy {
   let policy = resolved[kind].get(spec);
-  if (policy === undefined) resolved[kind].set(spec, (policy = resolvePolicy(spec, spec[kind])));
+  if (policy === undefined) resolved[kind].set(spec, (policy = resolvePolicy(spec, kind)));
   return policy;
 }
 

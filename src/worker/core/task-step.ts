@@ -40,6 +40,7 @@ import { isPod } from '../../model/pod.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 import { sharedBundles } from '../../model/stack/sent-files.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
+import { updatesSafely } from '../../model/workload/safe-update.ts';
 
 /** The next step of a task. */
 export type Advance =
@@ -312,9 +313,12 @@ function awaitPorts(local: LocalTask, { health }: Observation, context: StepCont
   const { liveness, readiness, startup } = task.spec.container.probes ?? {};
   // A liveness probe passes until it has failed, so it does not show that the task can take requests.
   const hasOnlyLiveness = liveness !== undefined && (readiness ?? startup) === undefined;
-  if (health !== undefined && !(hasOnlyLiveness && task.endpointSpec?.routedPorts !== undefined)) return null;
+  const isRouted = task.endpointSpec?.routedPorts !== undefined;
+  // Neither a health check nor the end of the wait may let such a task replace one that serves.
+  const mustListen = isRouted && updatesSafely(task.serviceAnnotations);
+  if (health !== undefined && !mustListen && !(hasOnlyLiveness && isRouted)) return null;
   if (listenRounds === 0) return { kind: 'run', operation: 'listen' };
-  if (closedPorts.length === 0 || listenRounds >= LISTEN_ROUNDS_MAX) return null;
+  if (closedPorts.length === 0 || (listenRounds >= LISTEN_ROUNDS_MAX && !mustListen)) return null;
   const message = `${AWAITS_PORT_MESSAGE} ${closedPorts.join(', ')}`;
   if (status.message === message) return { kind: 'run', operation: 'listen' };
   return { kind: 'status', local: { ...local, status: { ...status, message, at: context.nowMs } } };

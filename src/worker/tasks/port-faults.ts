@@ -28,6 +28,8 @@ export type ReadBindings = (pid: number) => Promise<Bindings | null>;
 
 const POLL_MIN_MS = 250;
 const POLL_MAX_MS = 10_000;
+/** An update must learn of a new task's fault within its monitor period. */
+const STARTING_POLL_MAX_MS = 1_000;
 /** A starting server may open another port first. */
 const STARTING_MS = 5_000;
 /** The resolver that Docker puts into a container. */
@@ -147,7 +149,8 @@ export class PortWatcher {
       }
       const isOpen = (own: number): boolean => found.sockets.some(({ port }) => port === own);
       if (all.length === 0 && ports.values().every(isOpen)) return;
-      await sleep(clock, backoffMs(attempt, POLL_MIN_MS, POLL_MAX_MS), signal);
+      const pauseMaxMs = hasStarted(taskId) ? POLL_MAX_MS : STARTING_POLL_MAX_MS;
+      await sleep(clock, backoffMs(attempt, POLL_MIN_MS, pauseMaxMs), signal);
     }
   }
 }

@@ -21,6 +21,7 @@ import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
 import { partTarget } from '../../../src/model/stack/bundle.ts';
 import type { BackupTarget } from '../../../src/model/volumes/objects.ts';
 import type { VolumePolicy } from '../../../src/model/volumes/policy.ts';
+import { SAFE_UPDATE_LABEL } from '../../../src/model/workload/safe-update.ts';
 
 export const STACK = 'shop';
 export const NETWORK = 'net' as NetworkId;
@@ -428,6 +429,10 @@ export const serviceSettings = {
     labels: { ...OF_PROJECT, [DEFAULT_RESTART_LABEL]: 'true' },
     mode: { replicas: 1 },
     ...task({ restart: { condition: 'on-failure' } }),
+  }),
+  safeUpdate: () => ({
+    labels: { ...OF_PROJECT, [SAFE_UPDATE_LABEL]: 'true' },
+    update: { order: 'start-first' },
   }),
   slowStart: () => ({
     labels: { [SLOW_START_LABEL]: 'true' },

@@ -18,6 +18,8 @@ import {
 } from '../../../src/worker/core/local-task.ts';
 import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
 import { makeTask } from '../../support/fixtures/worker.ts';
+import { SAFE_UPDATE_LABEL } from '../../../src/model/workload/safe-update.ts';
+import { PROJECT_LABEL } from '../../../src/model/stack/project.ts';
 
 type Run = Extract<WorkerEffect, { kind: 'run' }>;
 
@@ -372,6 +374,32 @@ test('a task is STARTING while a routed port is closed, for a bounded time, and 
       [Math.min(closedRounds + 1, LISTEN_ROUNDS_MAX), 'running'],
     );
   }
+});
+
+test("a project's routed task must listen, however healthy, and its drain is left to the stop", () => {
+  const bench = new Bench();
+  const task = makeTask({
+    serviceAnnotations: { name: 'web', labels: { [PROJECT_LABEL]: 'true', [SAFE_UPDATE_LABEL]: 'true' } },
+    endpointPorts: [{ protocol: 'tcp', targetPort: 80, publishedPort: 0, publishMode: 'ingress' }],
+    endpointSpec: { mode: 'vip', ports: [], routedPorts: [80] },
+  });
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create');
+  bench.perform(task.id, 'start');
+  const seen: Observation = { ...(bench.held.get(task.id) as Observation), health: 'healthy' };
+  const end = (operation: Operation, closedPorts: number[]): void => {
+    bench.pending.delete(task.id);
+    bench.feed({ kind: 'done', taskId: task.id, operation, observed: { ...seen, closedPorts } });
+  };
+  end('start', []);
+  for (let round = 0; round <= LISTEN_ROUNDS_MAX; round++) end('listen', [80]);
+  assert.equal(bench.last(task.id)?.state, 'starting');
+  end('listen', []);
+  assert.equal(bench.last(task.id)?.state, 'running');
+  bench.assign({ ...task, desiredState: 'shutdown' });
+  assert.equal(bench.pending.size, 0);
+  bench.feed({ kind: 'assignments', complete: false, put: [], remove: [], unrouted: [task.id] });
+  assert.equal(bench.pending.get(task.id)?.operation, 'stop');
 });
 
 test('a task with a health check is RUNNING only when healthy, and is stopped when unhealthy', () => {

@@ -9,13 +9,20 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { BuildRecipe, ServiceBuild } from '../../../stacks/compose/service/build.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
 import { clusterDigest, imageName } from '../../../model/images/reference.ts';
-import { withExactImages } from '../../../model/images/resolve.ts';
+import {
+  withExactImages,
+  mountedImages,
+  type NamedImage,
+  withExactMounts,
+} from '../../../model/images/resolve.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import { printError } from '../../output/format.ts';
 import { listPushed } from './pushed.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 
 export interface BuildOptions {
   /** Shows a build's output only if it fails. */
@@ -112,8 +119,28 @@ export async function buildImages(
     if (!options.quiet) printError(cli, `Pushing ${image} to the cluster`);
     pushed.set(imageName(image), await api.call('image.push', { image }));
   }
-  const services = plan.services.map((spec) => withExactImages(spec, [...pushed.values()]));
+  return await withBuilt(api, plan, [...pushed.values()]);
+}
+
+async function withBuilt(
+  api: ApiConnection,
+  plan: StackPlan,
+  images: readonly NamedImage[],
+): Promise<StackPlan> {
+  const pinsMounts = (spec: ServiceSpec): boolean =>
+    traitsOf(spec).pinsMountedImages && mountedImages(spec.task).length > 0;
+  const deployed = plan.services.some(pinsMounts) ? await api.call('service.list', { stack: plan.name }) : [];
+  const services = plan.services.map((spec) => {
+    const before = deployed.find((one) => one.spec.name === spec.name)?.spec;
+    return withExactImages(pinsMounts(spec) ? withExactMounts(spec, images, before) : spec, images);
+  });
   return { ...plan, services };
+}
+
+/** The builds, except those whose service has an exact image already. */
+export function unresolvedBuilds({ builds, services }: StackPlan): ServiceBuild[] {
+  const exact = services.filter(({ task }) => clusterDigest(task.container.image) !== null);
+  return builds.filter(({ service }) => !exact.some(({ name }) => name === service));
 }
 
 /** The plan with the images of the last builds. One that was never built gets a placeholder, so no registry is asked. */
@@ -125,7 +152,7 @@ async function previewBuilds(cli: CliEnv, api: ApiConnection, plan: StackPlan): 
   );
   const unbuilt = { id: `sha256:${'0'.repeat(64)}`, names, platform: { os: '', architecture: '' } };
   const images = [...(await listPushed(api, names)), unbuilt];
-  return { ...plan, services: plan.services.map((spec) => withExactImages(spec, images)) };
+  return await withBuilt(api, plan, images);
 }
 
 async function runBuilds(
@@ -182,7 +209,7 @@ export function withSkippedBuilds(plan: StackPlan): StackPlan {
  * one that was last pushed under its name. Throws COMPOSE if there is neither.
  */
 export async function keepBuiltImages(api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
-  const builds = plan.builds.filter(({ hasImage }) => !hasImage);
+  const builds = unresolvedBuilds(plan).filter(({ hasImage }) => !hasImage);
   if (builds.length === 0) return plan;
   const images = await listPushed(
     api,
@@ -198,5 +225,5 @@ export async function keepBuiltImages(api: ApiConnection, plan: StackPlan): Prom
     if (image !== undefined) return { ...image, names: [name] };
     throw buildError(build, 'its image has not been built; use "swarmd stack deploy --build" or "swarmd up"');
   });
-  return { ...plan, services: plan.services.map((spec) => withExactImages(spec, kept)) };
+  return await withBuilt(api, plan, kept);
 }

@@ -2,11 +2,10 @@
 import type { Labels } from '../../../model/meta.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
-import { toDefinition } from '../../../stacks/compose/definition.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
-import { applyStack } from '../stack/deployment.ts';
+import { applyStack, plannedChanges } from '../stack/deployment.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { changeService, restarted, withLabels } from './change.ts';
 import { isStartable } from './deployed.ts';
@@ -17,13 +16,7 @@ export function withTimeout(plan: StackPlan, options: DeployOptions, timeout: La
   if (Object.keys(timeout).length === 0 || plan.manifests !== undefined) return options;
   const withImages: DeployOptions['withImages'] = async (api, written, existing) => {
     const services = await options.withImages(api, written, existing);
-    const definition = toDefinition({ ...plan, services });
-    const { changes } = await api.call('stack.plan', {
-      stack: plan.name,
-      definition,
-      revision: null,
-      prune: options.prune,
-    });
+    const changes = await plannedChanges(api, { ...plan, services }, options);
     const replaced = changes.filter(({ restarts = [] }) => restarts.length > 0).map(({ name }) => name);
     // The next deployment removes the labels, which would run a job again.
     return services.map((spec) =>

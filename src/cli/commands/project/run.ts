@@ -18,7 +18,7 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { runTerminalSession } from '../../terminal-session.ts';
-import { buildImages, keepBuiltImages } from '../image/build.ts';
+import { buildImages, keepBuiltImages, unresolvedBuilds } from '../image/build.ts';
 import { listPushed } from '../image/pushed.ts';
 import { prepareBinds } from '../stack/binds.ts';
 import { projectOptionsOf } from './moved-tags.ts';
@@ -132,7 +132,7 @@ async function prepare(
   const endpoint = endpointOf(command, cli);
   const options = projectOptionsOf(cli, command);
   const needed = flags.deps ? withPrerequisites(whole.services, [name]) : [name];
-  const placed = await keepWithData(cli, api, endpoint, whole, options);
+  const placed = await keepWithData(cli, api, endpoint, whole, { ...options, builds: flags.build === true });
   const part = partOf(placed, needed);
   await warnOfUnshared(cli, api, placed, part);
   const builds = flags.build === true ? part.builds : await missingBuilds(api, part);
@@ -173,7 +173,8 @@ async function prepare(
   return prepared;
 }
 
-async function missingBuilds(api: ApiConnection, { builds }: StackPlan): Promise<StackPlan['builds']> {
+async function missingBuilds(api: ApiConnection, plan: StackPlan): Promise<StackPlan['builds']> {
+  const builds = unresolvedBuilds(plan);
   if (builds.length === 0) return [];
   const images = builds.map(({ image }) => image);
   const pushed = (await listPushed(api, images)).flatMap(({ names }) => names);

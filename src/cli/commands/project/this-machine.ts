@@ -1,7 +1,7 @@
 /** Fits a Compose project, which is written for one machine, to what the nodes hold. */
 import { escapeValue } from '../../../base/control-characters.ts';
 import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
-import { imagesOfServices, withExactImages } from '../../../model/images/resolve.ts';
+import { imagesOfServices, withExactImages, withExactMounts } from '../../../model/images/resolve.ts';
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import { type ConstraintNode, parseConstraint } from '../../../model/placement/constraint.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
@@ -22,11 +22,25 @@ import { bindReader } from './binds/reader.ts';
 import { replaceBinds } from './binds/replace.ts';
 import { bindUses } from './binds/uses.ts';
 import { forgetDeleted, takeInventory, withoutStaleRecords } from './inventory.ts';
-import { shareImages, withoutImages } from './local-images.ts';
+import { shareImages, withOrigins } from './local-images.ts';
 import type { ProjectPlan } from './selection.ts';
+import { outdatedServices, withoutImages } from '../../../stacks/plan/project/local-images.ts';
+import { withNewDefaults } from '../../../stacks/plan/project/defaults.ts';
+
+export interface PlacedPlan extends StackPlan {
+  /** The services whose containers have an image that has lost its name. Their specs may not show that. */
+  readonly outdated?: ReadonlySet<string>;
+}
+
+interface PlaceOptions {
+  readonly dryRun: boolean;
+  readonly withRegistryAuth: boolean;
+  /** The command is about to build the plan's images, so it does not matter what their names mean now. */
+  readonly builds: boolean;
+}
 
 /**
- * Keeps the plan's services with their data, and shares the images that only one node has. Throws, before it changes
+ * Keeps the plan's services with their data, and shares the images that no registry has. Throws, before it changes
  * the stack, if the data is missing, out of reach or in use. A dry run only warns of that. For a remote daemon, relative
  * binds become copies and volumes.
  */
@@ -35,8 +49,8 @@ export async function keepWithData(
   api: ApiConnection,
   endpoint: Endpoint,
   { inactive, ...loaded }: ProjectPlan,
-  { dryRun }: { readonly dryRun: boolean },
-): Promise<StackPlan> {
+  { dryRun, withRegistryAuth, builds }: PlaceOptions,
+): Promise<PlacedPlan> {
   const { name: stack } = loaded;
   const query = inventoryQuery(stack, loaded.services);
   // A node that does not answer is only searched for the volumes that the query names.
@@ -64,14 +78,11 @@ export async function keepWithData(
   const conflicts = nodes.flatMap((node) => (node.id === here ? bindConflicts(plan, node) : []));
   if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
   const built = plan.builds.map(({ image }) => image);
-  const held = withoutImages(withoutStaleRecords(found), built);
-  const shared = await shareImages(
-    cli,
-    api,
-    { inventory: held, here, nodes, deployed, tasks, pushed },
-    dryRun,
-  );
-  const inventory = withoutImages(held, [...shared.keys(), ...pushed.flatMap(({ names }) => names)]);
+  const named = withoutImages(withoutStaleRecords(found), builds ? built : []);
+  const known = { inventory: named, here, nodes, deployed, tasks, pushed };
+  const held = await withOrigins(cli, endpoint, known, withRegistryAuth);
+  const shared = await shareImages(cli, api, plan.services, { ...known, inventory: held }, dryRun);
+  const inventory = withoutImages(held, [...built, ...shared.names, ...pushed.flatMap(({ names }) => names)]);
   const bound = new Set(relativeBinds.map(({ service }) => service));
   const facts = { nodes, inventory, deployed, tasks, here, bound, inactive: inactive?.services ?? [] };
   const { services, errors, warnings, notes } = stayWithData(stack, plan.services, facts);
@@ -87,12 +98,15 @@ export async function keepWithData(
   }
   for (const note of notes) printError(cli, `note: ${note}`);
   await forgetDeleted(cli, api, found, dryRun);
-  const exact = [...shared.values()].filter((image) => image !== null);
   const all = plan.external.networks.length > 0 ? await api.call('network.list', { stack: null }) : networks;
   const reachable = fitReachability({ ...plan, services }, facts, all);
   const fitted = fitEarlierVersions({ ...plan, services: reachable.services }, { ...facts, networks, level });
   printWarnings(cli, [...reachable.warnings, ...fitted.warnings]);
-  return { ...fitted.plan, services: fitted.plan.services.map((spec) => withExactImages(spec, exact)) };
+  const exact = withNewDefaults(fitted.plan.services, { ...facts, inventory: held }, level).map((spec) => {
+    const images = shared.byService.get(spec.name) ?? [];
+    return withExactImages(withExactMounts(spec, images), images);
+  });
+  return { ...fitted.plan, services: exact, outdated: outdatedServices(known) };
 }
 
 /** An error for each service whose relative binds are on `node`, while one of its constraints excludes that node. */

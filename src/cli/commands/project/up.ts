@@ -21,8 +21,9 @@ import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { projectOptionsOf } from './moved-tags.ts';
 import { INTERRUPTED } from './one-off.ts';
 import { loadSelection, partOf, type ProjectPlan } from './selection.ts';
-import { keepWithData } from './this-machine.ts';
+import { keepWithData, type PlacedPlan } from './this-machine.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
+import { withMonitor } from './monitor.ts';
 
 interface UpFlags extends ProjectFlags {
   readonly build: boolean;
@@ -57,7 +58,7 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     )
     .flag('--quiet-build', 'show the output only of a build that fails')
     .flag('--quiet-pull', 'has no effect: pulls print nothing')
-    .flag('--build', 'build the images (default; --no-build keeps those that are deployed)', true)
+    .flag('--build', 'build the images (default; --no-build runs those that were built last)', true)
     .flag('--remove-orphans', 'remove services that are no longer in the file')
     .flag('--atomic', 'roll the whole stack back if a service fails or is not up in time')
     .flag('--dry-run', 'show the difference; nothing is built or deployed')
@@ -69,6 +70,10 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     })
     .value('--wait-timeout <seconds>', 'how long to wait, in seconds')
     .on('option:wait-timeout', (seconds) => command.setOptionValue('timeout', `${seconds}s`))
+    .value(
+      '--monitor <duration>',
+      'how long new tasks are watched for a crash (default: update_config.monitor, or 5s)',
+    )
     .flag('-q, --quiet', 'suppress progress output')
     .flag('--strict', 'treat warnings about the files, and a rollback while waiting, as errors')
     .flag(...REGISTRY_AUTH);
@@ -109,8 +114,10 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   return await withApi(command, cli, async (api) => {
     const timeout = await timeoutLabels(api, loaded.name, flags.t);
     if (!prune && loaded.manifests === undefined) await warnOfOrphans(cli, api, loaded);
-    const whole =
-      loaded.manifests === undefined ? await keepWithData(cli, api, endpoint, loaded, options) : loaded;
+    const whole: PlacedPlan =
+      loaded.manifests === undefined
+        ? await keepWithData(cli, api, endpoint, loaded, { ...options, builds: flags.build })
+        : loaded;
     const placed = flags.deps
       ? partOf(whole, withPrerequisites(whole.services, names))
       : await withoutAbsentDependencies(api, partOf(whole, names));
@@ -122,10 +129,14 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
         })
       : await keepBuiltImages(api, placed);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
-    if (!flags.recreate) return await deployMissing(cli, api, plan, options);
-    const timed = withTimeout(plan, options, timeout);
-    return flags.forceRecreate === true
-      ? await recreate(cli, api, plan, { names, timeout }, timed)
+    const recreated = plan.services
+      .map(({ name }) => name)
+      .filter((name) => (flags.forceRecreate === true && names.includes(name)) || whole.outdated?.has(name));
+    const monitored = withMonitor(plan, options, recreated);
+    if (!flags.recreate) return await deployMissing(cli, api, plan, monitored);
+    const timed = withTimeout(plan, monitored, timeout);
+    return recreated.length > 0
+      ? await recreate(cli, api, plan, { names: recreated, timeout }, timed)
       : await deployStack(cli, api, plan, timed);
   });
 }

@@ -23,6 +23,8 @@ export interface DeployOptions {
   /** The managers roll the stack back if a service fails, or is not up within `timeoutMs`. */
   readonly atomic: boolean;
   readonly timeoutMs: number;
+  /** Replaces the services' monitor period. */
+  readonly monitorMs?: number;
   readonly withRegistryAuth: boolean;
   /** Resolves the images of `services`, given the stack's services that exist. */
   readonly withImages: (
@@ -104,6 +106,7 @@ interface DeployFlags {
   readonly withRegistryAuth?: boolean;
   readonly resolveImage?: ResolveMode;
   readonly timeout?: string;
+  readonly monitor?: string;
   readonly plan?: string;
 }
 
@@ -126,6 +129,7 @@ export function deployOptionsOf(cli: CliEnv, command: SwarmdCommand): DeployOpti
     detach: flags.detach === true && !waitsForAtomic,
     atomic,
     timeoutMs: unwrap('timeout', parseDurationMs(flags.timeout ?? TIMEOUT)),
+    ...(flags.monitor !== undefined && { monitorMs: unwrap('monitor', parseDurationMs(flags.monitor)) }),
     withRegistryAuth,
     withImages: (api, services, existing) =>
       pinStack(cli, command, api, flags.resolveImage ?? 'always', services, existing, authOf),

@@ -104,6 +104,16 @@ export async function targetOf(
   return { ...target, definition: from === undefined ? definition : { ...definition, package: from } };
 }
 
+/** What a deployment of the plan would change. Its images must be resolved. */
+export async function plannedChanges(
+  api: ApiConnection,
+  plan: StackPlan,
+  { prune }: DeployOptions,
+): Promise<StackChanges['changes']> {
+  const target = { stack: plan.name, definition: toDefinition(plan), revision: null, prune };
+  return (await api.call('stack.plan', target)).changes;
+}
+
 /** Takes the stack to `target`, whose services are `services`, from `existing`. Resolves to null in a dry run. */
 export async function applyTarget(
   cli: CliEnv,

@@ -142,13 +142,13 @@ function watch(
   cli: CliEnv,
   api: ApiConnection,
   { stack, services, changed, before }: Deployed,
-  { quiet, strict, timeoutMs, retry }: DeployOptions,
+  { quiet, strict, timeoutMs, retry, monitorMs = STEADY_MS }: DeployOptions,
   isAccepted?: () => boolean,
   outputs?: ReadonlyMap<string, FailureOutput>,
 ): Promise<readonly ServiceOutcome[]> {
   const read = stackReader(api, stack);
   return waitForServices(cli, api, services, (name) => {
-    const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
+    const watchMaxMs = changed.has(name) ? Infinity : Math.min(STEADY_MS, monitorMs);
     const provenAfterMs = retry === true && !changed.has(name) ? STEADY_MS : undefined;
     const output = outputs?.get(name) ?? new FailureOutput(cli, api);
     return {
@@ -156,6 +156,7 @@ function watch(
       strict,
       watchMaxMs,
       provenAfterMs,
+      announcesStart: retry === true && changed.has(name),
       output,
       timeoutMs,
       isAccepted,

@@ -14,6 +14,7 @@ import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { stackInventory } from '../stacks/inventory.ts';
+import { withNewDefaults } from '../../../stacks/plan/project/defaults.ts';
 
 export function isProject(view: StateView, stack: string): boolean {
   return objectsOf(view, stack).services.some(({ spec }) => isOfProject(spec));
@@ -48,7 +49,7 @@ export async function placeProject(
   if (errors.length > 0) throw failedPrecondition(errors.join('\n'));
   const reachable = fitReachability({ ...definition, services }, facts, [...view.all('network')]);
   const fitted = fitEarlierVersions(
-    { ...definition, services: reachable.services },
+    { ...definition, services: withNewDefaults(reachable.services, facts, clusterLevel(view)) },
     { ...facts, networks, level: clusterLevel(view) },
   );
   return {

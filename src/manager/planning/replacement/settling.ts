@@ -10,6 +10,7 @@ import { isUp } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { isDue } from '../../state/deadline.ts';
 import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
+import { listensOnLoopback } from '../../../model/workload/safe-update.ts';
 
 /**
  * When the task counts if nothing changes: `nowMs` if it counts already, and Infinity if it is not up.
@@ -17,7 +18,8 @@ import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
  */
 export function settlesAt(service: Service, task: Task, nowMs: number): number {
   if (!isUp(task)) return Infinity;
-  const { settlingMs } = updatePolicy(service);
+  const { settlingMs, needsRoutablePorts } = updatePolicy(service);
+  if (needsRoutablePorts && listensOnLoopback(task.status)) return Infinity;
   const { updatedAt } = task.meta;
   return isDue(updatedAt, settlingMs, nowMs) ? nowMs : updatedAt + settlingMs;
 }

@@ -19,6 +19,7 @@ import { isCreatedByUpdate } from '../orchestrator/slots.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { waitIn } from '../../../model/status/texts.ts';
+import { listensOnLoopback } from '../../../model/workload/safe-update.ts';
 
 /** The inputs to the updater's decisions. A task has an outcome once it has come up or has failed. */
 export interface UpdateProgress {
@@ -117,6 +118,8 @@ function nextMark(
 ): TaskUpdateMark {
   const { nowMs } = context;
   if (mark.failedAt !== undefined) return mark;
+  if (policy.needsRoutablePorts && isUp(task) && listensOnLoopback(task.status))
+    return { ...mark, failedAt: nowMs };
   const hasExited =
     endedByItself(task) || (policy.countsRestarts && crashingMember(task.status, 1) !== undefined);
   if (mark.runningAt === undefined) {

@@ -6,6 +6,8 @@ import { SLOW_START_LABEL } from '../../../model/workload/slow-start.ts';
 import { get } from '../yaml/reader.ts';
 import type { MappingNode } from '../yaml/tree.ts';
 import { VIRTUAL_IP_LABEL } from '../../../model/network/lasting-addresses.ts';
+import { SAFE_UPDATE_LABEL } from '../../../model/workload/safe-update.ts';
+import { hasRoutes } from '../../../model/routes/task-ports.ts';
 
 /** The spec with a project's defaults. Compose's `no` would also leave a server down after a drain or a reboot. */
 export function withProjectLifecycle(
@@ -23,8 +25,18 @@ export function withProjectLifecycle(
       ...(spec.canary === undefined && { [SLOW_START_LABEL]: 'true' }),
       ...(!hasPolicy && { [DEFAULT_RESTART_LABEL]: 'true' }),
       ...(get(deploy, 'endpoint_mode') && spec.endpoint.mode === 'vip' && { [VIRTUAL_IP_LABEL]: 'true' }),
+      ...(hasRoutes(spec) && { [SAFE_UPDATE_LABEL]: asksToStopFirst(spec, deploy) ? 'false' : 'auto' }),
       ...labels,
     },
     task: hasPolicy ? task : { ...task, restart: { ...task.restart, condition: 'on-failure' } },
   };
+}
+
+function asksToStopFirst(spec: ServiceSpec, deploy: MappingNode): boolean {
+  return (['update', 'rollback'] as const).some((kind) => {
+    const config = get(deploy, `${kind}_config`);
+    return (
+      config?.kind === 'mapping' && get(config, 'order') !== undefined && spec[kind].order === 'stop-first'
+    );
+  });
 }

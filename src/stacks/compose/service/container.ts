@@ -38,6 +38,7 @@ import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { containerEntries } from '../../../model/settings/entries.ts';
 import { readSettings } from './settings.ts';
 import { compact } from '../../../base/compact.ts';
+import { isDigest } from '../../../model/images/reference.ts';
 
 /** Mode of a secret or config file when none is given. */
 const FILE_MODE = 0o444;
@@ -54,7 +55,7 @@ export function readContainer(
   const plain = readSettings(containerEntries, defaultContainerSpec, service, path, context.warnings);
   return {
     ...plain,
-    image: readImage(service, path, runtime),
+    image: readImage(service, path, runtime, context),
     env: readEnvironment(service, path, context),
     labels: { ...readLabels(service, path, context), [STACK_LABEL]: context.stack },
     mounts: readMounts(service, path, context, declared),
@@ -94,7 +95,7 @@ function nonEmpty(words: readonly string[] | undefined): readonly string[] | und
   return words === undefined || words.length === 0 ? undefined : words;
 }
 
-function readImage(service: MappingNode, path: string, runtime: RuntimeKind): string {
+function readImage(service: MappingNode, path: string, runtime: RuntimeKind, context: LoadContext): string {
   const node = get(service, 'image');
   if (runtime === 'process') {
     if (get(service, 'command') === undefined && get(service, 'entrypoint') === undefined) {
@@ -104,7 +105,9 @@ function readImage(service: MappingNode, path: string, runtime: RuntimeKind): st
   }
   if (node === undefined && get(service, 'x-selector') !== undefined) return '';
   if (node === undefined) throw composeError(service.mark, `${path} has no \`image\`.`);
-  const image = text(node, `${path}.image`);
+  const written = text(node, `${path}.image`);
+  // `up` brings an image to the other nodes, so a project may name one by its id.
+  const image = context.isProject === true && isDigest(`sha256:${written}`) ? `sha256:${written}` : written;
   const problem = imageReferenceProblem(image);
   if (problem !== null)
     throw composeError(node.mark, `${path}.image: invalid image reference "${image}": ${problem}`);

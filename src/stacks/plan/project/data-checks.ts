@@ -14,6 +14,7 @@ import { isAnonymousVolume } from '../../../model/volumes/mounts.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { holdersOf, nodesWith, type ProjectFacts } from './members.ts';
 import { asksForNodes, engineVolumes } from './ties.ts';
+import { mountedImages } from '../../../model/images/resolve.ts';
 
 export interface Findings {
   readonly errors: string[];
@@ -23,7 +24,8 @@ export interface Findings {
 export function inventoryQuery(stack: string, services: readonly ServiceSpec[]): InventoryQuery {
   const images = services
     .flatMap(({ task }) => (task.runtime === 'docker' ? containersOf(task) : []))
-    .flatMap(({ image, pullPolicy }) => (image.includes('@') || pullPolicy === 'always' ? [] : image));
+    .flatMap(({ image, pullPolicy }) => (image.includes('@') || pullPolicy === 'always' ? [] : image))
+    .concat(services.flatMap(({ task }) => mountedImages(task)).filter((image) => !image.includes('@')));
   const volumes = engineVolumes(services).flatMap(({ name }) => (isTemplate(name) ? [] : name));
   return { stack, volumes: [...new Set(volumes)], images: [...new Set(images)] };
 }

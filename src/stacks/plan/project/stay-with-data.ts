@@ -100,7 +100,8 @@ function needsConstraint({ inventory, bound }: ProjectFacts, group: readonly Mem
   });
 }
 
-function takes(node: ClusterNode, { task }: ServiceSpec): boolean {
+/** Whether the node could run a task of the service now, apart from its constraints. */
+export function takes(node: ClusterNode, { task }: ServiceSpec): boolean {
   const { runtimes, resources } = node.description;
   const { nanoCpus = 0, memoryBytes = 0, generic = {} } = task.resources.reservations ?? {};
   return (

@@ -181,7 +181,7 @@ export class DockerImages {
     const { container } = task.spec;
     const { clearArgs = false, command, args = [], image } = container;
     if (!clearArgs || command !== undefined || args.length > 0) return task;
-    const entrypoint = (await this.#inspect(image, signal))?.Config?.Entrypoint ?? [];
+    const entrypoint = (await this.#inspect(engineImage(image), signal))?.Config?.Entrypoint ?? [];
     // Without an entrypoint, the default arguments are the only program to run.
     if (entrypoint.length === 0) return task;
     return { ...task, spec: { ...task.spec, container: { ...container, command: entrypoint } } };

@@ -111,7 +111,29 @@ export async function engineInventory(
   for (const one of all)
     if (ownerOf(one) === stack && one.Name.startsWith(bundlePrefix(stack)) && one.Mountpoint)
       late.push(...(await lateWrites(one.Mountpoint)).slice(0, LATE_WRITES_MAX));
-  return { volumes, images, usedImages, addresses, runsCompose, lateWrites: late };
+  const outdatedContainers = await outdatedAmong(request, nodeId, stack, images);
+  return { volumes, images, usedImages, outdatedContainers, addresses, runsCompose, lateWrites: late };
+}
+
+/** The stack's containers, stopped ones too, that were created from an earlier image of one of these names. */
+async function outdatedAmong(
+  request: EngineRequest,
+  nodeId: string,
+  stack: string,
+  images: readonly HeldImage[],
+): Promise<string[]> {
+  if (images.length === 0) return [];
+  const filters = encodeURIComponent(JSON.stringify({ label: [`${STACK_LABEL}=${stack}`] }));
+  const all = await find<Dockerode.ContainerInfo[]>(request, `/containers/json?all=1&filters=${filters}`);
+  const ids: string[] = [];
+  // The engine lists an image by its id once the name means something else.
+  for (const { Id, ImageID } of (all ?? []).filter(
+    (one) => isTask(one, nodeId) && one.Image === one.ImageID,
+  )) {
+    const info = await find<Partial<Dockerode.ContainerInspectInfo>>(request, `/containers/${Id}/json`);
+    if (images.some(({ name }) => name === info?.Config?.Image && name !== ImageID)) ids.push(Id);
+  }
+  return ids;
 }
 
 type InspectedImage = ImageInfo &
@@ -119,10 +141,13 @@ type InspectedImage = ImageInfo &
 
 function heldImage(name: string, info: InspectedImage): HeldImage {
   const { RootFS, Config, Created, Metadata, RepoTags, Architecture = '' } = info;
+  const origin = originOf(name, info);
   const parts = [RootFS?.Layers, Config?.Entrypoint, Config?.Cmd, Config?.Env].map((list) => list ?? []);
   return {
     name,
-    isLocal: isLocalImage(name, info),
+    isLocal: origin === 'local',
+    ...(origin === 'unknown' && { isOriginUnknown: true }),
+    ...(Object.keys(Config?.Volumes ?? {}).length > 0 && { hasVolumes: true }),
     architecture: Architecture,
     content: hash('sha256', JSON.stringify(parts)),
     changedAt: Math.max(...[Created, Metadata?.LastTagTime].map((time) => Date.parse(time ?? '') || 0)),
@@ -134,9 +159,9 @@ function heldImage(name: string, info: InspectedImage): HeldImage {
 }
 
 /** The containerd store hides an image's origin, unless the engine records identities. */
-function isLocalImage(name: string, info: ImageInfo): boolean {
+function originOf(name: string, info: ImageInfo): ReturnType<typeof imageOrigin> {
   const origin = imageOrigin(name, info);
-  return origin === 'local' || (origin === 'unknown' && (info.Identity ?? null) !== null);
+  return origin === 'unknown' && (info.Identity ?? null) !== null ? 'local' : origin;
 }
 
 /** The ids of services, by the names of their anonymous volumes. */

@@ -36,7 +36,8 @@ function anEngine() {
   const request: EngineRequest = async (method, path) => {
     const [, kind, name] = path.split('/');
     const all = Array.from(volumes, ([Name, Labels]) => ({ Name, Labels, Driver: 'local' }));
-    if (kind === 'containers') return JSON.stringify(containers);
+    if (kind === 'containers')
+      return JSON.stringify(containers.find((one) => 'Id' in one && one.Id === name) ?? containers);
     if (name === undefined) return JSON.stringify({ Volumes: all });
     const found = kind === 'images' ? images.get(name) : all.find(({ Name }) => Name === name);
     if (found === undefined) throw new SwarmdError('NOT_FOUND', path);
@@ -359,22 +360,166 @@ test("a worker's image stays there if a registry has its name, or if no manager 
   assert.deepEqual(homes(), { a: 'far' });
 });
 
-test("this node's image replaces another of its name, unless the cluster's is newer", async (t) => {
-  const { cli, store, vm, far, write, up } = await site(t);
+test("this node's image runs whatever its date, unless another node has given the name to a newer one", async (t) => {
+  const { cli, store, vm, far, write, up, run } = await site(t);
   const running = () => store.byName('service', 'shop_a')?.spec.task.container.image.at(-1);
   for (const engine of [vm, far]) engine.build('x', 'a', 0);
   write({ a: {} });
   await up();
-  assert.equal(running(), 'x');
+  assert.equal(running(), 'a');
+  assert.doesNotMatch(await up(), /^[~+-] /m);
   vm.build('x', 'b', 0);
+  assert.match(await run(0, 'up', '--dry-run'), /^~ service shop_a/m);
   await up();
   assert.equal(running(), 'b');
+  far.images.set('x', { RepoTags: [`swarmd.internal/x:${'b'.repeat(64)}`], Created: new Date(1) });
   vm.build('x', 'c', 0);
   assert.match(await up(), /x on vm is older than the cluster's/);
   assert.equal(running(), 'b');
   vm.build('x', 'd', cli.node.log.nowMs + 1);
   await up();
   assert.equal(running(), 'd');
+  await run(0, 'service', 'rollback', '--detach', 'shop_a');
+  assert.equal(running(), 'b');
+});
+
+for (const role of ['admin', 'deployer'] as const)
+  test(`a service that runs a bare name is replaced by the ${role}'s up only once the name has moved`, async (t) => {
+    const { cli, store, vm, far, write, up, start } = await site(t);
+    const { log, nodeId } = cli.node;
+    write({ a: on('vm') });
+    await up();
+    start();
+    const [{ id, status } = assert.fail()] = store.all('task');
+    log.apply([
+      {
+        kind: 'report-task',
+        id,
+        nodeId,
+        status: { ...status, container: { containerId: 'c', pid: 1, exitCode: null } },
+      },
+    ]);
+    if (role !== 'admin') cli.node.caller = aCaller(role);
+    const deployed = () => store.byName('service', 'shop_a')?.spec.task;
+    const before = deployed();
+    for (const engine of [vm, far]) engine.build('x', 'a', 0);
+    await up();
+    assert.deepEqual(deployed(), before);
+    const Labels = { ...OWN, [TASK_LABEL]: id, [NODE_LABEL]: nodeId };
+    vm.containers.push({ Id: 'c', Labels, Mounts: [], Image: 'old', ImageID: 'old', Config: { Image: 'x' } });
+    await up();
+    assert.deepEqual(
+      [deployed()?.container.image.at(-1), deployed()?.forceUpdate],
+      role === 'admin' ? ['a', 0] : ['x', 1],
+    );
+  });
+
+test('on the containerd store an image is shared if no registry has it, but an outage changes nothing', async (t) => {
+  const { cli, store, vm, write, run } = await site(t);
+  const digestOf = (digit: string) => `sha256:${digit.repeat(64)}`;
+  const runs = async (held: string, atMs: number, status: number) => {
+    vm.build('x', held, atMs);
+    vm.images.set('x', { ...vm.images.get('x'), Id: digestOf(held), RepoDigests: [`x@${digestOf(held)}`] });
+    const body = { Descriptor: { digest: digestOf('2') } };
+    cli.askEngine = (path) => ({ status: path.startsWith('/distribution/') ? status : 404, body });
+    await run(0, 'up', '--no-wait');
+    return store.byName('service', 'shop_a')?.spec.task.container.image;
+  };
+  write({ a: {} });
+  assert.equal(await runs('1', 0, 200), `x@${digestOf('2')}`);
+  assert.equal(await runs('1', 0, 500), `x@${digestOf('2')}`);
+  const laterMs = cli.node.log.nowMs + 1;
+  assert.equal(await runs('2', laterMs, 500), `x@${digestOf('2')}`);
+  assert.equal(await runs('3', laterMs, 404), `swarmd.internal/x:latest@${digestOf('3')}`);
+});
+
+test('a mounted image, and one that the command does not build, are also their content', async (t) => {
+  const { store, vm, write, run } = await site(t);
+  write({
+    a: { image: undefined, build: '.', volumes: [{ type: 'image', source: 'shop-a', target: '/a' }] },
+  });
+  for (const digit of ['a', 'b']) {
+    vm.build('shop-a', digit, 0);
+    await run(0, 'up', '--no-wait', '--no-build');
+    const { image, mounts } = store.byName('service', 'shop_a')?.spec.task.container ?? assert.fail();
+    assert.ok(image.endsWith(digit.repeat(64)));
+    assert.equal(mounts[0]?.source, image);
+  }
+});
+
+test('a new routed service starts first for as long as nothing is in the way', async (t) => {
+  const { store, write, up, deploy } = await site(t);
+  const routed = (name: string) => ({ 'x-routes': [`http://${name}.test=80`] });
+  const orderOf = (name: string) => store.byName('service', `shop_${name}`)?.spec.update.order;
+  write({ old: routed('old') });
+  await deploy();
+  const orders = async (keys: object, old: object = {}) => {
+    write({ web: { ...routed('web'), ...keys }, old: { ...routed('old'), ...old }, plain: {} });
+    await up();
+    return ['web', 'old', 'plain'].filter((name) => orderOf(name) === 'start-first');
+  };
+  assert.deepEqual(await orders({}), ['web']);
+  assert.doesNotMatch(await up(), /^[~+-] /m);
+  for (const keys of [
+    DATA,
+    { volumes: ['/data'] },
+    { volumes: ['/run/x.sock:/s:ro'] },
+    { devices: ['/dev/null:/dev/x'] },
+    { ports: [{ target: 80, published: 81, mode: 'host' }] },
+    { pid: 'service:plain' },
+    { deploy: { update_config: { order: 'stop-first' } } },
+    { deploy: { update_config: { parallelism: 0 } } },
+  ])
+    assert.deepEqual(await orders(keys), [], JSON.stringify(keys));
+  assert.deepEqual(await orders({ volumes: ['data:/data:ro'], tmpfs: ['/tmp'], ports: ['81:80'] }), ['web']);
+  assert.deepEqual(await orders({}, { deploy: { labels: { 'swarmd.safe-update': 'true' } } }), [
+    'web',
+    'old',
+  ]);
+});
+
+for (const [host, keys] of [
+  ['vm', {}],
+  ['far', on('far')],
+] as const)
+  test(`new single replicas with data go to one node, ${host}`, async (t) => {
+    const { store, write, up, start } = await site(t);
+    const anonymous = { volumes: ['/data'] };
+    write({ a: anonymous, b: anonymous, db: { ...DATA, ...keys } });
+    await up();
+    start();
+    const hosts = Array.from(
+      store.all('task'),
+      ({ nodeId }) => store.get('node', nodeId)?.description.hostname,
+    );
+    assert.deepEqual(hosts, [host, host, host]);
+    assert.doesNotMatch(await up(), /^[~+-] /m);
+  });
+
+test('no node is preferred for a service that is deployed, has no data or is spread by its file', async (t) => {
+  const { store, write, up, deploy } = await site(t);
+  write({ old: DATA });
+  await deploy();
+  const spread = { volumes: ['/data'], deploy: { placement: { 'x-strategy': 'spread' } } };
+  write({ old: DATA, spread, plain: {} });
+  await up();
+  for (const { spec } of store.all('service'))
+    assert.equal(spec.task.placement.preferredConstraints, undefined);
+});
+
+test('--monitor sets the period of the services that change, and leaves the others alone', async (t) => {
+  const { store, write, up, run } = await site(t);
+  const again = (exitCode: number, period: string) => run(exitCode, 'up', '--no-wait', '--monitor', period);
+  write({ a: {}, b: {} });
+  await up();
+  write({ a: {}, b: { command: 'new' }, c: {} });
+  await again(0, '1s');
+  assert.deepEqual(
+    ['a', 'b', 'c'].map((key) => store.byName('service', `shop_${key}`)?.spec.update.monitorMs),
+    [5_000, 1_000, 1_000],
+  );
+  assert.doesNotMatch(await again(0, '0'), /^[~+-] /m);
+  assert.match(await again(125, 'soon'), /--monitor/);
 });
 
 test("down -v names and deletes only the project's own volumes, and forgets their records", async (t) => {

@@ -9,6 +9,7 @@ import {
 import type { ServiceSpec, UpdateConfig } from '../../../../../src/model/spec.ts';
 import { FakeCluster, type TaskFate, withImage } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { SAFE_UPDATE_LABEL } from '../../../../../src/model/workload/safe-update.ts';
 
 function clusterWith(
   update: Partial<UpdateConfig>,
@@ -326,3 +327,34 @@ test('start-first does not stop the old task for a new one that has no place any
   cluster.advance(UPDATE_START_DEADLINE_MS);
   assert.equal(cluster.service().updateStatus?.state, 'paused');
 });
+
+for (const outcome of ['good', 'crash', 'loopback', 'hang'] as const) {
+  test(`a safe update keeps the old task through the monitor period: ${outcome}`, () => {
+    const spec = { labels: { [SAFE_UPDATE_LABEL]: 'true' } };
+    const cluster = clusterWith({ order: 'start-first' }, { replicas: 2, spec });
+    const oldTasks = (): number => imagesWanted(cluster).filter((image) => image === 'app').length;
+    if (outcome === 'hang') spoil(cluster, 'hang');
+    cluster.updateImage('bad');
+    cluster.settle();
+    cluster.advance(4_000);
+    assert.deepEqual(imagesWanted(cluster), ['app', 'app', 'bad']);
+    const task = cluster.active().find(({ update }) => update !== undefined) ?? assert.fail();
+    if (outcome === 'crash') cluster.report(task, 'failed');
+    if (outcome === 'loopback' && task.nodeId !== '') {
+      const portFaults = [{ port: 80, cause: 'loopback-only', listensOn: ['127.0.0.1:80'] }] as const;
+      cluster.apply([
+        { kind: 'report-task', id: task.id, nodeId: task.nodeId, status: { ...task.status, portFaults } },
+      ]);
+    }
+    cluster.settle();
+    cluster.advance(2 * UPDATE_START_DEADLINE_MS);
+    assert.deepEqual(
+      [cluster.service().updateStatus?.state, oldTasks()],
+      outcome === 'good' ? ['completed', 0] : ['paused', 2],
+    );
+    cluster.updateImage('fixed');
+    cluster.settle();
+    cluster.advance(60_000);
+    assert.deepEqual(imagesWanted(cluster), ['fixed', 'fixed']);
+  });
+}

@@ -1,0 +1,148 @@
+/**
+ * Decides which content a project's image names stand for, where no registry does (ADR 97).
+ * Invariant: a service that runs an image by its name is not restarted only to get an exact reference.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import type { ImageView } from '../../../model/images/objects.ts';
+import { clusterReference, engineImage, imageName } from '../../../model/images/reference.ts';
+import { imageNamed, imagesOfServices, mountedImages } from '../../../model/images/resolve.ts';
+import { byCreation } from '../../../model/slots/slot.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { type HeldImage, predatesProjects, type StackInventory } from '../../../model/stack/project.ts';
+import { isLive } from '../../../model/task-state.ts';
+import { onlyHoldersOf, type ProjectFacts } from './members.ts';
+
+/** An image on one node. */
+export interface Copy extends HeldImage {
+  readonly nodeId: string;
+  readonly hostname: string;
+}
+
+export interface ImageFacts extends Omit<ProjectFacts, 'bound'> {
+  readonly pushed: readonly ImageView[];
+}
+
+export function copiesIn({ nodes }: StackInventory): Copy[] {
+  return nodes.flatMap(({ nodeId, hostname, images }) => images.map((one) => ({ ...one, nodeId, hostname })));
+}
+
+function copiesOf({ inventory }: ImageFacts, name: string): Copy[] {
+  return copiesIn(inventory).filter((one) => one.name === name);
+}
+
+/** The inventory without the images of these names, which tie no service to a node. */
+export function withoutImages(inventory: StackInventory, images: readonly string[]): StackInventory {
+  const names = new Set(images.map(imageName));
+  const nodes = inventory.nodes.map((node) => ({
+    ...node,
+    images: node.images.filter(({ name }) => !names.has(imageName(name))),
+  }));
+  return { ...inventory, nodes };
+}
+
+/** The images that the service runs or mounts. */
+export function imagesUsedBy(spec: ServiceSpec): string[] {
+  return [...imagesOfServices([spec]), ...mountedImages(spec.task)];
+}
+
+/** The newest cluster image that has the name, or that the stack runs under it. */
+export function knownImage({ pushed, deployed }: ImageFacts, name: string): ImageView | undefined {
+  const running = new Set(deployed.flatMap(({ spec }) => imagesUsedBy(spec)));
+  return pushed
+    .filter(({ id, names }) => names.includes(imageName(name)) || running.has(clusterReference(name, id)))
+    .toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0];
+}
+
+export function isCopyOf({ id }: ImageView, { name, clusterTags }: Copy): boolean {
+  return clusterTags.includes(engineImage(clusterReference(name, id)));
+}
+
+/**
+ * Whether `copy` is a leftover, because another node has since given the name to `known`. The age of the copy
+ * alone does not tell: `docker load` keeps the date of the build.
+ */
+export function isSuperseded(facts: ImageFacts, copy: Copy, known: ImageView): boolean {
+  if (copy.changedAt >= known.meta.createdAt) return false;
+  return (
+    copiesOf(facts, copy.name).some((one) => isCopyOf(known, one) && one.changedAt > copy.changedAt) ||
+    facts.inventory.nodes.some(
+      ({ nodeId, isCurrent }) => !isCurrent && known.holders.some((id) => id === nodeId),
+    )
+  );
+}
+
+function differsElsewhere(facts: ImageFacts, { name, architecture, content }: Copy): boolean {
+  return copiesOf(facts, name).some((one) => one.architecture === architecture && one.content !== content);
+}
+
+/** The copy that all nodes should run: this node's, or else the newest. Undefined if each uses its own. */
+export function sourceOf(facts: ImageFacts, name: string): Copy | undefined {
+  const { inventory, nodes, tasks, here, pushed } = facts;
+  // A new reference would replace the task, and an older node would delete its anonymous volumes.
+  const older = new Set<string>(nodes.filter(predatesProjects).map(({ id }) => id));
+  if (tasks.some((task) => isLive(task) && older.has(task.nodeId) && task.spec.container.image === name))
+    return undefined;
+  const copies = copiesOf(facts, name);
+  const isLacking = onlyHoldersOf(inventory, name).length > 0;
+  const own = copies.find(({ nodeId }) => nodeId === here);
+  if (own === undefined)
+    return isLacking && imageNamed(pushed, name) === undefined
+      ? copies.toSorted((a, b) => b.changedAt - a.changedAt)[0]
+      : undefined;
+  if (!own.isLocal) return undefined;
+  if (isLacking || differsElsewhere(facts, own) || knownImage(facts, name) !== undefined) return own;
+  const isUpgraded = inventory.nodes.some(
+    (one) => one.nodeId === here && one.outdatedContainers !== undefined,
+  );
+  // A cluster image has one platform, and would keep the service off the nodes that have another's build.
+  return isUpgraded && copies.every(({ architecture }) => architecture === own.architecture)
+    ? own
+    : undefined;
+}
+
+/** The names of the services that have a replica whose image has lost its name to another image. */
+export function outdatedServices({ inventory, tasks }: Pick<ImageFacts, 'inventory' | 'tasks'>): Set<string> {
+  const outdated = new Set(inventory.nodes.flatMap(({ outdatedContainers = [] }) => outdatedContainers));
+  const latest = new Map(
+    tasks.toSorted(byCreation).map((task) => [`${task.serviceId}/${task.slot || task.nodeId}`, task]),
+  );
+  return new Set(
+    latest
+      .values()
+      .filter(({ status }) => outdated.has(status.container?.containerId ?? ''))
+      .map(({ serviceAnnotations }) => serviceAnnotations.name),
+  );
+}
+
+/** Whether the service is deployed with the bare name of `source`, and that still gives it the same content. */
+export function keepsName(facts: ImageFacts, spec: ServiceSpec, source: Copy): boolean {
+  const before = facts.deployed.find((one) => one.spec.name === spec.name);
+  if (before === undefined || !imagesUsedBy(before.spec).includes(source.name)) return false;
+  if (outdatedServices(facts).has(spec.name) || imageNamed(facts.pushed, source.name)) return false;
+  if (source.isOriginUnknown !== true)
+    return !differsElsewhere(facts, source) && onlyHoldersOf(facts.inventory, source.name).length === 0;
+  // Earlier releases shared no such image, so other nodes may have lacked it all along.
+  const holders = copiesOf(facts, source.name).filter(({ content }) => content === source.content);
+  return (
+    deepEqual(before.spec.mode, spec.mode) &&
+    facts.tasks
+      .filter((task) => task.serviceId === before.id && isLive(task))
+      .every((task) => holders.some(({ nodeId }) => nodeId === task.nodeId))
+  );
+}
+
+/** Whether a copy of unknown origin counts as built or loaded, unless its registry turns out to have it. */
+export function mayBeLocal(
+  { deployed, inventory }: ImageFacts,
+  { name, digests = [], changedAt }: HeldImage,
+): boolean {
+  const exact = `${name}@${digests[0]}`;
+  const pulls = [
+    ...deployed.flatMap(({ spec, meta }) =>
+      imagesUsedBy(spec).map((image) => ({ image, usedAt: meta.updatedAt })),
+    ),
+    ...inventory.nodes.flatMap(({ usedImages = [] }) => usedImages),
+  ].filter(({ image }) => image.startsWith(`${name}@`));
+  // While the registry is down, an old pull must not replace the version that the project has run since.
+  return pulls.every(({ image, usedAt }) => image !== exact && usedAt < changedAt);
+}
