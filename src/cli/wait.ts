@@ -204,7 +204,9 @@ async function pollUntilOutcome(
       }
       if (options.timeoutMs !== null && now - startedAt > options.timeoutMs && isAccepted !== false) {
         if (isAccepted === true && view.done >= view.desired) return { kind: 'converged' };
-        const why = view.errors.at(-1) ?? { message: `${view.done} of ${view.desired} tasks run` };
+        const why = view.errors.at(-1) ?? {
+          message: portWait(result) ?? `${view.done} of ${view.desired} tasks run`,
+        };
         const time = humanDuration(options.timeoutMs);
         return {
           ...why,
@@ -398,9 +400,17 @@ function longWait({ service, tasks }: PollResult): string | undefined {
     .filter((task) => isLive(task) && !(isGlobal(service) && isUnreachable(task)))
     .flatMap(conditionsOf)
     .find(({ reason }) =>
-      ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown', 'Retrying', 'AwaitingPort'].includes(reason),
+      ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown', 'Retrying'].includes(reason),
     );
   return (service.dependencyStatus?.wait ?? held)?.message;
+}
+
+/** The port that a new task has not opened yet. */
+function portWait({ service, tasks }: PollResult): string | undefined {
+  return tasks
+    .filter((task) => isLive(task) && isUpToDate(service, task))
+    .flatMap(conditionsOf)
+    .find(({ reason }) => reason === 'AwaitingPort')?.message;
 }
 
 /** The line for a service whose tasks are all up, and only have to be monitored. */
@@ -440,7 +450,10 @@ export async function waitForServices(
       const options = optionsOf(ref);
       let converged = '';
       const onPoll = (result: PollResult): void => {
-        const wait = longWait(result) ?? (options.announcesStart === true ? startText(result) : undefined);
+        const wait =
+          longWait(result) ??
+          portWait(result) ??
+          (options.announcesStart === true ? startText(result) : undefined);
         converged = convergedText(result);
         if (!options.quiet) progress.update(ref, wait ?? pendingText(result), wait !== undefined);
       };

@@ -162,17 +162,16 @@ function resolveScope({ identity, rollout, mode }: ServiceSpec, { overlaps }: Pa
 }
 
 /**
- * The old task stays for the monitor period, so that it still serves when its successor crashes. The next slot
- * waits as long, or else every slot would have two tasks at once.
+ * The old task stays for the monitor period, so that it still serves when its successor crashes. The next
+ * slot waits as long, or else every slot would have two tasks at once.
  */
 function resolveSafeUpdate({ delayMs, monitorMs }: UpdateConfig): Partial<UpdatePolicy> {
   return { settlingMs: monitorMs, restMs: Math.max(delayMs, monitorMs), needsRoutablePorts: true };
 }
 
-function resolvePolicy(spec: ServiceSpec, kind: 'update' | 'rollback'): UpdatePolicy {
-  const config = spec[kind];
+function resolvePolicy(spec: ServiceSpec, config: UpdateConfig): UpdatePolicy {
   const pace = resolvePace(spec, config);
-  const isSafe = kind === 'update' && pace.overlaps && pace.pacing === 'parallelism' && updatesSafely(spec);
+  const isSafe = pace.overlaps && pace.pacing === 'parallelism' && updatesSafely(spec);
   return {
     ...pace,
     ...resolveTiming(spec, config),
@@ -191,7 +190,7 @@ const resolved = {
 /** The policy of the spec's updates, or of its rollbacks, whatever the service is doing now. */
 export function policyFor(spec: ServiceSpec, kind: 'update' | 'rollback'): UpdatePolicy {
   let policy = resolved[kind].get(spec);
-  if (policy === undefined) resolved[kind].set(spec, (policy = resolvePolicy(spec, kind)));
+  if (policy === undefined) resolved[kind].set(spec, (policy = resolvePolicy(spec, spec[kind])));
   return policy;
 }
 

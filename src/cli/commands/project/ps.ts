@@ -1,6 +1,6 @@
 /** `compose ps`: a row for each replica, with Compose's names for states. */
 import type { ServiceView } from '../../../model/api.ts';
-import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { type ClusterNode, type Task, STACK_IMAGE_LABEL } from '../../../model/objects.ts';
 import { hasEnded, isUp } from '../../../model/task-state.ts';
 import { capitalized, humanDuration, shortId } from '../../../presentation/format.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
@@ -12,6 +12,7 @@ import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } fro
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { composeName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
 import { clusterLevel } from '../stack/managers.ts';
+import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 
 interface PsFlags extends ListOptions {
   readonly all?: boolean;
@@ -74,7 +75,10 @@ interface Listing {
 
 function replicaRows(service: ServiceView, listing: Listing): Row[] {
   const { stack, tasks, nodes, nowMs } = listing;
-  const { Image = '', Ports = '' } = serviceRow(service, nowMs);
+  const { Image: image = '', Ports = '' } = serviceRow(service, nowMs);
+  const Image = image.startsWith(CLUSTER_IMAGE_PREFIX)
+    ? (service.spec.labels[STACK_IMAGE_LABEL] ?? image)
+    : image;
   const common = { Project: stack, Service: keyOf(stack, service.spec.name), Image, Ports };
   const slots = Map.groupBy(
     tasks.filter(({ serviceId }) => serviceId === service.id),
