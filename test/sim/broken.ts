@@ -65,7 +65,11 @@ export const hunts = {
       workers: 4,
     },
   ),
-  'forget-removal': hunt('the dispatcher forgets tasks that are to stop', ['transfer'], 40, { workers: 2 }),
+  'forget-removal': hunt('the dispatcher forgets tasks that are to stop', [], 40, {
+    managers: 1,
+    workers: 2,
+    events: 2_000,
+  }),
   'keep-stale': hunt('a node that resumes keeps what has changed meanwhile', crashes, 40, { workers: 2 }),
 } as const satisfies Record<string, Hunt>;
 
