@@ -90,6 +90,7 @@ const themes: readonly (readonly Feature[])[] = [
   ],
   ['oneOff', 'projectNetwork', 'priority', 'volume', 'drain', 'stopDaemon'],
   ['anonymousVolume', 'bundle', 'volume', 'removeVolume', 'up', 'rollback', 'drain', 'rejoin'],
+  ['soleReplica', 'startFirst', 'update', 'rollback', 'bounce', 'drain', 'stopDaemon', 'stopEngine'],
 ];
 
 /** For a recovery from an old state: exclusive tasks that start and move in the time that is lost. */

@@ -21,6 +21,7 @@ export const OCCASIONS = [
   'return',
   'name',
   'jobName',
+  'lastingAddress',
   'oneOff',
   'derived',
   'rollout.unavailable',

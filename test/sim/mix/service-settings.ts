@@ -22,6 +22,7 @@ import { partTarget } from '../../../src/model/stack/bundle.ts';
 import type { BackupTarget } from '../../../src/model/volumes/objects.ts';
 import type { VolumePolicy } from '../../../src/model/volumes/policy.ts';
 import { SAFE_UPDATE_LABEL } from '../../../src/model/workload/safe-update.ts';
+import { VIRTUAL_IP_LABEL } from '../../../src/model/network/lasting-addresses.ts';
 
 export const STACK = 'shop';
 export const NETWORK = 'net' as NetworkId;
@@ -195,6 +196,11 @@ export const controllerSettings = {
 
 /** Only a theme draws these, because they would stall most seeds. */
 export const themeSettings = {
+  soleReplica: (dice) => ({
+    labels: { ...OF_PROJECT, ...(dice.chance(100) && { [VIRTUAL_IP_LABEL]: 'true' }) },
+    mode: { replicas: 1 },
+    ...task({ networks: [{ target: PROJECT_NETWORK }] }),
+  }),
   commonVolume: () =>
     volume({ source: 'common-plugin-{{.Task.Slot}}', target: SLOT_PATH, volume: { driver: 'san' } }),
 } satisfies Record<string, Setting>;

@@ -99,6 +99,17 @@ export const lifecycleMutants = {
       }),
     stake: calm(['quota', 'scale']),
   },
+  'share-addresses': {
+    defect: 'a task gets the lasting address of one that runs on',
+    promise: 'addresses',
+    violation: /starts with the address of/,
+    skipsHealing: true,
+    patch: () =>
+      planWith(['allocator'], {
+        task: (task) => (task.status.state === 'running' ? { ...task, networks: [] } : task),
+      }),
+    stake: calm(['soleReplica', 'startFirst', 'update', 'drain']),
+  },
   'forget-a-name': {
     defect: 'a name resolves to all its tasks but one',
     promise: 'names',
