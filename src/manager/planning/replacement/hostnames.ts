@@ -83,13 +83,13 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
     const started = [...view.tasksOfService(service.id)].filter(hasRun).sort(byCreation);
     for (const [key, tasks] of Map.groupBy(started, keyOf)) {
       const task = tasks.find(keepsRunning) ?? (tasks.at(-1) as Task);
-      if (task.hostname !== undefined || !needsHostname(view, task.spec)) continue;
+      if (!needsHostname(view, task.spec)) continue;
+      const known = slotHostname(service, task);
       // The node's description may change later, but not the name that it gave.
-      const known = service.formerHostnames?.[key];
-      if (known && [task.id, task.status.container?.containerId].some((id) => id?.startsWith(known)))
-        continue;
-      const name = nameFromNode(view, task);
-      if (name) found[key] = name;
+      if ([task.id, task.status.container?.containerId].some((id) => id?.startsWith(known))) continue;
+      // A successor that was created before its predecessor's name was known has its own by now.
+      const name = task.hostname ?? nameFromNode(view, task);
+      if (name && name !== known) found[key] = name;
     }
     if (Object.keys(found).length > 0)
       updateService(builder, { ...service, formerHostnames: { ...service.formerHostnames, ...found } });

@@ -11,7 +11,7 @@ export function replicaIdentities(ledger: Ledger): PromiseCheck {
   return {
     started(run) {
       const { task } = run.record;
-      if (task.serviceAnnotations.labels['swarmd.project'] !== 'true' || ledger.hasLostEntries) return;
+      if (ledger.hasLostEntries) return;
       const key = `${task.serviceId} ${slotOf(run.record)}`;
       if (task.hostname !== undefined && task.hostname !== (hostnames.get(key) ?? task.hostname))
         ledger.breach(`names: ${describeRun(run)} has a new host name`);
