@@ -76,7 +76,7 @@ interface Listing {
 function replicaRows(service: ServiceView, listing: Listing): Row[] {
   const { stack, tasks, nodes, nowMs } = listing;
   const { Image: image = '', Ports = '' } = serviceRow(service, nowMs);
-  const Image = image.startsWith(CLUSTER_IMAGE_PREFIX)
+  const Image = String(image).startsWith(CLUSTER_IMAGE_PREFIX)
     ? (service.spec.labels[STACK_IMAGE_LABEL] ?? image)
     : image;
   const common = { Project: stack, Service: keyOf(stack, service.spec.name), Image, Ports };
