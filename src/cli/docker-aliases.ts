@@ -20,14 +20,12 @@ const COMMANDS: Readonly<Record<string, string>> = {
 
 const COMPOSE_COMMANDS: Readonly<Record<string, string>> = {
   attach: 'attach',
-  create: 'up',
   events: 'events',
   images: 'compose config --images',
   kill: 'compose stop -t 0',
   ls: 'stack ls',
   port: 'compose ps',
   push: 'compose build',
-  rm: 'down" or "swarmd service rm',
   scale: 'up --no-recreate --scale SERVICE=REPLICAS',
   top: 'compose exec SERVICE ps',
   version: '--version',

@@ -398,6 +398,8 @@ export interface Task {
   readonly restarts?: RestartHistory;
   /** Set if the task ended and its restart policy does not replace it. It keeps its slot. */
   readonly finished?: boolean;
+  /** Set while the task's container waits for the next task of its slot. */
+  readonly kept?: boolean;
   /** Set on a task created by rebalancing: the task of its slot that stops once this one is up. */
   readonly movedFrom?: TaskId;
   /** Set on a task created by the updater. */

@@ -77,7 +77,10 @@ export interface PodPlace {
 
 /** A task's state as reported by its runtime. */
 export interface RuntimeTaskState
-  extends Pick<Observation, 'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running'>,
+  extends Pick<
+      Observation,
+      'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running' | 'isInherited'
+    >,
     Pick<
       Observation,
       'members' | 'unhealthy' | 'isRestartDue' | 'mayBeginAnew' | 'pause' | 'hasLostSidecar'

@@ -18,6 +18,7 @@ import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { credentialActions } from '../calls/credentials.ts';
+import { startedAgain } from '../controllers/stacks/retries.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
 import { leftAnonymousWarnings } from '../planning/update/anonymous-warnings.ts';
@@ -81,7 +82,9 @@ export async function updateService(
   const next = updatedService(context, current, withPushedImages(context.view, spec, current.spec));
   requireVersion(current, params.version);
   const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
-  return await replace(context, current, next, signal, credentials);
+  const { service, actions } =
+    params.start === true ? startedAgain(context.view, next) : { service: next, actions: [] };
+  return await replace(context, current, service, signal, [...credentials, ...actions]);
 }
 
 /**

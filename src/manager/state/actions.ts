@@ -28,6 +28,7 @@ export const patchableMembers = [
   'formerSecrets',
   'activeSince',
   'outage',
+  'kept',
 ] as const satisfies (keyof Task)[];
 
 export type TaskPatch = Partial<Pick<Task, (typeof patchableMembers)[number]>>;

@@ -17,8 +17,9 @@ import {
 } from '../../model/objects.ts';
 import { localVolumeSources } from '../../model/placement/local-volumes.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
-import { hasEnded, hasRun, isRecallable, isTerminalState } from '../../model/task-state.ts';
+import { hasEnded, hasRun, isDesired, isRecallable, isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
+import { containerIdOf } from '../../model/slots/kept-container.ts';
 import { taskPhase } from '../../model/slots/task-phase.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
 import { type Plan, type Scope, serviceIds } from './planner.ts';
@@ -38,6 +39,7 @@ function isRelevant(before: Task, after: Task): boolean {
     before.prepull?.isDone !== after.prepull?.isDone ||
     before.outage !== after.outage ||
     (before.networks.length !== after.networks.length && traitsOf(after.serviceAnnotations).keepsAddress) ||
+    before.finished !== after.finished ||
     before.removedAt !== after.removedAt ||
     taskPhase(before) !== taskPhase(after) ||
     // Restarts in place count against the failure limit of a job.
@@ -45,11 +47,19 @@ function isRelevant(before: Task, after: Task): boolean {
     was.healthy !== is.healthy ||
     (hasRun(before) !== hasRun(after) &&
       (is.container?.hasLastingVolumes === true || traitsOf(after.serviceAnnotations).keepsHostname)) ||
+    mayPassOnContainer(before, after) ||
     was.error !== is.error ||
     // An old task stops once its successor is prepared, or turns out to need its place.
     (after.delayedStart !== undefined && is.state === 'pending' && was.message !== is.message) ||
     (after.desiredState === 'ready' && is.state === 'ready' && was.state !== 'ready') ||
     (was.state !== is.state && (is.state === 'running' || isTerminalState(is.state)))
+  );
+}
+
+function mayPassOnContainer(before: Task, after: Task): boolean {
+  if (!traitsOf(after.serviceAnnotations).keepsContainer) return false;
+  return (
+    hasRun(before) !== hasRun(after) || (!isDesired(after) && containerIdOf(before) !== containerIdOf(after))
   );
 }
 
@@ -332,7 +342,7 @@ export class DirtySet implements Follower, Scope {
   }
 
   #taskChanged(before: Task | null, after: Task | null): void {
-    if (movesOnNetworks(before, after)) this.attachments = true;
+    if (movesOnNetworks(before, after) || before?.kept || after?.kept) this.attachments = true;
     if (leavesRoom(before, after)) for (const id of this.#rebalanced) this.services.add(id);
     // The reaper orphans by node, and has spared the task so far.
     if (after?.outage === 'given-up' && before !== null && isRecallable(before))

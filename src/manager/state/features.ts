@@ -1,14 +1,16 @@
 /** The uses of existing object kinds that need a higher feature level. Released entries never change. */
 import {
   LEVEL_0_3,
-  TASK_ORIGIN_LEVEL,
+  LEVEL_0_4,
   ROUTES_LEVEL,
-  WORKLOADS_LEVEL,
   SCHEDULING_LEVEL,
+  TASK_ORIGIN_LEVEL,
+  WORKLOADS_LEVEL,
 } from '../../base/feature-level.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
 import { serviceUses, type Use, isNewerTemplate } from '../../model/settings/levels.ts';
+import { startsNoTask } from '../../model/stack/stopped.ts';
 import type { Action } from './actions.ts';
 import { NAME_LENGTH_MAX } from '../../model/validation/names.ts';
 
@@ -92,6 +94,16 @@ export const features: readonly Feature[] = [
     level: LEVEL_0_3,
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.removedAt !== undefined,
   },
+  {
+    name: 'a container that outlasts its task',
+    level: LEVEL_0_4,
+    isUsedBy: (action) => action.kind === 'patch-task' && action.patch.kept !== undefined,
+  },
+  serviceFeature({
+    name: 'creating containers without starting them',
+    level: LEVEL_0_4,
+    isUsed: startsNoTask,
+  }),
   {
     name: "a webhook's format",
     level: LEVEL_0_3,

@@ -53,6 +53,7 @@ export const taskMembers = [
   'activeSince',
   'outage',
   'hostname',
+  'kept',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

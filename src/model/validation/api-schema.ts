@@ -236,7 +236,17 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   'service.inspect': { summary: 'Returns a service.', parameters: { ref, at }, returns: 'ServiceSpec' },
   'service.update': {
     summary: 'Updates a service and replaces its tasks according to its update settings.',
-    parameters: { ref, version, spec: spec('ServiceSpec'), registryAuth, once },
+    parameters: {
+      ref,
+      version,
+      spec: spec('ServiceSpec'),
+      registryAuth,
+      once,
+      start: z
+        .boolean()
+        .describe('Also start the replicas that have ended and are not restarted.')
+        .optional(),
+    },
     returns: 'ServiceSpec',
   },
   'service.rollback': {

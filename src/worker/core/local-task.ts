@@ -24,6 +24,8 @@ export interface Observation {
   readonly ports: readonly PortMapping[];
   /** `unready`: the task keeps running but receives no traffic. */
   readonly health?: 'starting' | 'healthy' | 'unready' | 'unhealthy';
+  /** It is created, in the container of an earlier task, whose files a removal would lose. */
+  readonly isInherited?: true;
   /** Why it is not healthy. */
   readonly reason?: string;
   /** What its health check last printed, if that makes it unhealthy. */

@@ -57,7 +57,7 @@ export function beginRebuild(local: LocalTask, nowMs: number): LocalTask | null 
 
 /** The next operation of a rebuild in progress. */
 export function rebuildOperation({ rebuild, prepared }: LocalTask, seen: Observation | null): Operation {
-  if (rebuild === 'remove') return seen?.phase === 'running' ? 'stop' : 'remove';
+  if (rebuild === 'remove' && !seen?.isInherited) return seen?.phase === 'running' ? 'stop' : 'remove';
   return prepared ? 'create' : 'prepare';
 }
 

@@ -10,6 +10,7 @@ import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { needsRunning, volumeProviders } from '../../model/placement/sharing.ts';
 import type { Mount } from '../../model/spec.ts';
+import { containerIdOf, type TaskWithContainer } from '../../model/slots/kept-container.ts';
 import { isLive, isTerminalState } from '../../model/task-state.ts';
 import type { RuntimeTaskState, TaskNetworking, TaskSetup } from '../types.ts';
 import { isDown, type LocalTask } from './local-task.ts';
@@ -50,6 +51,16 @@ export function namespaceSharers(id: TaskId, tasks: LocalTasks): LocalTask[] {
   );
 }
 
+/** Whether an earlier task still uses the container that this task takes over. */
+export function awaitsContainer(task: TaskWithContainer | null, tasks: LocalTasks): boolean {
+  if (task?.inherits === undefined) return false;
+  const { containerId } = task.inherits;
+  const isInUse = ({ status, busy }: LocalTask): boolean => !isTerminalState(status.state) || busy !== null;
+  return tasks
+    .values()
+    .some((one) => one.id !== task.id && containerIdOf(one) === containerId && isInUse(one));
+}
+
 /** Whether another task on this node mounts, or mounted, the volumes of task `id`. */
 export function lendsVolumes(id: TaskId, tasks: LocalTasks): boolean {
   for (const { task } of tasks.values()) {
@@ -64,6 +75,7 @@ export function lendsVolumes(id: TaskId, tasks: LocalTasks): boolean {
 export function waitingForOthers(before: LocalTasks, after: LocalTasks): TaskId[] {
   const ids: TaskId[] = [];
   for (const { id, task } of before.values()) {
+    if (task !== null && 'inherits' in task && after.get(id)?.status.state === 'preparing') ids.push(id);
     if (task?.providers === undefined) continue;
     const now = after.get(id);
     const providers = task.providers.map(({ taskId }) => taskId);

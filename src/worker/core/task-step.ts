@@ -31,7 +31,7 @@ import {
 import { isSettled } from './pod.ts';
 import { beginRebuild, isIncomplete, isPartial, rebuildOperation } from './rebuild.ts';
 import { mayBeginAnew, mayResume, mayStartAgain, resumed } from './resume.ts';
-import { awaitedProvider, lendsVolumes } from './sharing.ts';
+import { awaitedProvider, awaitsContainer, lendsVolumes } from './sharing.ts';
 import { noticeOf, restartStep } from './task-restarts.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
@@ -116,7 +116,7 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
   }
   if (local.fatal !== undefined) return fail(local, context, local.fatal);
   // An engine may still serve a start request that timed out, or whose daemon died.
-  if (runState(local) === 'starting' && observed?.phase === 'created')
+  if (runState(local) === 'starting' && observed?.phase === 'created' && !observed.isInherited)
     return { kind: 'run', operation: 'remove' };
   if (observed !== null && !isDown(local) && (observed.finishedAtMs ?? Infinity) < (local.cutOffAt ?? 0))
     return exited(local, observed, context);
@@ -174,6 +174,7 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
 /** Creates a prepared task, unless it has to wait for a container that it shares with, or for a volume. */
 function createWhenDue(local: LocalTask, context: StepContext): Advance | null {
   const { tasks, nowMs } = context;
+  if (awaitsContainer(local.task, tasks)) return null;
   const provider = awaitedProvider(local.task, tasks);
   if (provider === undefined) {
     // The predecessor still has the disk, which may fit only one node at a time, or writes the files that a bundle

@@ -7,11 +7,12 @@ import { registerDown } from './down.ts';
 import { registerProjectCopy, registerProjectExec } from './exec.ts';
 import { withProjectFlags } from './find-project.ts';
 import { registerProjectBuild, registerProjectPull } from './images.ts';
+import { registerProjectRemove } from './remove.ts';
 import { registerLifecycle } from './lifecycle.ts';
 import { registerProjectLogs } from './logs.ts';
 import { registerProjectPs } from './ps.ts';
 import { registerProjectRun } from './run.ts';
-import { registerUp } from './up.ts';
+import { registerCreate, registerUp } from './up.ts';
 import { withOtherFlags } from './other-flags.ts';
 
 export function registerCompose(program: SwarmdCommand, run: Run): void {
@@ -35,7 +36,9 @@ export function registerCompose(program: SwarmdCommand, run: Run): void {
   registerProjectLogs(compose, run);
   registerProjectExec(compose, run);
   registerProjectRun(compose, run);
+  registerCreate(compose, run);
   registerLifecycle(compose, run);
+  registerProjectRemove(compose, run);
   registerProjectBuild(compose, run);
   registerProjectPull(compose, run);
   registerProjectConfig(compose, run);

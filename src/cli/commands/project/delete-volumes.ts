@@ -6,7 +6,12 @@ import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { ManagedVolumeView } from '../../../model/volumes/views.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { inventoryQuery } from '../../../stacks/plan/project/data-checks.ts';
-import { type VolumeFate, volumeFates } from '../../../stacks/plan/project/deletion.ts';
+import {
+  inventoryOfPart,
+  type RemovedPart,
+  type VolumeFate,
+  volumeFates,
+} from '../../../stacks/plan/project/deletion.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printFailure } from '../../output/errors.ts';
@@ -28,6 +33,7 @@ export async function announceVolumes(
   api: ApiConnection,
   stack: string,
   plan: StackPlan | null,
+  part?: RemovedPart,
 ): Promise<VolumeFate[]> {
   const advice = 'nothing was removed. Without -v, the volumes stay';
   if (!(await mayCall(api, 'volume.remove')))
@@ -43,7 +49,10 @@ export async function announceVolumes(
     ...inventoryQuery(stack, declared ?? deployed),
     images: [],
   });
-  const fates = volumeFates(stack, declared, deployed, inventory, inactive);
+  const fates =
+    part === undefined
+      ? volumeFates(stack, declared, deployed, inventory, inactive)
+      : volumeFates(stack, declared, deployed, inventoryOfPart(inventory, deployed, part));
   for (const fate of fates) {
     const { name, hostname, keptBecause } = fate;
     const managed = keptBecause === null ? await managedOf(api, fate) : undefined;

@@ -4,6 +4,9 @@ import { didYouMean } from '../../../base/nearest-name.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
 import { isLive } from '../../../model/task-state.ts';
+import { isStoppedService, startsNoTask, STOPPED_LABEL } from '../../../model/stack/stopped.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
+import { groupSlots } from '../../../model/slots/slot.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -15,8 +18,7 @@ export { hasStarted, keyOf };
 export const SERVICES_ARGUMENT = ['[service...]', 'names in the compose file (default: all)'] as const;
 export const INDEX_FLAG = ['--index <number>', 'the replica, from 1'] as const;
 
-/** On a service that `stop` has stopped: its number of replicas, or `global`. */
-export const STOPPED_LABEL = 'swarmd.stopped';
+export { STOPPED_LABEL };
 
 export interface DeployedProject {
   readonly stack: string;
@@ -64,7 +66,14 @@ export async function findDeployed(
 /** Whether the service was stopped or has ended. */
 export function isStartable({ id, spec }: ServiceView, tasks: readonly Task[]): boolean {
   const own = tasks.filter(({ serviceId }) => serviceId === id);
+  if (startsNoTask(spec) || isStoppedService(spec)) return true;
   return !spec.schedule && !own.some(isLive) && (own.length > 0 || STOPPED_LABEL in spec.labels);
+}
+
+/** Whether a replica has ended and is not restarted. Others may run. */
+export function hasFinishedSlot(service: ServiceView, tasks: readonly Task[]): boolean {
+  const own = tasks.filter(({ serviceId }) => serviceId === service.id);
+  return !isJob(service.spec) && groupSlots(service, own, false).some(({ finished }) => finished !== null);
 }
 
 export function indexOf(command: SwarmdCommand): number | null {
@@ -80,11 +89,12 @@ export async function runningTasks(
   api: ApiConnection,
   command: SwarmdCommand,
   key: string,
+  isUsable: (task: Task) => boolean = hasStarted,
 ): Promise<readonly [Task, ...Task[]]> {
   const index = indexOf(command);
   const { tasks } = await findDeployed(cli, api, command, [key]);
   const [first, ...others] = tasks.filter(
-    (task) => hasStarted(task) && (index === null || task.slot === index),
+    (task) => isUsable(task) && (index === null || task.slot === index),
   );
   if (first !== undefined) return [first, ...others];
   throw notRunning('service', key, index);

@@ -1,10 +1,15 @@
 /** `swarmd down`: removes the stack of the Compose project in the working directory. */
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
-import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources } from '../stack/compose-files.ts';
+import { declaredNames, planIfLoadable } from './declared.ts';
+import { removeServices } from './remove.ts';
+import { withPrerequisites } from '../../../model/stack/dependencies.ts';
+import { nameOf } from './deployed.ts';
 import { removeExisting } from '../stack/remove.ts';
 import { announceVolumes, deleteVolumes } from './delete-volumes.ts';
 import {
@@ -17,37 +22,39 @@ import {
 import { withOtherFlags } from './other-flags.ts';
 import { applyTimeout, STOP_TIMEOUT } from './stop-timeout.ts';
 
+interface DownFlags extends ProjectFlags {
+  readonly volumes?: boolean;
+  readonly timeout?: string;
+  readonly rmi?: string;
+}
+
 export function registerDown(program: SwarmdCommand, run: Run): void {
   const command = program.sub(
     'down',
     'remove the stack of the compose file in this directory; its volumes stay, unless -v',
   );
   withOtherFlags(withProjectFlags(command))
-    .allowExcessArguments()
+    .argument('[service...]', 'only these, and those that depend on them')
     .value('-t, --timeout <seconds>', STOP_TIMEOUT)
     .oneOf('--rmi <type>', 'only warns: nodes remove unused images themselves', ['local', 'all'])
     .flag('--remove-orphans', 'has no effect: all services of the stack are removed')
     .flag('-v, --volumes', "also delete the project's volumes on all nodes, except external and shared ones");
-  withConnectionFlags(command).run(run, (_args, self) => down(run.cli, self));
+  withConnectionFlags(command).run(run, (keys, self) => down(run.cli, self, keys));
 }
 
-async function down(cli: CliEnv, command: SwarmdCommand): Promise<number> {
-  const flags = command.opts<
-    ProjectFlags & { readonly volumes?: boolean; readonly timeout?: string; readonly rmi?: string }
-  >();
-  if (command.args.length > 0)
-    throw new UsageError(
-      '"down" removes the whole project; for one service, use "swarmd compose stop SERVICE" or "swarmd service rm"',
-      fullName(command),
-      1,
-    );
+async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[] = []): Promise<number> {
+  const flags = command.opts<DownFlags>();
   if (flags.rmi !== undefined)
     printError(cli, 'warning: --rmi removes no image; see "swarmd image ls" for those that were built');
   const project = await projectOf(cli, flags, flags.volumes === true);
   const name = await projectName(cli, flags, project);
   const plan =
-    project && flags.volumes === true ? await loadSources(cli, project.input, project.files) : null;
-  const disabled = plan?.disabledServices ?? (project ? await disabledServices(project) : []);
+    project && flags.volumes === true
+      ? await loadSources(cli, project.input, project.files)
+      : await planIfLoadable(project);
+  if (keys.length > 0)
+    return await withApi(command, cli, (api) => downServices(cli, api, { stack: name, plan, keys }, flags));
+  const disabled = plan?.disabledServices ?? [];
   return await withApi(command, cli, async (api) => {
     const volumes = flags.volumes === true ? await announceVolumes(cli, api, name, plan) : [];
     const deployed = disabled.length === 0 ? [] : await api.call('service.list', { stack: name });
@@ -73,15 +80,30 @@ async function projectOf(cli: CliEnv, flags: ProjectFlags, deletesVolumes: boole
   });
 }
 
-/** The services without an active profile. Files that do not load name none, and must not prevent the removal. */
-async function disabledServices({ input }: Project): Promise<readonly string[]> {
-  const { loadStack } = await import('../../../stacks/compose/load-stack.ts');
-  try {
-    return loadStack(input).disabledServices;
-  } catch (error) {
-    if (error instanceof SwarmdError) return [];
-    throw error;
-  }
+async function downServices(
+  cli: CliEnv,
+  api: ApiConnection,
+  {
+    stack,
+    plan,
+    keys,
+  }: { readonly stack: string; readonly plan: StackPlan | null; readonly keys: readonly string[] },
+  flags: DownFlags,
+): Promise<number> {
+  const all = await api.call('service.list', { stack });
+  const specs = all.map(({ spec }) => spec);
+  const known = [...specs.map(({ name }) => name), ...declaredNames(plan)];
+  const names = keys.map((key) => nameOf(stack, known, key));
+  const services = all.filter(({ spec }) =>
+    withPrerequisites(specs, [spec.name]).some((one) => names.includes(one)),
+  );
+  const volumes =
+    flags.volumes === true
+      ? await announceVolumes(cli, api, stack, plan, { services, isAnonymousOnly: false })
+      : [];
+  if (flags.timeout !== undefined) await applyTimeout(cli, api, stack, flags.timeout, services);
+  await removeServices(cli, api, { stack, all, services });
+  return (await deleteVolumes(cli, api, stack, volumes)) ? 0 : 1;
 }
 
 async function removeProject(

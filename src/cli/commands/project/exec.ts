@@ -3,9 +3,10 @@ import { Option } from 'commander';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { CliEnv } from '../../context.ts';
+import { isKept } from '../../../model/slots/kept-container.ts';
 import { copyIn, copyOut, parseCopyEnd } from '../copy.ts';
 import { DETACH_KEYS, exec } from '../exec.ts';
-import { INDEX_FLAG, runningTasks } from './deployed.ts';
+import { hasStarted, INDEX_FLAG, runningTasks } from './deployed.ts';
 import { taskToEnter } from './containers.ts';
 
 export interface SessionFlags {
@@ -71,7 +72,13 @@ export function registerProjectCopy(compose: SwarmdCommand, run: Run): void {
     const usage = (message: string): Error => new UsageError(message, fullName(command), 1);
     if ((from.ref === null) === (to.ref === null))
       throw usage('one path must be in a service (SERVICE:PATH) and the other on this machine');
-    const tasks = await runningTasks(cli, api, command, from.ref ?? to.ref ?? '');
+    const tasks = await runningTasks(
+      cli,
+      api,
+      command,
+      from.ref ?? to.ref ?? '',
+      (task) => hasStarted(task) || isKept(task),
+    );
     if (source === '-' && tasks.length > 1)
       throw usage('standard input can go to one replica only; name it with --index');
     if (from.ref !== null) await copyOut(cli, api, tasks[0].id, from.path, to.path);

@@ -3,7 +3,7 @@ import { sleep } from '../../../base/clock.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { Task } from '../../../model/objects.ts';
-import { containersOf, isPod } from '../../../model/pod.ts';
+import { isPod } from '../../../model/pod.ts';
 import type { Labels } from '../../../model/meta.ts';
 import { prerequisitesOf, withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
@@ -13,14 +13,18 @@ import { isJob } from '../../../model/workload/service-mode.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { findDeclared } from './declared.ts';
+import { clusterLevel } from '../stack/managers.ts';
+import { stopped } from '../../../model/stack/stopped.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { plainDeployOptions } from '../stack/deploy-options.ts';
 import { waitForStack } from '../stack/wait.ts';
-import { type DeployedProject, findDeployed, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
+import { type DeployedProject, hasFinishedSlot, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
 import { INTERRUPTED, removeOneOff } from './one-off.ts';
-import { changeService, restarted, stopped, withLabels } from './change.ts';
+import { changeService, restarted, startService, withLabels } from './change.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -49,7 +53,7 @@ export function registerLifecycle(compose: SwarmdCommand, run: Run): void {
         .flag('--force', 'go on even if anonymous volumes may be lost')
         .value('-t, --timeout <seconds>', STOP_TIMEOUT);
     runWithApi(command, run, async (api, cli, keys) => {
-      const project = await findDeployed(cli, api, command, keys);
+      const project = await findDeclared(cli, api, command, keys);
       const oneOff = keys.length > 0 && project.services.find(({ spec }) => isOneOff(spec));
       if (oneOff && name !== 'stop')
         throw failedPrecondition(`${oneOff.spec.name} runs only once; use "swarmd compose run"`);
@@ -60,7 +64,7 @@ export function registerLifecycle(compose: SwarmdCommand, run: Run): void {
     });
     return command;
   };
-  verb('stop', 'stop services until "start" or "up"; their volumes stay', stop);
+  verb('stop', 'stop services until "start" or "up"; their containers stay', stop);
   verb('start', 'start stopped services, and those that they depend on', start);
   verb('restart', 'replace the containers of services; their volumes stay', restart).flag(
     '--no-deps',
@@ -72,18 +76,19 @@ function namesOf(services: readonly ServiceView[]): string[] {
   return services.map(({ spec }) => spec.name);
 }
 
-/** Compose keeps a stopped container. Says what goes with these, and throws if that may include volumes. */
-async function announceLoss(
-  cli: CliEnv,
+/** Throws if new containers of these services may lack their anonymous volumes. */
+async function requireLastingVolumes(
   api: ApiConnection,
   { services, tasks }: DeployedProject,
   { force, stops }: { readonly force: boolean; readonly stops: boolean },
 ): Promise<void> {
   const nodes = await api.call('node.list', {});
+  const keepsTasks = (await clusterLevel(api)) >= LEVEL_0_4;
   const old = new Set<string>(nodes.filter(predatesProjects).map(({ id }) => id));
   const affected = services.filter(({ id }) => tasks.some(({ serviceId }) => serviceId === id));
   const riskOf = ({ spec }: ServiceView, task: Task): string | null => {
     if (spec.task.runtime !== 'docker') return null;
+    const dropsTasks = stops && !(keepsTasks && traitsOf(spec).keepsContainer);
     // A later container of the project has taken the volumes over.
     const isAdopted = tasks.some(
       (one) =>
@@ -92,10 +97,10 @@ async function announceLoss(
         traitsOf(one.serviceAnnotations).keepsAnonymousVolumes &&
         (one === task || one.status.container !== undefined),
     );
-    if (!traitsOf(spec).keepsAnonymousVolumes || (stops && !isAdopted))
+    if (!traitsOf(spec).keepsAnonymousVolumes || (dropsTasks && !isAdopted))
       return 'it has containers from "stack deploy" or from an earlier version';
     if (old.has(task.nodeId)) return 'its node has an earlier version';
-    if (stops && spec.mode.kind === 'replicated' && isLive(task) && task.slot > spec.mode.replicas)
+    if (dropsTasks && spec.mode.kind === 'replicated' && isLive(task) && task.slot > spec.mode.replicas)
       return 'its replicas would get other numbers';
     return isPod(spec.task) ? 'it is a pod' : null;
   };
@@ -108,14 +113,9 @@ async function announceLoss(
         `${service.spec.name} could lose its anonymous volumes, because ${risk}; nothing was changed. If its data is in named volumes or binds, use --force`,
       );
   }
-  if (affected.length > 0)
-    printError(
-      cli,
-      `warning: unlike under Compose, ${namesOf(affected).join(', ')} will start in new containers: ${stops ? 'logs and ' : ''}files outside volumes and binds are not kept`,
-    );
 }
 
-async function stop(
+export async function stop(
   cli: CliEnv,
   api: ApiConnection,
   project: DeployedProject,
@@ -130,42 +130,66 @@ async function stop(
     plain = [],
   } = Object.groupBy(
     project.services.filter((service) => !isOver(service)),
-    ({ spec }) =>
-      isOneOff(spec) ? 'oneOffs' : isJob(spec) || spec.autoscale !== undefined ? 'left' : 'plain',
+    (service) => (isOneOff(service.spec) ? 'oneOffs' : canStop(service) ? 'plain' : 'left'),
   );
-  let rest = plain;
-  await announceLoss(cli, api, { ...project, services: rest }, { force, stops: true });
+  await requireLastingVolumes(api, { ...project, services: plain }, { force, stops: true });
   for (const service of oneOffs) {
     await removeOneOff(cli, api, service);
     printLine(cli, `Removed ${service.spec.name}`);
   }
-  const specs = project.all.map(({ spec }) => spec);
-  // Dependants stop first, also indirect ones. The managers admit no cycle.
-  while (rest.length > 0) {
-    const needed = new Set(
-      withPrerequisites(
-        specs,
-        rest.flatMap(({ spec }) => prerequisitesOf(spec)),
-      ),
-    );
-    const wave = rest.filter(({ spec }) => !needed.has(spec.name));
-    for (const { id } of wave) await changeService(cli, api, id, (spec) => withLabels(stopped(spec), labels));
-    for (const service of wave) await awaitStop(cli, api, service);
-    rest = rest.filter((service) => !wave.includes(service));
-  }
+  await stopInOrder(cli, api, { ...project, services: plain }, { labels });
   if (left.length === 0) return 0;
   throw failedPrecondition(
     `${namesOf(left).join(', ')} did not stop, because jobs and autoscaled services cannot; use "swarmd service rm" or "swarmd down"`,
   );
 }
 
-async function awaitStop(cli: CliEnv, api: ApiConnection, { id, spec }: ServiceView): Promise<void> {
+export function canStop({ spec }: ServiceView): boolean {
+  return !isJob(spec) && spec.autoscale === undefined && spec.selector === undefined;
+}
+
+/** Groups the services so that dependants come first, also indirect ones. The managers admit no cycle. */
+export function* inStopOrder({
+  all,
+  services,
+}: Pick<DeployedProject, 'all' | 'services'>): Generator<ServiceView[]> {
+  const specs = all.map(({ spec }) => spec);
+  for (let rest = services; rest.length > 0; ) {
+    const needed = new Set(
+      withPrerequisites(
+        specs,
+        rest.flatMap(({ spec }) => prerequisitesOf(spec)),
+      ),
+    );
+    yield rest.filter(({ spec }) => !needed.has(spec.name));
+    rest = rest.filter(({ spec }) => needed.has(spec.name));
+  }
+}
+
+export async function stopInOrder(
+  cli: CliEnv,
+  api: ApiConnection,
+  project: Pick<DeployedProject, 'all' | 'services'>,
+  { labels = {}, isQuiet = false }: { readonly labels?: Labels; readonly isQuiet?: boolean },
+): Promise<void> {
+  for (const wave of inStopOrder(project)) {
+    for (const { id } of wave) await changeService(cli, api, id, (spec) => withLabels(stopped(spec), labels));
+    for (const service of wave) await awaitStop(cli, api, service, isQuiet);
+  }
+}
+
+async function awaitStop(
+  cli: CliEnv,
+  api: ApiConnection,
+  { id, spec }: ServiceView,
+  isQuiet: boolean,
+): Promise<void> {
   const printOnce = oncePrinter(cli);
   for (;;) {
     const left = (await api.call('task.list', { service: id, node: null, stack: null })).filter(
       (task) => !isStopped(task),
     );
-    if (left.length === 0) return printLine(cli, `Stopped ${spec.name}`);
+    if (left.length === 0) return isQuiet ? undefined : printLine(cli, `Stopped ${spec.name}`);
     const reachable = (await api.call('node.list', {})).filter(({ status }) => status.state !== 'down');
     printOnce(engineHolds(reachable, left));
     if (left.every(({ nodeId }) => nodeId !== '' && !reachable.some((node) => node.id === nodeId)))
@@ -196,8 +220,10 @@ async function start(
     waitTimeout === undefined ? {} : { waitMs: unwrap('wait-timeout', parseDurationMs(`${waitTimeout}s`)) };
   if (project.all.length === 0) throw failedPrecondition(`project ${stack} is not deployed; use "swarmd up"`);
   const tasks = await api.call('task.list', { service: null, node: null, stack });
-  const services = inStartOrder(project).filter((service) => isStartable(service, tasks));
-  await announceLoss(cli, api, { ...project, services, tasks }, { force: true, stops: false });
+  const startsSlots = (await clusterLevel(api)) >= LEVEL_0_4;
+  const services = inStartOrder(project).filter(
+    (service) => isStartable(service, tasks) || (startsSlots && hasFinishedSlot(service, tasks)),
+  );
   return await startAgain(cli, api, stack, services, wait);
 }
 
@@ -217,7 +243,7 @@ async function restart(
     throw failedPrecondition(
       `${namesOf(followers).join(', ')} would restart too, because of "restart: true" in depends_on; nothing was changed`,
     );
-  await announceLoss(cli, api, project, { force, stops: false });
+  await requireLastingVolumes(api, project, { force, stops: false });
   return await startAgain(
     cli,
     api,
@@ -235,15 +261,11 @@ async function startAgain(
   { labels, waitMs }: { readonly labels?: Labels; readonly waitMs?: number },
 ): Promise<number> {
   if (services.length === 0) return 0;
-  const withFiles = services.filter(({ spec }) =>
-    containersOf(spec.task).some(({ secrets, configs }) => secrets.length + configs.length > 0),
-  );
-  if (withFiles.length > 0)
-    printError(
-      cli,
-      `warning: unlike under Compose, ${namesOf(withFiles).join(', ')} will keep the secrets, configs and sent files of the last "up"; after an edit, run "swarmd compose up"`,
-    );
-  for (const { id } of services) await changeService(cli, api, id, (spec) => restarted(spec, labels));
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  for (const service of services)
+    await (labels === undefined || isStartable(service, tasks)
+      ? startService(cli, api, service.id)
+      : changeService(cli, api, service.id, (spec) => restarted(spec, labels)));
   const names = namesOf(services);
   const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
   const deployed = { stack, services: names, changed: new Set(names), before, revision: null };

@@ -5,6 +5,7 @@ import type { SwarmdCommand } from '../../command.ts';
 const IGNORED: Readonly<Record<string, readonly string[]>> = {
   compose: ['--all-resources', '--parallel <number>', '--no-ansi', '--verbose'],
   up: ['--no-color', '--no-log-prefix', '--timestamps', '--no-attach <service>', '-y, --yes'],
+  create: ['--quiet-pull', '-y, --yes'],
   build: ['--parallel', '--compress', '--force-rm', '--progress <type>'],
   pull: ['--parallel', '--no-parallel'],
   config: ['--no-normalize', '--no-path-resolution'],
@@ -25,8 +26,6 @@ const REFUSED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
       'use "swarmd compose logs -f" afterwards',
     ),
     '--always-recreate-deps': 'name the services, with --force-recreate',
-    '--no-start': 'use "swarmd compose build" and "swarmd compose pull"',
-    '-V, --renew-anon-volumes': 'use "swarmd down" first',
     '-w, --watch': 'run "swarmd up" after an edit',
   },
   exec: { '--privileged': 'a command has the privileges of its service' },

@@ -1,12 +1,14 @@
 /** `compose ps`: a row for each replica, with Compose's names for states. */
 import type { ServiceView } from '../../../model/api.ts';
 import { type ClusterNode, type Task, STACK_IMAGE_LABEL } from '../../../model/objects.ts';
-import { hasEnded, isUp } from '../../../model/task-state.ts';
+import { hasEnded, hasRun, isUp } from '../../../model/task-state.ts';
 import { capitalized, humanDuration, shortId } from '../../../presentation/format.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import { matchesFilter, parseFilters } from '../../flags/filters.ts';
 import { columnsOf, type ListOptions, printList, type Row } from '../../output/format.ts';
+import { isStoppedService } from '../../../model/stack/stopped.ts';
+import { isKept } from '../../../model/slots/kept-container.ts';
 import { serviceRow, taskName, taskPorts } from '../../output/rows.ts';
 import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
@@ -50,9 +52,14 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
       isQuiet: flags.quiet === true,
       findsContainers: (await clusterLevel(api)) >= LEVEL_0_4,
     };
+    const showsAll = flags.all === true || terms.length > 0;
     const rows = services
-      .flatMap((service) => replicaRows(service, listing))
-      .filter(({ State }) => flags.all === true || terms.length > 0 || State !== 'exited')
+      .flatMap((service) =>
+        replicaRows(service, listing).filter(
+          ({ State }) =>
+            showsAll || (State !== 'exited' && !(State === 'created' && isStoppedService(service.spec))),
+        ),
+      )
       .filter(({ State }) => matchesFilter(filters, 'status', (value) => value === State));
     if (flags.services === true) {
       const distinct = new Map(rows.map((row) => [row['Service'], row]));
@@ -134,6 +141,8 @@ function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {
   const { status, spec } = task;
   const age = humanDuration(nowMs - status.at);
   const reason = status.error === '' ? '' : `: ${status.error}`;
+  if (hasEnded(task) && isKept(task) && !hasRun(task) && status.error === '')
+    return { State: 'created', Health: '', ExitCode: '0', Status: 'Created' };
   if (hasEnded(task)) {
     const ExitCode = String(status.container?.exitCode ?? '');
     const Status = ExitCode === '' ? `Exited${reason}` : `Exited (${ExitCode}) ${age} ago`;

@@ -1,13 +1,17 @@
-/** How `up` treats containers that exist: `--force-recreate`, `--no-recreate` and `-t`. */
+/** How `up` treats containers that exist: `--force-recreate`, `--no-recreate`, `-V` and `-t`. */
+import type { ServiceView } from '../../../model/api.ts';
 import type { Labels } from '../../../model/meta.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
+import { removeServices } from './remove.ts';
+import { isStoppedService } from '../../../model/stack/stopped.ts';
+import { isKept } from '../../../model/slots/kept-container.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
 import { waitForStack } from '../stack/wait.ts';
-import { changeService, restarted, withLabels } from './change.ts';
+import { changeService, restarted, startService, withLabels } from './change.ts';
 import { isStartable } from './deployed.ts';
 import { partOf } from './selection.ts';
 
@@ -16,12 +20,49 @@ export function withTimeout(plan: StackPlan, options: DeployOptions, timeout: La
   if (Object.keys(timeout).length === 0 || plan.manifests !== undefined) return options;
   const withImages: DeployOptions['withImages'] = async (api, written, existing) => {
     const services = await options.withImages(api, written, existing);
-    const changes = await plannedChanges(api, { ...plan, services }, options);
-    const replaced = changes.filter(({ restarts = [] }) => restarts.length > 0).map(({ name }) => name);
+    const replaced = await replacedServices(api, { ...plan, services }, options);
     // The next deployment removes the labels, which would run a job again.
     return services.map((spec) =>
       replaced.includes(spec.name) && !isJob(spec) ? withLabels(spec, timeout) : spec,
     );
+  };
+  return { ...options, withImages };
+}
+
+/** The names of the services whose tasks the plan would replace. Throws if the managers would refuse it. */
+export async function replacedServices(
+  api: ApiConnection,
+  plan: StackPlan,
+  options: DeployOptions,
+): Promise<string[]> {
+  const changes = await plannedChanges(api, plan, options);
+  return changes.filter(({ restarts = [] }) => restarts.length > 0).map(({ name }) => name);
+}
+
+/**
+ * Removes those of `names` that may have anonymous volumes, just before the deployment creates them again.
+ * Such volumes belong to a service, so the new service starts without them, and the old ones stay.
+ */
+export function withNewVolumes(
+  cli: CliEnv,
+  plan: StackPlan,
+  names: readonly string[],
+  options: DeployOptions,
+): DeployOptions {
+  if (options.dryRun || plan.manifests !== undefined) return options;
+  const stack = plan.name;
+  const withImages: DeployOptions['withImages'] = async (api, written, existing) => {
+    const specs = await options.withImages(api, written, existing);
+    await replacedServices(api, { ...plan, services: specs }, options);
+    const all = await api.call('service.list', { stack });
+    const tasks = await api.call('task.list', { service: null, node: null, stack });
+    const mayHaveAny = ({ id }: ServiceView): boolean => {
+      const containers = tasks.flatMap((task) => (task.serviceId === id && task.status.container) || []);
+      return containers.length === 0 || containers.some(({ hasLastingVolumes }) => hasLastingVolumes);
+    };
+    const services = all.filter((one) => names.includes(one.spec.name) && mayHaveAny(one));
+    await removeServices(cli, api, { stack, all, services });
+    return specs;
   };
   return { ...options, withImages };
 }
@@ -35,6 +76,8 @@ export async function recreate(
   options: DeployOptions,
 ): Promise<number> {
   const untouched = new Set(withPrerequisites(plan.services, names).filter((name) => names.includes(name)));
+  if (!options.dryRun)
+    for (const name of await discardContainers(api, plan.name, names)) untouched.delete(name);
   const deployed = await applyStack(cli, api, plan, {
     ...options,
     check: ({ changes }) => {
@@ -45,6 +88,19 @@ export async function recreate(
   if (deployed === null) return 0;
   for (const name of untouched) await changeService(cli, api, name, (spec) => restarted(spec, timeout));
   return await waitForStack(cli, api, { ...deployed, changed: untouched.union(deployed.changed) }, options);
+}
+
+/** Keeps the stopped containers of `names` from starting again. Resolves to those that `stop` has stopped. */
+export async function discardContainers(
+  api: ApiConnection,
+  stack: string,
+  names: readonly string[],
+): Promise<string[]> {
+  for (const task of await api.call('task.list', { service: null, node: null, stack }))
+    if (isKept(task) && names.includes(task.serviceAnnotations.name))
+      await api.call('task.remove', { ref: task.id });
+  const specs = (await api.call('service.list', { stack })).map(({ spec }) => spec);
+  return specs.flatMap((spec) => (isStoppedService(spec) && names.includes(spec.name) ? spec.name : []));
 }
 
 /** Deploys the new services. Those that exist are only started and scaled. */
@@ -76,8 +132,7 @@ export async function deployMissing(
     const mode = plan.services.find(({ name }) => name === service.spec.name)?.mode;
     const starts = !isJob(service.spec) && isStartable(service, tasks);
     if (starts) changed.add(service.spec.name);
-    await changeService(cli, api, service.id, (before) => {
-      const spec = starts ? restarted(before) : before;
+    await (starts ? startService : changeService)(cli, api, service.id, (spec) => {
       if (mode?.kind !== 'replicated' || spec.mode.kind !== 'replicated' || spec.autoscale) return spec;
       return { ...spec, mode: { ...spec.mode, replicas: mode.replicas } };
     });

@@ -1,4 +1,5 @@
 /** The flag `-t` of `up`, `down`, `stop` and `restart`. */
+import type { ServiceView } from '../../../model/api.ts';
 import type { Labels } from '../../../model/meta.ts';
 import { stopTimeoutLabels } from '../../../model/stack/stop-timeout.ts';
 import { isLive } from '../../../model/task-state.ts';
@@ -23,16 +24,17 @@ export async function timeoutLabels(api: ApiConnection, stack: string, seconds?:
   );
 }
 
-/** For a stack that is about to be removed. Jobs are left out, because an update runs them again. */
+/** For services that are about to be removed. Jobs are left out, because an update runs them again. */
 export async function applyTimeout(
   cli: CliEnv,
   api: ApiConnection,
   stack: string,
   seconds: string,
+  services?: readonly ServiceView[],
 ): Promise<void> {
   const labels = await timeoutLabels(api, stack, seconds);
   const tasks = (await api.call('task.list', { service: null, node: null, stack })).filter(isLive);
-  for (const { id, spec } of await api.call('service.list', { stack })) {
+  for (const { id, spec } of services ?? (await api.call('service.list', { stack }))) {
     if (!tasks.some(({ serviceId }) => serviceId === id)) continue;
     if (isJob(spec)) printError(cli, `warning: the job ${spec.name} keeps its stop_grace_period`);
     else await changeService(cli, api, id, (now) => withLabels(now, labels));

@@ -12,11 +12,12 @@ import { PROFILE } from '../stack/compose-files.ts';
 import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
 import { deployStack, reportWarnings } from '../stack/deployment.ts';
 import { hintAtTraefikLabels, TRAEFIK_FLAG } from '../stack/traefik-labels.ts';
+import { createContainers } from './no-start.ts';
 import { warnOfUnshared } from './binds/unshared.ts';
 import { nameOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { type ProjectFlags, withProjectFlags } from './find-project.ts';
 import { withOtherFlags } from './other-flags.ts';
-import { deployMissing, recreate, withTimeout } from './recreate.ts';
+import { deployMissing, recreate, withNewVolumes, withTimeout } from './recreate.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { projectOptionsOf } from './moved-tags.ts';
 import { INTERRUPTED } from './one-off.ts';
@@ -31,6 +32,8 @@ interface UpFlags extends ProjectFlags {
   readonly deps: boolean;
   readonly scale: readonly string[];
   readonly recreate: boolean;
+  readonly start?: boolean;
+  readonly renewAnonVolumes?: boolean;
   readonly pull?: string;
   readonly t?: string;
   readonly quietBuild?: boolean;
@@ -43,23 +46,16 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     'up',
     'build and deploy the compose file of this directory, and wait until it runs',
   );
-  withOtherFlags(withProjectFlags(command))
+  withCreationFlags(withOtherFlags(withProjectFlags(command)))
     .argument(...SERVICES_ARGUMENT)
     .list('--profile <name>', PROFILE)
     .flag(...TRAEFIK_FLAG)
     .flag('--no-deps', 'without the services that they depend on')
-    .list('--scale <service=number>', 'number of replicas, until the next "up"')
-    .flag('--force-recreate', 'replace the containers even if nothing has changed')
-    .flag('--no-recreate', 'only start and scale the services that exist')
+    .flag('--no-start', 'create the containers, but start none')
+    .flag('-V, --renew-anon-volumes', '--force-recreate, with empty anonymous volumes; the old ones stay')
     .value('-t <seconds>', STOP_TIMEOUT)
-    .oneOf('--pull <policy>', '--resolve-image always, or changed', ['always', 'missing', 'never'])
-    .on('option:pull', (policy) =>
-      command.setOptionValue('resolveImage', policy === 'always' ? policy : 'changed'),
-    )
     .flag('--quiet-build', 'show the output only of a build that fails')
     .flag('--quiet-pull', 'has no effect: pulls print nothing')
-    .flag('--build', 'build the images (default; --no-build runs those that were built last)', true)
-    .flag('--remove-orphans', 'remove services that are no longer in the file')
     .flag('--atomic', 'roll the whole stack back if a service fails or is not up in time')
     .flag('--dry-run', 'show the difference; nothing is built or deployed')
     .flag('--wait', 'wait for all services (default; --no-wait returns once the stack is applied)', true)
@@ -75,13 +71,34 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
       'how long new tasks are watched for a crash (default: update_config.monitor, or 5s)',
     )
     .flag('-q, --quiet', 'suppress progress output')
-    .flag('--strict', 'treat warnings about the files, and a rollback while waiting, as errors')
-    .flag(...REGISTRY_AUTH);
+    .flag('--strict', 'treat warnings about the files, and a rollback while waiting, as errors');
   withConnectionFlags(withResolveFlag(command)).run(run, async (keys, self) => {
     const exitCode = await up(run.cli, self, keys);
     // The shortcut keeps the exit code of its first release.
     return run.cli.interrupt.aborted && program.name() === 'compose' ? INTERRUPTED : exitCode;
   });
+}
+
+/** `up --no-start`, with the flags that concern a creation. */
+export function registerCreate(compose: SwarmdCommand, run: Run): void {
+  const command = compose.sub('create', 'the same as "up --no-start"').argument(...SERVICES_ARGUMENT);
+  withConnectionFlags(withCreationFlags(command)).run(run, (keys, self) =>
+    up(run.cli, self.setOptionValue('start', false).setOptionValue('deps', true), keys),
+  );
+}
+
+function withCreationFlags(command: SwarmdCommand): SwarmdCommand {
+  return command
+    .list('--scale <service=number>', 'number of replicas, until the next "up"')
+    .flag('--force-recreate', 'replace the containers even if nothing has changed')
+    .flag('--no-recreate', 'only start and scale the services that exist')
+    .oneOf('--pull <policy>', '--resolve-image always, or changed', ['always', 'missing', 'never'])
+    .flag('--build', 'build the images (default; --no-build runs those that were built last)', true)
+    .flag('--remove-orphans', 'remove services that are no longer in the file')
+    .flag(...REGISTRY_AUTH)
+    .on('option:pull', (policy) =>
+      command.setOptionValue('resolveImage', policy === 'always' ? policy : 'changed'),
+    );
 }
 
 async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]): Promise<number> {
@@ -94,6 +111,10 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     showDiff: true,
     retry: true,
   };
+  if (options.atomic && (flags.start === false || flags.renewAnonVolumes === true))
+    throw new UsageError('--atomic cannot be combined with --no-start or -V', fullName(command));
+  if (flags.renewAnonVolumes === true && !flags.recreate)
+    throw new UsageError('-V and --no-recreate cannot be combined', fullName(command));
   if (flags.forceRecreate === true && options.atomic)
     throw new UsageError('--force-recreate and --atomic cannot be combined', fullName(command));
   if (!flags.recreate && (flags.forceRecreate === true || options.atomic))
@@ -129,10 +150,14 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
         })
       : await keepBuiltImages(api, placed);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
+    const isForced = flags.forceRecreate === true || flags.renewAnonVolumes === true;
     const recreated = plan.services
       .map(({ name }) => name)
-      .filter((name) => (flags.forceRecreate === true && names.includes(name)) || whole.outdated?.has(name));
-    const monitored = withMonitor(plan, options, recreated);
+      .filter((name) => (isForced && names.includes(name)) || whole.outdated?.has(name));
+    const renewed = flags.renewAnonVolumes === true ? withNewVolumes(cli, plan, names, options) : options;
+    if (flags.start === false)
+      return await createContainers(cli, api, plan, flags.recreate ? recreated : null, renewed);
+    const monitored = withMonitor(plan, renewed, recreated);
     if (!flags.recreate) return await deployMissing(cli, api, plan, monitored);
     const timed = withTimeout(plan, monitored, timeout);
     return recreated.length > 0

@@ -2,6 +2,7 @@
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { SwarmdError } from '../../../base/errors.ts';
+import type { Task } from '../../../model/objects.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -79,11 +80,16 @@ async function removeAtOnce(
 }
 
 /** Waits until the stack's tasks are gone, except those of nodes that are down, which may never report. */
-async function waitUntilStopped(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {
+export async function waitUntilStopped(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  isAwaited: (task: Task) => boolean = () => true,
+): Promise<void> {
   const signal = cli.interrupt;
   const printOnce = oncePrinter(cli);
   for (;;) {
-    const tasks = await api.call('task.list', { service: null, node: null, stack });
+    const tasks = (await api.call('task.list', { service: null, node: null, stack })).filter(isAwaited);
     if (tasks.length === 0) return;
     const used = new Set<string>(tasks.map(({ nodeId }) => nodeId));
     const nodes = await api.call('node.list', {});

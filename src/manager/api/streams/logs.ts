@@ -5,6 +5,7 @@
  * - An unreachable node produces one notice; the others continue.
  * - With `follow`, later tasks are followed too, and a node that reconnects is resumed without losing or repeating
  *   lines.
+ * - Tasks that have had the same container have one log, which is read through the latest of them.
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
@@ -14,6 +15,9 @@ import type { NodeId, TaskId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { LogWish, WorkerLogs } from '../../../model/task-io.ts';
 import { compareTaskStates } from '../../../model/task-state.ts';
+import { byCreation } from '../../../model/slots/slot.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
+import { containerIdOf } from '../../../model/slots/kept-container.ts';
 import type { RpcConnection, RpcStream } from '../../../rpc/types.ts';
 import type { ChangeListener } from '../../state/state-machine.ts';
 import type { StateView } from '../../state/view.ts';
@@ -53,13 +57,14 @@ export async function* serviceLogs(
     if (seen.has(task.id) || !selects(task) || task.nodeId === '') return;
     // A task has no output before it starts, and a rejected one never starts.
     if (!mayHaveLogs(task)) return;
-    seen.add(task.id);
+    const users = usersOfContainer(view, task);
+    for (const { id } of users) seen.add(id);
     let node = nodes.get(task.nodeId);
     if (node === undefined) {
       node = new NodeLogs(task.nodeId, params, sources, batches, stop.signal);
       nodes.set(task.nodeId, node);
     }
-    node.add(task, isFollowing);
+    node.add(users, isFollowing);
   };
   const listener: ChangeListener = (changes) => {
     if (changes === null) for (const task of view.all('task')) open(task);
@@ -87,6 +92,20 @@ function mayHaveLogs({ status: { state, container } }: Task): boolean {
   return compareTaskStates(state, 'starting') >= 0 && state !== 'rejected';
 }
 
+function mayShareContainer(view: StateView, task: Task): boolean {
+  const owners = [task.serviceAnnotations, view.get('service', task.serviceId)?.spec];
+  return containerIdOf(task) !== '' && owners.some((one) => one && traitsOf(one).keepsContainer);
+}
+
+/** The tasks that have had the task's container, oldest first. */
+function usersOfContainer(view: StateView, task: Task): Task[] {
+  const id = containerIdOf(task);
+  if (!mayShareContainer(view, task)) return [task];
+  return [...view.tasksOfService(task.serviceId)]
+    .filter((one) => one.nodeId === task.nodeId && containerIdOf(one) === id && mayHaveLogs(one))
+    .sort(byCreation);
+}
+
 /** Narrows the selection to tasks that have the requested container; during an update some may not. */
 function withContainer(
   view: StateView,
@@ -110,6 +129,8 @@ interface OpenTask {
   /** The task started after following began. */
   readonly isNew: boolean;
   position: string | undefined;
+  /** The task that has taken its container over, and is read once this one has ended. */
+  next?: Task;
 }
 
 /** Reads the logs of one node's tasks. It never throws: errors become notices. */
@@ -123,6 +144,8 @@ class NodeLogs {
   readonly #signal: AbortSignal;
   /** Tasks not yet read to their end, with the position reached. */
   readonly #open = new Map<TaskId, OpenTask>();
+  /** The task through which each kept container was read last. */
+  readonly #readers = new Map<string, OpenTask>();
   #stream: RpcStream | null = null;
   #hasReportedFailure = false;
 
@@ -142,8 +165,19 @@ class NodeLogs {
     this.done = Promise.resolve().then(() => this.#run());
   }
 
-  add(task: Task, isNew: boolean): void {
-    this.#open.set(task.id, { task, isNew, position: this.#params.after?.[task.id] });
+  /** @param users the tasks of one container, oldest first. */
+  add(users: readonly Task[], isNew: boolean): void {
+    const task = users.at(-1) as Task;
+    const earlier = this.#readers.get(containerIdOf(task));
+    if (earlier !== undefined && this.#open.has(earlier.task.id)) {
+      earlier.next = task;
+      return;
+    }
+    const position = earlier?.position ?? users.flatMap(({ id }) => this.#params.after?.[id] ?? []).at(-1);
+    // A tail of 0 has skipped the lines of earlier runs without giving a position.
+    const open = { task, position, isNew: isNew && (earlier === undefined || this.#params.tail !== 0) };
+    this.#open.set(task.id, open);
+    if (mayShareContainer(this.#sources.view, task)) this.#readers.set(containerIdOf(task), open);
     if (this.#stream !== null) this.#subscribe(this.#stream, [task.id]);
   }
 
@@ -205,6 +239,7 @@ class NodeLogs {
     this.#hasReportedFailure = false;
     if (message.kind === 'end') {
       this.#open.delete(message.taskId);
+      if (open.next !== undefined) this.add([open.next], true);
       if (message.error !== '') await this.#notice(message.taskId, message.error);
       return;
     }

@@ -58,7 +58,7 @@ import { removal, serviceOf } from '../../calls/service-specs.ts';
 import { newUid } from '../../../model/kubernetes/objects.ts';
 import { restoreObjects, undoneWriteWarnings } from '../../records/stacks/kubernetes-objects.ts';
 import { formerKeysAfter } from '../kubernetes/drafts.ts';
-import { retriedServices } from './retries.ts';
+import { retriedServices, retriedSlots } from './retries.ts';
 import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
@@ -143,6 +143,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   const retries = [...retried].flatMap(([name, object]): Action[] =>
     written.has(name) ? [] : [{ kind: 'update', table: 'service', object, expect: object.meta.version }],
   );
+  if (request.retry === true) retries.push(...retriedSlots(view, plan));
   const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
   const stated =
     request.definition === null ? servicesOf(view, findRevision(view, stack, request.revision)) : [];

@@ -4,15 +4,17 @@
  */
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
-import { hasFailed, isUp } from '../../../model/task-state.ts';
+import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
-import { holdRestart } from '../../planning/orchestrator/hold.ts';
+import { holdRestart, holdStart } from '../../planning/orchestrator/hold.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
+import { keepsContainers } from '../../state/kept-containers.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { startUpdate } from '../../planning/update/start.ts';
+import type { Action } from '../../state/actions.ts';
 import { dependencyIndex } from '../../state/dependency-index.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
@@ -43,10 +45,44 @@ export function retriedServices(
   return changed;
 }
 
+/** The actions that start the finished slots of those services whose other slots run on. */
+export function retriedSlots(view: StateView, plan: DeploymentPlan): Action[] {
+  return plan.services.flatMap((one) =>
+    one.kind !== 'create' && runsInPart(view, one.existing) ? reopenSlots(view, one.existing) : [],
+  );
+}
+
+/** The service and the further actions for `compose start`. Slots that run stay as they are. */
+export function startedAgain(view: StateView, service: Service): { service: Service; actions: Action[] } {
+  const actions = isJob(service.spec) ? [] : reopenSlots(view, service);
+  return {
+    service: actions.length === 0 || hasActiveTask(view, service) ? service : holdStart(service),
+    actions,
+  };
+}
+
+/** A restart of the whole service would cost the running slots their containers. */
+function runsInPart(view: StateView, service: Service): boolean {
+  return keepsContainers(view, service) && hasActiveTask(view, service);
+}
+
+function hasActiveTask(view: StateView, { id }: Service): boolean {
+  return [...view.tasksOfService(id)].some(isActive);
+}
+
+/** Makes the finished slots empty, so that the orchestrator fills them. */
+function reopenSlots(view: StateView, service: Service): Action[] {
+  return slotsOf(view, service).flatMap(({ finished }): Action[] =>
+    finished === null
+      ? []
+      : [{ kind: 'patch-task', id: finished.id, patch: { finished: false }, expect: null }],
+  );
+}
+
 function retried(view: StateView, service: Service, nowMs: number): Service {
   const { spec, updateStatus, canaryStatus } = service;
   if (isJob(spec)) return hasGivenUp(view, service) ? startUpdate(service, spec, nowMs) : service;
-  if (canaryStatus === undefined && hasStoppedSlot(view, service))
+  if (canaryStatus === undefined && hasStoppedSlot(view, service) && !runsInPart(view, service))
     return holdRestart(service, restarted(service, nowMs));
   return isPaused(updateStatus) && !wouldSpread(view, service, nowMs)
     ? startUpdate(service, spec, nowMs)

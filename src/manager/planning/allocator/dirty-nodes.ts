@@ -8,13 +8,17 @@ import { tallyIn } from '../../../base/tally.ts';
 import type { Task } from '../../../model/objects.ts';
 import { holdsPlace } from '../../../model/task-state.ts';
 import type { Change } from '../../state/actions.ts';
+import { isKept } from '../../../model/slots/kept-container.ts';
 import { ingressChoiceOf } from '../../state/ingress-nodes.ts';
 import { type PodNetworks, reachIndex } from '../../state/reach-index.ts';
 import type { Follower, StateView } from '../../state/view.ts';
 
-/** Whether the task requires its node to be attached to networks. */
+/**
+ * Whether the task requires its node to be attached to networks. A kept container has the node's gateways as
+ * its name servers, and the engine cannot change those.
+ */
 function needsGateways(task: Task | null): task is Task {
-  return holdsPlace(task) && task.networks.length > 0;
+  return task !== null && task.networks.length > 0 && (isKept(task) || holdsPlace(task));
 }
 
 /** Obtain with `view.derived(dirtyNodes)`. */

@@ -10,6 +10,7 @@ import { awaitsDependency } from '../../../model/status/texts.ts';
 import { awaitsNode, isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
+import { isOfEarlierRun } from '../../../model/slots/kept-container.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
@@ -109,7 +110,9 @@ function currentSlots(
     const key = slotKey(service, task);
     const before = slots.get(key) ?? [];
     // What ended before another spec was tried proves nothing, even if the spec has returned since.
-    slots.set(key, isOutdated(task) ? before.filter(isActive) : [...before, task]);
+    // Nor does the run before a stop.
+    const isPast = isOutdated(task) || isOfEarlierRun(task);
+    slots.set(key, isPast ? before.filter(isActive) : [...before, task]);
   }
   if (mode.kind === 'replicated') return { slots: [...slots.values()], needed: mode.replicas };
   if (mode.kind === 'replicated-job') {

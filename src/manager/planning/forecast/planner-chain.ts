@@ -15,6 +15,7 @@ import { planSchedules } from '../orchestrator/schedules.ts';
 import { planTaskDeadlines } from '../orchestrator/task-deadlines.ts';
 import { planUnreachable } from '../orchestrator/unreachable.ts';
 import { planRolloutProgress } from '../update/progress-deadline.ts';
+import { planKeptContainers } from '../orchestrator/kept-containers.ts';
 import { planRecovery } from '../replacement/recovery.ts';
 import { planStarts } from '../replacement/starts.ts';
 import { planScheduling } from '../scheduler/scheduler.ts';
@@ -79,6 +80,8 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'rebalance', plan: planRebalancing },
   { name: 'replicated', plan: planReplicated },
   { name: 'global', plan: planGlobal },
+  // Before the allocator takes a node off the networks of its ended tasks.
+  { name: 'kept-containers', plan: planKeptContainers },
   { name: 'jobs', plan: planJobs },
   { name: 'schedules', plan: planSchedules },
   { name: 'canaries', plan: planCanaries },

@@ -12,6 +12,7 @@ import { nodeVerdict } from '../orchestrator/global.ts';
 import { isDrained } from '../orchestrator/node-fit.ts';
 import { isAvailable } from '../orchestrator/slots.ts';
 import { withCompanions } from '../replacement/companions.ts';
+import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { couldPlace, draftSuccessor, reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
 import { dirtyCheck } from '../update/dirty.ts';
@@ -108,7 +109,7 @@ function noNodeWarnings(view: StateView, next: Service): string[] {
   if (mode.kind !== 'global' || deepEqual(view.get('service', next.id)?.spec.task.placement, task.placement))
     return [];
   const serves = [...view.tasksOfService(next.id)].some((one) => isAvailable(view, one));
-  return serves && suitsNoNode(view, next)
+  return serves && !isStoppedService(next.spec) && suitsNoNode(view, next)
     ? [`no available node matches the placement of global service ${name}, so all its tasks stop`]
     : [];
 }

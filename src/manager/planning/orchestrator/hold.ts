@@ -10,11 +10,13 @@ import {
   releasedTemplate,
   withDependencyStatus,
 } from '../../../model/status/dependency-status.ts';
+import { isStoppedService, startsNoTask } from '../../../model/stack/stopped.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 
 function withHold(service: Service, hold: DependencyHold | undefined): Service {
   const isDependant = (service.spec.dependsOn?.length ?? 0) > 0;
-  return withDependencyStatus(service, { hold: isDependant ? hold : undefined, wait: undefined });
+  const isToRun = !startsNoTask(service.spec) && !isStoppedService(service.spec);
+  return withDependencyStatus(service, { hold: isDependant && isToRun ? hold : undefined, wait: undefined });
 }
 
 /** A new service, or a job with a new run: its tasks wait for its dependencies. */
@@ -26,6 +28,7 @@ export function holdStart(service: Service): Service {
 export function holdChange(before: Service, after: Service, kind: 'update' | 'rollback'): Service {
   const hold = before.dependencyStatus?.hold;
   if (after.jobIteration !== before.jobIteration || isBetweenRuns(after)) return holdStart(after);
+  if (isStoppedService(before.spec)) return holdStart(after);
   if (runSameTasks(before.spec, after.spec)) return withHold(after, hold);
   if (holdsNewTasks(before)) return withHold(after, {});
   const released = releasedTemplate(before);

@@ -5,7 +5,7 @@
  * - an active task, or one that a worker may still be running while its node exists;
  * - a task that holds a claim;
  * - a task that an update in progress or the run of a job counts;
- * - the task that records that its slot is finished;
+ * - the task that records that its slot is finished, or whose container the slot keeps;
  * - the task that tells where its slot's anonymous volumes are.
  */
 import { defaultClusterSpec } from '../../../model/defaults.ts';
@@ -30,6 +30,7 @@ import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { locatesAnonymous } from '../../state/anonymous-volumes.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
+import { isKept } from '../../../model/slots/kept-container.ts';
 import { nodesOf, type Plan, type PlanContext, serviceIds } from '../../state/planner.ts';
 import { kubernetesIndex } from '../../state/kubernetes-index.ts';
 import type { StateView } from '../../state/view.ts';
@@ -177,7 +178,7 @@ function trimHistory(
     let excess = (counts.get(key) ?? 0) - limit;
     for (const task of tasks.sort(byAge)) {
       if (excess <= 0) break;
-      if (isOfKeptRun(service, task)) continue;
+      if (isKept(task) || isOfKeptRun(service, task)) continue;
       if (isCounted(service, task) || (task.finished === true && newest.get(key) === task)) continue;
       if (!isGlobal(service) && locatesAnonymous(view, task)) continue;
       drop(builder, task);

@@ -11,6 +11,8 @@ import { withSpecOf } from '../replacement/template.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
+import { keepsContainers } from '../../state/kept-containers.ts';
+import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { superviseOrDrain } from './drain.ts';
 import { awaitsDependants } from './removal-order.ts';
 import { restartCause } from './restart.ts';
@@ -52,7 +54,9 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
   const reached = Math.min(replicas, used.size + TASKS_PER_ITERATION_MAX);
   const turn = service.spec.identity?.start === 'ordered' ? ({ awaitsTurn: true } as const) : {};
   let created: Task | undefined;
-  for (let number = 1; used.size < reached; number++) {
+  const keeps = keepsContainers(view, service);
+  for (const number of slotNumbers(keeps && service.spec.identity === undefined ? slots : [])) {
+    if (used.size >= reached) break;
     if (used.has(number)) continue;
     used.add(number);
     if (created === undefined)
@@ -61,13 +65,20 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
   }
   // The new tasks dirty the service, so the next iteration creates more.
   if (reached < replicas) return;
-  // Remove unused slots, including their history.
+  // Remove unused slots, including their history. Those of a stopped service will be used again.
+  const cause = keeps && isStoppedService(service.spec) ? 'surplus' : 'removal';
   const lowest = lowestRemovable(view, service);
   for (const slot of slots) {
     if (used.has(slot.number)) continue;
     if (slot.number < lowest) superviseSurplus(builder, view, slot);
-    else for (const task of slot.tasks) stopTask(builder, view, task, 'removal');
+    else for (const task of slot.tasks) stopTask(builder, view, task, cause);
   }
+}
+
+/** The order in which slots are filled. After a scale-down, those with containers need not be the lowest. */
+function* slotNumbers(first: readonly Slot[]): Generator<number> {
+  for (const { number } of first) yield number;
+  for (let number = 1; ; number++) yield number;
 }
 
 /**

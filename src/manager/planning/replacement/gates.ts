@@ -19,6 +19,7 @@ import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { isDue } from '../../state/deadline.ts';
+import { startsNoTask } from '../../../model/stack/stopped.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import { withSelectorDraining } from '../../state/selected-ports.ts';
 import type { StateView } from '../../state/view.ts';
@@ -52,6 +53,7 @@ export type Gate = (task: Task) => Wait | null;
  */
 const GATES: readonly ((context: GateContext) => Gate)[] = [
   removalGate,
+  noStartGate,
   generationGate,
   recreationGate,
   turnGate,
@@ -81,6 +83,10 @@ const OPEN: Gate = () => null;
 
 function removalGate({ service }: GateContext): Gate {
   return service.pendingDelete ? () => ({ reason: 'removal', blocker: service }) : OPEN;
+}
+
+function noStartGate({ service }: GateContext): Gate {
+  return startsNoTask(service.spec) ? () => ({ reason: 'no-start', blocker: null }) : OPEN;
 }
 
 /** Without a surge, the two generations of a slot never run at once. */

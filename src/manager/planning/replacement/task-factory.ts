@@ -7,6 +7,7 @@ import type { TaskOrigin } from '../../../model/status/task-origin.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from '../../../model/status/texts.ts';
 import { runningState } from '../../../model/workload/service-mode.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
+import { startsNoTask } from '../../../model/stack/stopped.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { PlanContext } from '../../state/planner.ts';
@@ -43,6 +44,7 @@ export function newTask(view: StateView, service: Service, request: TaskRequest,
     request.delayedStart !== undefined ||
     updatePolicy(service).stopsAllFirst ||
     takesTurns(service) ||
+    startsNoTask(spec) ||
     mayMeetClaim(view, service, template.task);
   return {
     id: newId<TaskId>(context.random),

@@ -30,6 +30,10 @@ const WAITS: { readonly [Reason in WaitReason]: Entry<Reason> } = {
     code: { type: 'Waiting', reason: 'AwaitingDependency' },
     text: () => 'its service is being removed',
   },
+  'no-start': {
+    code: { type: 'Waiting', reason: 'AwaitingDependency' },
+    text: () => 'waiting for "swarmd compose start"',
+  },
   generation: {
     code: PREDECESSOR,
     text: (other) => `waiting for ${nameOf(other)} of another version to end`,

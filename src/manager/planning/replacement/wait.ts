@@ -9,6 +9,8 @@ import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 export interface Blockers {
   /** The task's service is being removed. */
   readonly removal: Service;
+  /** The task's service was deployed with `--no-start`. */
+  readonly 'no-start': null;
   /** The slot's two generations take turns, and the other generation goes first. */
   readonly generation: Task;
   /** The strategy `recreate` stops every outdated task of the service first. */

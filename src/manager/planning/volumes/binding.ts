@@ -28,6 +28,7 @@ import type { StateView } from '../../state/view.ts';
 import { anonymousPrefix, LEAVE_ANONYMOUS_ADVICE } from '../../../model/stack/project.ts';
 import { hasKnownPast, lastUser } from '../../state/anonymous-volumes.ts';
 import { constraintsOf } from '../scheduler/filters.ts';
+import { keeperFor } from '../../state/kept-containers.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { type NodeInfo, tasksOf } from '../scheduler/node-info.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
@@ -106,6 +107,20 @@ export function volumeBinding(
   const { mode, task: spec = task.spec } = view.get('service', task.serviceId)?.spec ?? {};
   if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
   const search = { view, task, time, isWaitOnly, isRequired: spec.placement.volumeAffinity === 'required' };
+  return preferKeptContainer(search, bindToData(search, mode?.kind === 'replicated-job'));
+}
+
+/** Of the nodes that its volumes allow, a task prefers the node of its slot's container. */
+function preferKeptContainer(search: Search, binding: VolumeBinding | null): VolumeBinding | null {
+  const { view, task } = search;
+  const info = view.derived(clusterUsage).get(keeperFor(view, task)?.nodeId ?? '');
+  if (info === undefined || binding?.nodes.has(info) === false || !canTake(search, [info])) return binding;
+  const wait = binding ?? { names: [], untilMs: null, neverWaits: true };
+  return { ...wait, holders: [info], nodes: new Set([info]) };
+}
+
+function bindToData(search: Search, isJob: boolean): VolumeBinding | null {
+  const { view, task, time } = search;
   const data = dataOf(view, task, time.nowMs);
   const required = recordedNamed(data).filter(({ isRequired }) => isRequired);
   const managed = bindToManaged(view, data, required);
@@ -122,7 +137,7 @@ export function volumeBinding(
       : bindBoth(bindRequired(search, required), anonymous);
   if (required.length > 0) return bindRequired(search, required);
   // A job, such as a backup, follows the data of the service it works on.
-  const shared = mode?.kind === 'replicated-job' ? bindToOtherServices(search, true) : null;
+  const shared = isJob ? bindToOtherServices(search, true) : null;
   // Further replicas that share a volume name are expected to get their own copies.
   const mayWait =
     !hasRetiredRecord(view, volumes) && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));

@@ -1,4 +1,5 @@
 /** Chooses the volumes that `down -v` deletes. Invariant: none is external, another stack's, or mounted by another stack. */
+import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import {
   foreignReason,
@@ -65,4 +66,30 @@ export function volumeFates(
   // An adopted volume is the stack's only while the one that points to it exists.
   const rank = ({ name }: VolumeFate): number => (parseAnonymous(name) === null ? 0 : 1);
   return inventory.nodes.flatMap(fatesOn).sort((a, b) => rank(a) - rank(b));
+}
+
+/** Some services of a project, which are removed while the others stay. */
+export interface RemovedPart {
+  readonly services: readonly Pick<Service, 'id' | 'spec'>[];
+  readonly isAnonymousOnly: boolean;
+}
+
+/** The inventory with only the volumes that the part has, and that no other deployed service mounts. */
+export function inventoryOfPart(
+  inventory: StackInventory,
+  deployed: readonly ServiceSpec[],
+  { services, isAnonymousOnly }: RemovedPart,
+): StackInventory {
+  const { leaving = [], staying = [] } = Object.groupBy(deployed, ({ name }) =>
+    services.some(({ spec }) => spec.name === name) ? 'leaving' : 'staying',
+  );
+  const isMounted = (specs: readonly ServiceSpec[], name: string): boolean =>
+    engineVolumes(specs).some((one) => isNamedBy(one.name, name));
+  const isOfPart = ({ name, anonymousOf }: HeldVolume): boolean =>
+    services.some(({ id }) => id === anonymousOf) ||
+    (!isAnonymousOnly && isMounted(leaving, name) && !isMounted(staying, name));
+  return {
+    ...inventory,
+    nodes: inventory.nodes.map((node) => ({ ...node, volumes: node.volumes.filter(isOfPart) })),
+  };
 }

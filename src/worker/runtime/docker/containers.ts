@@ -4,6 +4,7 @@ import type { TaskId } from '../../../model/ids.ts';
 import type { RunHistory } from '../../types.ts';
 import { type ContainerPlan, type NetworkJoin, TASK_LABEL } from './container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
+import { taskOfListed } from './ownership.ts';
 import { statusOf } from './errors.ts';
 import { ADOPTED_LABEL } from './anonymous-volumes.ts';
 import { historyOf, nextRun } from './runs.ts';
@@ -11,6 +12,12 @@ import { ANONYMOUS } from './volumes.ts';
 
 /** The suffix of the name of a container whose creation is incomplete. */
 export const PARTIAL = '.partial';
+
+interface FoundContainer {
+  readonly id: string;
+  readonly partial: boolean;
+  readonly creator: TaskId;
+}
 
 export class DockerContainers {
   readonly #engine: DockerEngine;
@@ -80,9 +87,13 @@ export class DockerContainers {
   /** Connects the remaining networks, then gives the container its final name. */
   async complete(id: string, plan: ContainerPlan, signal: AbortSignal): Promise<void> {
     for (const one of plan.furtherNetworks) await this.connect(id, one, signal);
+    await this.rename(id, plan.name, signal);
+  }
+
+  async rename(id: string, name: string, signal: AbortSignal): Promise<void> {
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
-      this.#container(id).rename({ name: plan.name, abortSignal });
-    await this.#engine.call(`name container ${plan.name}`, signal, work);
+      this.#container(id).rename({ name, abortSignal });
+    await this.#engine.call(`name container ${name}`, signal, work);
   }
 
   /** Replaces a container that has not started by a copy with loopback only. Returns the copy's id. */
@@ -130,11 +141,15 @@ export class DockerContainers {
     return false;
   }
 
-  /** Looks up a task's container by label. */
-  async find(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
+  /** Looks up a task's container. */
+  async find(taskId: TaskId, signal: AbortSignal): Promise<FoundContainer | null> {
     const [found] = await this.#runs(taskId, signal);
     if (found === undefined) return null;
-    return { id: found.Id, partial: found.Names.some((name) => name.endsWith(PARTIAL)) };
+    return {
+      id: found.Id,
+      partial: found.Names.some((name) => name.endsWith(PARTIAL)),
+      creator: found.Labels[TASK_LABEL] as TaskId,
+    };
   }
 
   /** The container of the run that followed so many restarts; null if it is gone. */
@@ -166,15 +181,26 @@ export class DockerContainers {
 
   /** A task's containers, that of the last run first. */
   async #runs(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
-    const found = await this.search([`${TASK_LABEL}=${taskId}`], signal);
+    const created = await this.createdBy(taskId, signal);
+    const candidates = created.length > 0 ? created : await this.search([], signal, taskId);
+    const found = candidates.filter((one) => taskOfListed(one) === taskId);
     return found.toSorted((a, b) => historyOf(b.Labels).restarts - historyOf(a.Labels).restarts);
   }
 
-  search(labels: readonly string[], signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
+  /** A later task may have taken them over. */
+  createdBy(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
+    return this.search([`${TASK_LABEL}=${taskId}`], signal);
+  }
+
+  search(
+    labels: readonly string[],
+    signal: AbortSignal,
+    inName?: string,
+  ): Promise<Dockerode.ContainerInfo[]> {
     const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInfo[]> =>
       this.#engine.reads.listContainers({
         all: true,
-        filters: JSON.stringify({ label: [TASK_LABEL, ...labels] }),
+        filters: JSON.stringify({ label: [TASK_LABEL, ...labels], ...(inName && { name: [inName] }) }),
         abortSignal,
       } as Dockerode.ContainerListOptions);
     return this.#engine.call('list containers', signal, work);

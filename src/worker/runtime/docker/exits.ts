@@ -12,6 +12,7 @@ import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
 import { STOP_REASONS } from '../../../model/status/texts.ts';
 import { TASK_LABEL } from './container-options.ts';
+import { taskOfContainer } from './ownership.ts';
 import { type DockerEngine, type EngineEvent, parseEvent } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { takeRecording } from './exit-recorder.ts';
@@ -40,7 +41,7 @@ interface Exit {
   inferred?: string;
 }
 
-/** The exits of one node's containers, by the id in their task label. */
+/** The exits of one node's containers, by the id of their task. */
 export class DockerExits {
   readonly #engine: DockerEngine;
   readonly #path: string | undefined;
@@ -61,7 +62,8 @@ export class DockerExits {
 
   record(event: EngineEvent): void {
     if (!this.#remember(event) || event.action === 'die' || this.#path === undefined) return;
-    const { [TASK_LABEL]: task, signal } = event.labels;
+    const { name, signal } = event.labels;
+    const task = taskOfContainer(name, event.labels);
     const line = JSON.stringify({
       Action: event.action,
       Actor: { Attributes: { [TASK_LABEL]: task, signal } },
@@ -146,7 +148,7 @@ export class DockerExits {
 
   /** Whether the event was kept. */
   #remember({ action, labels }: EngineEvent): boolean {
-    const taskId = labels[TASK_LABEL];
+    const taskId = taskOfContainer(labels['name'], labels);
     if (taskId !== undefined && action === REVIVED) {
       const isLogged = this.#exits.get(taskId)?.signals.size;
       this.#exits.delete(taskId);

@@ -8,6 +8,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/log.ts';
 import { isId, type TaskId } from '../../../model/ids.ts';
 import type { Orphan } from '../../core/former-nodes.ts';
+import { taskOfListed } from './ownership.ts';
 import { CLUSTER_LABEL, DATA_DIR_LABEL, NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
@@ -40,7 +41,9 @@ export async function orphanedContainers(
     const nodeId = Labels[NODE_LABEL] ?? own.nodeId;
     const taskId = Labels[TASK_LABEL] ?? '';
     // A user's container has these labels too if its image was committed from a task, but not the task's name.
-    const isTask = Names.some((name) => name.includes(Labels['com.docker.swarm.task.id'] ?? taskId));
+    const isTask =
+      taskOfListed({ Names, Labels }) !== taskId ||
+      Names.some((name) => name.includes(Labels['com.docker.swarm.task.id'] ?? taskId));
     if (nodeId === own.nodeId || !isTask || !isId(nodeId) || !isId(taskId)) return [];
     const remove = async (inner: AbortSignal): Promise<void> => {
       await removeContainer(engine, Id, inner);

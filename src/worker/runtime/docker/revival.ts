@@ -2,6 +2,7 @@
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
 import type { TaskNetworking } from '../../types.ts';
+import { isInherited } from './ownership.ts';
 import { networkJoins } from './container-options.ts';
 import type { DockerContainers } from './containers.ts';
 
@@ -25,7 +26,8 @@ export class RevivedContainers {
 
   /** The inspection without the run before the revival. */
   shown(taskId: TaskId, info: Info): Info {
-    if (!this.#startedAt.has(taskId) || this.#startedAt.get(taskId) !== info.State.StartedAt) return info;
+    const isRevived = this.#startedAt.has(taskId) && this.#startedAt.get(taskId) === info.State.StartedAt;
+    if (!isRevived && !isInherited(info)) return info;
     return { ...info, State: { ...info.State, Status: 'created', StartedAt: NO_TIME, Error: '' } };
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Runs tasks as containers. It has no durable state: containers are found by their labels, and their ids are cached.
+ * Runs tasks as containers. It has no durable state: containers are found by their labels and names,
+ * and their ids are cached.
  *
  * Invariants:
  * - A container whose creation is incomplete is named `<name>.partial`, and treated as absent.
@@ -22,6 +23,7 @@ import { STOP_REASONS, warningNote } from '../../../model/status/texts.ts';
 import { isNamedVolume } from '../../../model/volumes/mounts.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.ts';
+import type { TaskWithContainer } from '../../../model/slots/kept-container.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { awaitsClient, containerAddress, DockerChannels } from './channels.ts';
 import {
@@ -38,6 +40,17 @@ import { DockerExits } from './exits.ts';
 import { GarbageCollector, type KeepTimes } from './garbage-collector.ts';
 import { rejoinNetworks, RevivedContainers } from './revival.ts';
 import { engineStatus } from './storage/helper.ts';
+import { misfitOf, newContainerText } from './takeover.ts';
+import { taskName } from '../../../model/task-template.ts';
+import {
+  creatorOf,
+  isInherited,
+  isOfOtherTask,
+  startedName,
+  taskOfContainer,
+  taskOfListed,
+  unstartedSuffix,
+} from './ownership.ts';
 import { holderOf, memberId } from '../../core/pod.ts';
 import { heldImages } from './held-images.ts';
 import { DockerImages } from './image.ts';
@@ -50,7 +63,7 @@ import { StartGates } from './start-gates.ts';
 import { isUp, listeningPort, taskState } from './state.ts';
 import { ContainerDownloads } from './storage/artifacts.ts';
 import { recordBoundPaths } from './bound-paths.ts';
-import { TaskStorage } from './storage/task-storage.ts';
+import { type StoragePlan, TaskStorage } from './storage/task-storage.ts';
 import { DockerTaskFiles } from './task-files.ts';
 import { forgetUsedImages, recordUsedImage } from './used-images.ts';
 import { DockerVolumes } from './volumes.ts';
@@ -71,7 +84,7 @@ import { requireExistingVolumes } from '../existing-volumes.ts';
 import { DockerControl } from './control.ts';
 import { PauseTimes } from '../pause-times.ts';
 import { DockerFence } from './fence.ts';
-import { HostsFiles } from './hosts-files.ts';
+import { HostsFiles, type WithHosts } from './hosts-files.ts';
 import type { WatchdogTargets } from '../../fence/types.ts';
 
 export interface DockerRuntimeOptions {
@@ -158,7 +171,7 @@ export class DockerRuntime implements Runtime {
       labels: [TASK_LABEL, `${NODE_LABEL}=${options.nodeId}`],
       onEvent: ({ action, labels }) => {
         this.#exits.record({ action, labels });
-        const taskId = parseId<TaskId>(labels[TASK_LABEL] ?? '');
+        const taskId = parseId<TaskId>(taskOfContainer(labels['name'], labels) ?? '');
         if (taskId === null) return;
         if (action === 'die') this.#liveness.died(taskId);
         if (action === 'pause' || action === 'unpause') this.#pauses.observe(taskId, action === 'pause');
@@ -275,37 +288,14 @@ export class DockerRuntime implements Runtime {
     await this.#storage.remove(taskId, signal);
   }
 
-  async #create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+  async #create(task: TaskWithContainer, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     this.#requireVersion(task);
     const found = await this.#containers.find(task.id, signal);
-    if (found !== null && !found.partial) return;
-    await requireExistingVolumes(task, async (name) => (await this.#volumes.find(name, signal)) !== null);
-    // A remapped user cannot access the data directory, which holds the socket for tasks.
-    const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
-    const runnable = await this.#images.runnable(redirected ?? task, signal);
-    const storage = await this.#storage.plan(runnable, setup, this.#downloads.directory, signal);
-    const nanoCpus = this.#engine.factsNow?.resources?.nanoCpus;
-    const bare = containerCreateOptions(storage.task, setup, this.#options, nanoCpus);
-    Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
-    if (storage.warnings.length > 0)
-      bare.body.Labels = { ...bare.body.Labels, [NOTE_LABEL]: storage.warnings.map(warningNote).join('; ') };
-    if (traitsOf(task.serviceAnnotations).keepsAnonymousVolumes && setup.pod === undefined)
-      await this.#keepAnonymousVolumes(task, bare.body, signal);
-    const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
-    await this.#trackVolumes(task, named);
-    if (this.#options.dataDir !== undefined) {
-      await recordBoundPaths(this.#options.dataDir, task);
-      await recordUsedImage(this.#options.dataDir, task);
-    }
-    if (found !== null) await this.#containers.delete(found.id, signal);
-    const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
-    const mounted = await this.#files.mount({
-      taskId: task.id,
-      plan: await this.#logRotation.apply(bare, signal),
-      helperName: bare.name + PARTIAL,
-      signal,
-    });
-    const hosts = await this.#hosts.mount(task.id, mounted, setup.networking);
+    if (found?.partial === false && found.creator === task.id) return;
+    if (found?.partial === true) await this.#containers.delete(found.id, signal);
+    const keptId = found?.partial === false ? found.id : task.inherits?.containerId;
+    if (keptId !== undefined && (await this.#takeOver(task, keptId, setup, signal))) return;
+    const { storage, hosts, warnings } = await this.#plan(task, setup, signal);
     const plan = this.#fence.withPermit(task.id, hosts.plan, this.#engine.remapsUsers);
     const simple = plan.furtherNetworks.length === 0 && storage.fill === null && hosts.fill === undefined;
     let id: string;
@@ -331,6 +321,70 @@ export class DockerRuntime implements Runtime {
     }
     this.#ids.set(task.id, id);
     this.#exits.forget(task.id);
+  }
+
+  /** Makes the volumes and files that the task's container mounts, and its options. */
+  async #plan(
+    task: Task,
+    setup: TaskSetup,
+    signal: AbortSignal,
+  ): Promise<{ storage: StoragePlan; hosts: WithHosts; warnings: readonly string[] }> {
+    await requireExistingVolumes(task, async (name) => (await this.#volumes.find(name, signal)) !== null);
+    // A remapped user cannot access the data directory, which holds the socket for tasks.
+    const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
+    const runnable = await this.#images.runnable(redirected ?? task, signal);
+    const storage = await this.#storage.plan(runnable, setup, this.#downloads.directory, signal);
+    const nanoCpus = this.#engine.factsNow?.resources?.nanoCpus;
+    const bare = containerCreateOptions(storage.task, setup, this.#options, nanoCpus);
+    Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
+    if (storage.warnings.length > 0)
+      bare.body.Labels = { ...bare.body.Labels, [NOTE_LABEL]: storage.warnings.map(warningNote).join('; ') };
+    if (traitsOf(task.serviceAnnotations).keepsAnonymousVolumes && setup.pod === undefined)
+      await this.#keepAnonymousVolumes(task, bare.body, signal);
+    const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
+    await this.#trackVolumes(task, named);
+    if (this.#options.dataDir !== undefined) {
+      await recordBoundPaths(this.#options.dataDir, task);
+      await recordUsedImage(this.#options.dataDir, task);
+    }
+    const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
+    const mounted = await this.#files.mount({
+      taskId: task.id,
+      plan: await this.#logRotation.apply(bare, signal),
+      helperName: bare.name + PARTIAL,
+      signal,
+    });
+    const hosts = await this.#hosts.mount(task.id, mounted, setup.networking);
+    return { storage, hosts, warnings };
+  }
+
+  /** Makes a kept container the task's, ready to start. False if the task needs a new container. */
+  async #takeOver(task: Task, id: string, setup: TaskSetup, signal: AbortSignal): Promise<boolean> {
+    const info = await this.#containers.inspect(id, signal);
+    if (info === null || info.State.Dead || info.State.Status === 'removing') {
+      this.#addNotes(task.id, [warningNote(newContainerText(task))]);
+      return false;
+    }
+    const isOwn = !isOfOtherTask(task.id, info);
+    if (isOwn && !isInherited(info)) return true;
+    if (isUp(info)) throw new SwarmdError('CONFLICT', `container ${info.Name.slice(1)} has not stopped yet`);
+    // A reboot or a prune may have removed what it mounts, and that is named after its first task.
+    const { hosts } = await this.#plan({ ...task, id: creatorOf(info) }, setup, signal);
+    const misfit = misfitOf(info.HostConfig, hosts.plan.body.HostConfig ?? {}, hosts.fill !== undefined);
+    if (misfit !== null) {
+      if (isOwn) await this.remove(task.id, signal);
+      this.#addNotes(task.id, [warningNote(newContainerText(task, misfit))]);
+      return false;
+    }
+    await hosts.fill?.(id);
+    await rejoinNetworks(this.#containers, info, setup.networking, signal);
+    await this.#apiMounts?.revive(info);
+    // Only its last task keeps the id, so that the cache does not grow with each start.
+    for (const [taskId, known] of this.#ids)
+      if (known === id && isOfOtherTask(taskId, info)) this.#ids.delete(taskId);
+    if (!isOwn) await this.#containers.rename(id, taskName(task) + unstartedSuffix(info), signal);
+    this.#ids.set(task.id, id);
+    return true;
   }
 
   async #keepAnonymousVolumes(
@@ -374,15 +428,19 @@ export class DockerRuntime implements Runtime {
       );
     }
     await this.#gates.pass(taskId, signal);
-    await this.#files.require(taskId, found.id, signal);
+    const info = await this.#required(taskId, signal);
+    await this.#files.require(creatorOf(info), found.id, signal);
     using _starting = await this.#storage.admit(found.id, signal);
-    await this.#storage.beforeStart(taskId, found.id, signal);
-    if (this.#fence.guards(taskId)) this.#fence.beforeStart(taskId, await this.#required(taskId, signal));
+    await this.#storage.beforeStart(creatorOf(info), found.id, signal);
+    if (this.#fence.guards(taskId)) this.#fence.beforeStart(taskId, info);
     await this.#containers.start(taskId, found.id, signal).catch((error: unknown) => {
       // After a refusal it has exited as before. Without an answer, the engine may still start it.
       if (engineStatus(error) !== undefined) this.#revived.forget(taskId);
       throw error;
     });
+    const name = startedName(info);
+    // The suffix means nothing once the container has started.
+    if (name !== null) await this.#containers.rename(found.id, name, signal).catch(() => {});
   }
 
   async revive(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
@@ -420,12 +478,12 @@ export class DockerRuntime implements Runtime {
 
   readonly rewriteFiles: NonNullable<Runtime['rewriteFiles']> = async (task, contents, signal) => {
     const info = await this.#existing(task.id, signal);
-    if (info !== null) await this.#files.rewrite(task.id, info, containerFiles(task, contents));
+    if (info !== null) await this.#files.rewrite(creatorOf(info), info, containerFiles(task, contents));
   };
 
   async restoreFiles(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     const info = await this.#existing(task.id, signal);
-    if (info !== null) await this.#files.restore(task.id, info, containerFiles(task, setup));
+    if (info !== null) await this.#files.restore(creatorOf(info), info, containerFiles(task, setup));
   }
 
   readonly groupVolumes: NonNullable<Runtime['groupVolumes']> = async (taskId, ...rest) =>
@@ -453,7 +511,7 @@ export class DockerRuntime implements Runtime {
     const found = await this.#known(taskId, signal);
     if (found === null) return;
     const info = await this.#containers.inspect(found.id, signal);
-    if (info === null || !isUp(info)) return;
+    if (info === null || !isUp(info) || isOfOtherTask(taskId, info)) return;
     if (!isFailure) this.#exits.stopping(taskId);
     const graceMs = leftMs ?? ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
     await this.#containers.stop(taskId, found.id, graceMs, signal);
@@ -462,14 +520,18 @@ export class DockerRuntime implements Runtime {
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
     // Removal is asynchronous, and a crash may have left more than one container.
     let found = await this.#containers.find(taskId, signal);
+    const creator = found?.creator ?? taskId;
+    const isPassedOn = found === null && (await this.#containers.createdBy(taskId, signal)).length > 0;
     while (found !== null) {
       await this.#containers.delete(found.id, signal);
       found = await this.#containers.find(taskId, signal);
       if (found !== null) await sleep(this.#clock, REMOVAL_POLL_MS, signal);
     }
-    await this.#files.remove(taskId, signal);
-    await this.#hosts.remove(taskId);
-    await this.#storage.remove(taskId, signal);
+    if (!isPassedOn) {
+      await this.#files.remove(creator, signal);
+      await this.#hosts.remove(creator);
+      await this.#storage.remove(creator, signal);
+    }
     await this.#downloads.release(taskId);
     this.#ids.delete(taskId);
     this.#notes.delete(taskId);
@@ -492,7 +554,9 @@ export class DockerRuntime implements Runtime {
     const known = this.#ids.get(taskId);
     if (known !== undefined) {
       const info = await this.#containers.inspect(known, signal);
-      if (info !== null) return await this.#stateOf(taskId, info, signal);
+      // The id stays, for a reader of the log that has yet to learn of the container's next task.
+      if (info !== null)
+        return isOfOtherTask(taskId, info) ? null : await this.#stateOf(taskId, info, signal);
       this.#ids.delete(taskId);
     }
     const found = await this.#containers.find(taskId, signal);
@@ -515,7 +579,11 @@ export class DockerRuntime implements Runtime {
     if (awaitsClient(info)) this.#gates.add(taskId);
     const stored = info.Config.Labels?.[NOTE_LABEL]?.slice(0, NOTE_LENGTH_MAX) ?? [];
     const note = [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
-    const state = { ...taskState(taskId, info, this.wasPaused(taskId, 0)), ...(note === '' ? {} : { note }) };
+    const state = {
+      ...taskState(taskId, info, this.wasPaused(taskId, 0)),
+      ...(note === '' ? {} : { note }),
+      ...(isInherited(found) && { isInherited: true as const }),
+    };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined)
       return this.details.withPause(state, info.State.Paused);
     const error =
@@ -535,7 +603,7 @@ export class DockerRuntime implements Runtime {
     // Fail fast: the engine connection is already retrying.
     if (this.#engine.isDown) throw engineOutage(this.#engine.host, 'it does not answer');
     const found = await this.#containers.search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
-    const ids = found.flatMap(({ Labels }) => parseId<TaskId>(Labels[TASK_LABEL] ?? '') ?? []);
+    const ids = found.flatMap((one) => parseId<TaskId>(taskOfListed(one) ?? '') ?? []);
     const states: RuntimeTaskState[] = [];
     for (let i = 0; i < ids.length; i += INSPECT_CONCURRENCY) {
       const some = await Promise.all(

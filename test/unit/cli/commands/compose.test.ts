@@ -64,9 +64,10 @@ test('bad input changes nothing', async (t) => {
   assert.match(await compose('run -v data:/data web', 125), /--volume takes a path/);
   assert.match(await compose('exec --index 0 web sh', 125), /a number from 1/);
   assert.match(await compose('stop -t soon', 125), /--timeout takes 0 to/);
-  assert.match(await compose('up --no-start', 125), /--no-start is refused/);
+  assert.match(await compose('up --no-start --atomic', 125), /cannot be combined/);
+  assert.match(await compose('up -V --no-recreate', 125), /cannot be combined/);
   assert.match(await compose('down --dry-run', 125), /--dry-run is refused/);
-  assert.match(await compose('down web', 1), /removes the whole project/);
+  assert.match(await compose('down wbe', 1), /no such service/);
   assert.match(await compose('kill', 1), /compose stop -t 0/);
   assert.match(await compose('run --name tool web', 1), /has a service tool/);
   assert.match(await compose('run --env-from-file absent web', 1), /cannot read absent/);
@@ -111,6 +112,20 @@ test('stop stops global services too, and fails for a job after it has stopped t
   await compose('up --no-wait --no-recreate');
   assert.match(await services(), /^a=1 /);
   assert.deepEqual((await specOf(cli, 'b')).task.placement.constraints, []);
+});
+
+test('rm takes what is stopped, and down SERVICE also takes the dependants', async (t) => {
+  const { cli, compose, services } = await project(t);
+  await compose('up --no-wait');
+  editList<Task>(cli, 'task.list', () => []);
+  await compose('stop cache');
+  await compose('rm');
+  assert.equal(await services(), 'cache=0 db=1 web=2', 'nobody has confirmed it');
+  assert.equal(await compose('rm -f'), 'Removed app_cache\n');
+  for (const line of ['rm -sf cache', 'stop cache', 'down cache']) assert.equal(await compose(line), '');
+  await compose('up --no-wait');
+  assert.equal(await compose('down db'), 'Removed app_web\nRemoved app_db\n');
+  assert.equal(await services(), 'cache=1');
 });
 
 test('up --no-recreate adds and scales, and applies no edit', async (t) => {
@@ -252,18 +267,6 @@ configs: {run: {file: run}}`,
     /do not become executable/,
   );
   assert.equal(await modes(), '444,400,444,444');
-});
-
-test('restart names the services whose files it does not read again', async (t) => {
-  const { cli, compose } = await project(t);
-  await compose('up --no-wait');
-  cli.interceptors.set('service.update', () =>
-    Promise.reject(new SwarmdError('UNAVAILABLE', 'no task runs')),
-  );
-  assert.match(
-    await compose('restart --force', 1),
-    /Compose, app_web will keep the secrets, configs and sent files/,
-  );
 });
 
 test('a command for some services names the others that keep a copy of what they write', async (t) => {

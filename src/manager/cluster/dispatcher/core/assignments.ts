@@ -46,6 +46,7 @@ import { markedEndpoint } from '../../../../model/canary/endpoints.ts';
 import { isNamesOnly } from '../../../../model/network/names-only.ts';
 import type { TaskInPlace } from '../../../../model/workload/in-place.ts';
 import { inPlaceOf } from '../../../state/in-place.ts';
+import { withKeptContainer } from '../../../state/kept-containers.ts';
 import { UNREADY } from '../../../../model/network/selected-endpoints.ts';
 import { includingSelectors, selectionsOf, selectorRecordOf } from './selections.ts';
 import { withSelectorDraining } from '../../../state/selected-ports.ts';
@@ -388,7 +389,10 @@ export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
   // The node keeps a recallable task until the planners have decided.
   const service = isRecallable(task) ? view.get('service', task.serviceId) : undefined;
   const desired = service === undefined ? task : { ...task, desiredState: runningState(service) };
-  const assigned = withSelectorDraining(view, withDefaultUser(view, withHostname(withInPlace(view, desired))));
+  const assigned = withSelectorDraining(
+    view,
+    withDefaultUser(view, withHostname(withInPlace(view, withKeptContainer(view, desired)))),
+  );
   const names = existingVolumes(view, task);
   const guarded = names.length === 0 ? assigned : { ...assigned, existingVolumes: names };
   return hasAnonymousData(view, task) ? { ...guarded, hasAnonymousData: true } : guarded;

@@ -1,0 +1,48 @@
+/** Selects deployed services by a project's files, for the commands that also work without them. */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import type { SwarmdCommand } from '../../command.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { type DeployedProject, findDeployed, nameOf } from './deployed.ts';
+import { findProject, type Project, type ProjectFlags } from './find-project.ts';
+
+/** Null if the files are missing or do not load, which must not prevent a stop or a removal. */
+export async function planIfLoadable(project: Project | Promise<Project> | null): Promise<StackPlan | null> {
+  try {
+    const found = await project;
+    return found && (await import('../../../stacks/compose/load-stack.ts')).loadStack(found.input);
+  } catch (error) {
+    if (error instanceof SwarmdError) return null;
+    throw error;
+  }
+}
+
+export function declaredNames(plan: StackPlan | null): string[] {
+  return plan === null ? [] : [...plan.services.map(({ name }) => name), ...plan.disabledServices];
+}
+
+/**
+ * Like {@link findDeployed}, but a service of the files need not be deployed. Several files may share a
+ * project, so with `-f` and without names, it selects only the services of those files.
+ */
+export async function findDeclared(
+  cli: CliEnv,
+  api: ApiConnection,
+  command: SwarmdCommand,
+  keys: readonly string[],
+): Promise<DeployedProject> {
+  const flags = command.opts<ProjectFlags>();
+  const whole = await findDeployed(cli, api, command, []);
+  const { stack } = whole;
+  const deployed = whole.all.map(({ spec }) => spec.name);
+  const needsFiles =
+    keys.length === 0 ? flags.file.length > 0 : keys.some((key) => !deployed.includes(`${stack}_${key}`));
+  const plan = needsFiles && !flags.file.includes('-') ? await planIfLoadable(findProject(cli, flags)) : null;
+  if (keys.length === 0 && plan === null) return whole;
+  const declared = declaredNames(plan);
+  const wanted =
+    keys.length === 0 ? declared : keys.map((key) => nameOf(stack, [...deployed, ...declared], key));
+  const services = whole.services.filter(({ spec }) => wanted.includes(spec.name));
+  const tasks = whole.tasks.filter(({ serviceId }) => services.some(({ id }) => id === serviceId));
+  return { ...whole, services, tasks };
+}

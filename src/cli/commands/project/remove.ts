@@ -1,0 +1,74 @@
+/** `compose rm`, and the removal of single services for it, `down SERVICE` and `up -V`. */
+import type { ServiceView } from '../../../model/api.ts';
+import { providerNames } from '../../../model/placement/sharing.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
+import { runWithApi } from '../../connection/run.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { findDeclared } from './declared.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { waitUntilStopped } from '../stack/remove.ts';
+import { announceVolumes, deleteVolumes } from './delete-volumes.ts';
+import { type DeployedProject, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
+import { inStopOrder } from './lifecycle.ts';
+
+interface RemoveFlags {
+  readonly force?: boolean;
+  readonly stop?: boolean;
+  readonly volumes?: boolean;
+}
+
+export function registerProjectRemove(compose: SwarmdCommand, run: Run): void {
+  const command = compose
+    .sub('rm', 'remove stopped services and their containers; their volumes stay')
+    .argument(...SERVICES_ARGUMENT)
+    .flag('-f, --force', 'do not ask')
+    .flag('-s, --stop', 'also those that run')
+    .flag('-v, --volumes', 'also delete their anonymous volumes');
+  runWithApi(command, run, async (api, cli, keys) => {
+    const flags = command.opts<RemoveFlags>();
+    const project = await findDeclared(cli, api, command, keys);
+    const services = removable(cli, project, flags.stop === true);
+    if (services.length === 0) {
+      printError(cli, 'No stopped containers');
+      return 0;
+    }
+    const { stack } = project;
+    const volumes =
+      flags.volumes === true
+        ? await announceVolumes(cli, api, stack, null, { services, isAnonymousOnly: true })
+        : [];
+    if (flags.force !== true) {
+      printError(cli, `Remove ${services.map(({ spec }) => spec.name).join(', ')}? [y/N]`);
+      if (!/^y(es)?$/i.test((await cli.readLine()).trim())) return 0;
+    }
+    await removeServices(cli, api, { ...project, services });
+    return (await deleteVolumes(cli, api, stack, volumes)) ? 0 : 1;
+  });
+}
+
+function removable(cli: CliEnv, { all, services, tasks }: DeployedProject, stops: boolean): ServiceView[] {
+  const chosen = services.filter(
+    (one) => !isOneOff(one.spec) && !one.launch && (stops || isStartable(one, tasks)),
+  );
+  return chosen.filter(({ spec: { name } }) => {
+    const sharer = all.find((one) => !chosen.includes(one) && providerNames(one.spec.task).includes(name));
+    if (sharer !== undefined) printLine(cli, `Keeping ${name}: ${sharer.spec.name} shares its container`);
+    return sharer === undefined;
+  });
+}
+
+/** Returns once their containers are gone. */
+export async function removeServices(
+  cli: CliEnv,
+  api: ApiConnection,
+  project: Omit<DeployedProject, 'tasks'>,
+): Promise<void> {
+  for (const wave of inStopOrder(project)) {
+    for (const { id } of wave) await api.call('service.remove', { ref: id });
+    await waitUntilStopped(cli, api, project.stack, ({ serviceId }) =>
+      wave.some(({ id }) => id === serviceId),
+    );
+    for (const { spec } of wave) printLine(cli, `Removed ${spec.name}`);
+  }
+}

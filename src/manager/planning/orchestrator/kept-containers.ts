@@ -1,0 +1,44 @@
+/**
+ * Marks the task whose container waits for the next task of its slot (ADR 140).
+ *
+ * Invariants:
+ * - A slot has at most one marked task, and no later task of the slot has run.
+ * - A container gets its mark only while the slot has no active task. So a task that is replaced at once, as
+ *   after a failed health check, passes nothing on.
+ */
+import type { Service, Task } from '../../../model/objects.ts';
+import { canPassOnContainer, containerIdOf, isKept } from '../../../model/slots/kept-container.ts';
+import type { Slot } from '../../../model/slots/slot.ts';
+import { isStoppedService } from '../../../model/stack/stopped.ts';
+import { hasRun, isDesired } from '../../../model/task-state.ts';
+import { fitsService, hasKeptContainers, keepsContainers } from '../../state/kept-containers.ts';
+import type { Plan, PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { eachService, finishPlan, newPlanBuilder, patchTask } from './plan-builder.ts';
+import { slotsOf } from './slots.ts';
+
+export function planKeptContainers(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
+    const keeps = keepsContainers(view, service);
+    if (!keeps && !hasKeptContainers(view, service)) continue;
+    for (const slot of slotsOf(view, service)) {
+      // An empty slot gets a task when its service starts again. A finished slot would not.
+      if (slot.finished !== null && isStoppedService(service.spec))
+        patchTask(builder, slot.finished, { finished: false });
+      const keeper = keeps ? keeperOf(service, slot) : undefined;
+      for (const task of slot.tasks)
+        if ((task.kept === true) !== (task === keeper)) patchTask(builder, task, { kept: task === keeper });
+    }
+  }
+  return finishPlan(builder);
+}
+
+/** A task that took the container over and could not start it gets the mark next. */
+function keeperOf(service: Service, { tasks, active }: Slot): Task | undefined {
+  const marked = tasks.filter(isKept).map(containerIdOf);
+  return tasks
+    .slice(Math.max(0, tasks.findLastIndex(hasRun)))
+    .filter((task) => active.length === 0 || marked.includes(containerIdOf(task)))
+    .findLast((task) => !isDesired(task) && canPassOnContainer(task) && fitsService(service, task));
+}

@@ -1,0 +1,50 @@
+/** Finds the container that a slot has kept for its next task. */
+import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { containerIdOf, isKept, type TaskWithContainer } from '../../model/slots/kept-container.ts';
+import { runSameTasks } from '../../model/task-currency.ts';
+import { isLive } from '../../model/task-state.ts';
+import { isJob } from '../../model/workload/service-mode.ts';
+import { traitsOf } from '../../model/workload/traits.ts';
+import { clusterLevel } from './feature-levels.ts';
+import { hostnameOf } from './hostname.ts';
+import { reverseIndex } from './reverse-index.ts';
+import type { StateView } from './view.ts';
+
+export function keepsContainers(view: StateView, { spec }: Service): boolean {
+  return traitsOf(spec).keepsContainer && !isJob(spec) && clusterLevel(view) >= LEVEL_0_4;
+}
+
+function placeKey({ serviceId, slot, nodeId }: Task): string {
+  return `${serviceId}/${slot || nodeId}`;
+}
+
+const keptIndex = reverseIndex('task', (task) => (isKept(task) ? [task.serviceId, placeKey(task)] : []), [
+  'kept',
+  'desiredState',
+]);
+
+export function hasKeptContainers(view: StateView, { id }: Service): boolean {
+  const [first] = view.derived(keptIndex).ids.get(id);
+  return first !== undefined;
+}
+
+/** Whether the task's container is what the service would create now. */
+export function fitsService({ spec }: Service, task: Task): boolean {
+  return runSameTasks({ task: task.spec, endpoint: task.endpointSpec ?? spec.endpoint }, spec);
+}
+
+/** The earlier task whose container `task` is to take over. */
+export function keeperFor(view: StateView, task: Task): Task | undefined {
+  if (!traitsOf(task.serviceAnnotations).keepsContainer || !isLive(task)) return undefined;
+  const [id = ''] = view.derived(keptIndex).ids.get(placeKey(task));
+  const [keeper, service] = [view.get('task', id), view.get('service', task.serviceId)];
+  return keeper && service && fitsService(service, keeper) && fitsService(service, task) ? keeper : undefined;
+}
+
+export function withKeptContainer(view: StateView, task: Task): TaskWithContainer {
+  const keeper = keeperFor(view, task);
+  if (keeper === undefined) return task;
+  const elsewhere = keeper.nodeId !== task.nodeId && { otherNode: hostnameOf(view, keeper.nodeId) };
+  return { ...task, inherits: { containerId: containerIdOf(keeper), ...elsewhere } };
+}

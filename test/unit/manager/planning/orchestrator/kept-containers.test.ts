@@ -1,0 +1,156 @@
+/** A project's slot keeps its container while it does not run. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { startedAgain } from '../../../../../src/manager/controllers/stacks/retries.ts';
+import { withKeptContainer } from '../../../../../src/manager/state/kept-containers.ts';
+import type { Task } from '../../../../../src/model/objects.ts';
+import { containerIdOf, isKept } from '../../../../../src/model/slots/kept-container.ts';
+import type { ServiceSpec } from '../../../../../src/model/spec.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { NO_START_LABEL, started, stopped } from '../../../../../src/model/stack/stopped.ts';
+import { hasRun, type TaskState } from '../../../../../src/model/task-state.ts';
+import { KEEP_CONTAINER_LABEL } from '../../../../../src/model/workload/traits.ts';
+import { FakeCluster } from '../../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { reportContainer } from '../../../../support/fixtures/volumes.ts';
+
+const labels = { [PROJECT_LABEL]: 'true' };
+const TASK = { ...makeTaskSpec(), runtime: 'docker' } as const;
+const ONCE = { ...TASK, restart: { ...TASK.restart, condition: 'none' } } as const;
+const replicas = (count: number) => ({ kind: 'replicated', replicas: count }) as const;
+
+/** Its workers take containers over. Without a history, only the mark keeps a task. */
+class Project extends FakeCluster {
+  constructor(spec: Partial<ServiceSpec> = {}, level = LEVEL_0_4) {
+    super({ cluster: { taskHistoryLimit: 0 } });
+    this.apply([{ kind: 'raise-level', level }]);
+    this.create({ labels, task: TASK, mode: replicas(1), ...spec });
+    this.advance(60_000);
+  }
+
+  override report(task: Task, state: TaskState): void {
+    const { inherits } = withKeptContainer(this.store, task);
+    const containerId =
+      containerIdOf(task) || (inherits && !inherits.otherNode ? inherits.containerId : task.id);
+    const run = state !== 'running' && hasRun(task) && { exitCode: 0 };
+    reportContainer(this, task, state, { containerId, hasLastingVolumes: undefined, ...run });
+  }
+
+  change(edit: (spec: ServiceSpec) => ServiceSpec, id = 'svc'): void {
+    this.update(edit, id);
+    this.advance(60_000);
+  }
+
+  containers(tasks = this.up()): string[] {
+    return tasks.map((task) => `${task.slot} ${task.nodeId} ${containerIdOf(task)}`).sort();
+  }
+}
+
+for (const mode of [replicas(4), { kind: 'global' } as const])
+  test(`a ${mode.kind} service starts in the containers that it had`, () => {
+    const project = new Project({ mode });
+    const before = project.containers();
+    for (let round = 0; round < 2; round++) {
+      project.change(stopped);
+      assert.deepEqual([project.up(), project.containers(project.tasks())], [[], before]);
+      project.failOver();
+      project.change(started);
+      assert.deepEqual([project.containers(), project.tasks().filter(isKept)], [before, []]);
+    }
+  });
+
+test('a replica returns to its node although others are emptier, but does not wait for a lost node', () => {
+  const project = new Project();
+  const [{ nodeId }] = project.up();
+  const before = project.containers();
+  project.change(stopped);
+  project.create(
+    { task: { ...TASK, placement: { ...TASK.placement, constraints: [`node.id==${nodeId}`] } } },
+    'other',
+  );
+  project.settle();
+  project.change(started);
+  assert.deepEqual(project.containers(), before);
+  project.change(stopped);
+  project.setNode(nodeId, 'down');
+  project.update(started);
+  project.turn();
+  assert.equal(withKeptContainer(project.store, project.active()[0]).inherits?.otherNode, `host-${nodeId}`);
+  project.settle();
+  assert.equal(project.up().length, 1);
+});
+
+test('a replica that has exited starts again, and the others run on', () => {
+  const project = new Project({ mode: replicas(2), task: ONCE });
+  const before = project.containers();
+  const [first, second] = project.up();
+  project.report(first, 'complete');
+  project.advance(60_000);
+  project.apply(startedAgain(project.store, project.service()).actions);
+  project.advance(60_000);
+  assert.deepEqual(project.containers(), before);
+  assert.ok(project.up().some(({ id }) => id === second.id));
+});
+
+test('a task that cannot start passes the container on, and one that is replaced after a run does not', () => {
+  const project = new Project();
+  const before = project.containers();
+  project.change(stopped);
+  project.update(started);
+  project.turn();
+  project.report(project.active()[0], 'failed');
+  project.advance(60_000);
+  assert.deepEqual(project.containers(), before);
+  project.report(project.up()[0], 'failed');
+  project.advance(60_000);
+  assert.notDeepEqual(project.containers(), before);
+});
+
+test('a changed service gets a new container', () => {
+  const project = new Project();
+  project.change(stopped);
+  project.change((spec) => started({ ...spec, task: { ...spec.task, forceUpdate: 1 } }));
+  assert.equal(containerIdOf(project.up()[0]), project.up()[0].id);
+});
+
+test('a stop keeps nothing of a stack, with the label, or below level 9', () => {
+  const optedOut = { ...labels, [KEEP_CONTAINER_LABEL]: 'false' };
+  for (const project of [
+    new Project({ labels: {} }),
+    new Project({ labels: optedOut }),
+    new Project({}, LEVEL_0_3),
+  ]) {
+    project.change(stopped);
+    assert.deepEqual(project.tasks(), []);
+  }
+});
+
+test('a container that was only created is the one that starts', () => {
+  const project = new Project({ labels: { ...labels, [NO_START_LABEL]: 'true' } });
+  const created = project.containers(project.tasks());
+  assert.deepEqual(
+    project.tasks().map(({ status }) => status.state),
+    ['ready'],
+  );
+  project.change(stopped);
+  project.change(started);
+  assert.deepEqual(project.containers(), created);
+});
+
+test('after a stop, a dependant waits for the next run of a migration', () => {
+  const project = new Project({ task: ONCE });
+  const dependsOn = [
+    { service: project.service().spec.name, condition: 'completed', required: true, restart: false },
+  ] as const;
+  project.create({ labels, task: TASK, mode: replicas(1), dependsOn }, 'web');
+  project.report(project.up()[0], 'complete');
+  project.advance(60_000);
+  for (const id of ['web', 'svc']) project.change(stopped, id);
+  project.update(started);
+  project.change(started, 'web');
+  assert.equal(project.up('web').length, 0);
+  project.report(project.up()[0], 'complete');
+  project.advance(60_000);
+  assert.equal(project.up('web').length, 1);
+});
