@@ -15,6 +15,7 @@ import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { composeName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
+import { isBetweenRuns, isStarting, lastExitOf, wholeMember } from '../../../model/status/restarts.ts';
 
 interface PsFlags extends ListOptions {
   readonly all?: boolean;
@@ -31,7 +32,7 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
     .sub('ps', 'list the replicas of services')
     .argument(...SERVICES_ARGUMENT)
     .flag('-a, --all', 'also those that have exited')
-    .list('--status <state>', 'only those that are created, running, restarting or exited')
+    .list('--status <state>', 'only those that are created, running, paused, restarting or exited')
     .list('--filter <status=state>', 'the same as --status')
     .flag('--services', 'names of services only')
     .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
@@ -152,8 +153,15 @@ function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {
     const State = hasRunBefore ? 'restarting' : 'created';
     return { State, Health: '', ExitCode: '0', Status: capitalized(State) + reason };
   }
+  if (isBetweenRuns(spec, status)) {
+    const member = wholeMember(spec, status);
+    const ExitCode = String((member && lastExitOf(member))?.exitCode ?? 0);
+    return { State: 'restarting', Health: '', ExitCode, Status: `Restarting (${ExitCode}) ${age} ago` };
+  }
+  if (status.container?.paused === true)
+    return { State: 'paused', Health: '', ExitCode: '0', Status: `Up ${age} (Paused)` };
   const isChecked = (spec.container.healthCheck?.test[0] ?? 'NONE') !== 'NONE';
-  const verdict = status.state === 'starting' ? 'starting' : isUp(task) ? 'healthy' : 'unhealthy';
+  const verdict = isStarting(spec, status) ? 'starting' : isUp(task) ? 'healthy' : 'unhealthy';
   const Health = isChecked || verdict !== 'healthy' ? verdict : '';
   return { State: 'running', Health, ExitCode: '0', Status: `Up ${age}${Health && ` (${Health})`}` };
 }

@@ -5,7 +5,7 @@
  * manager and the task's node, whichever manager leads.
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import { type ErrorCode, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { type Caller, OWN_CALLER } from '../../../model/access/caller.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../../../model/api.ts';

@@ -314,6 +314,21 @@ test("ps and exec use Compose's names once all managers know them", async (t) =>
   assert.match(await compose('ps --format {{.Name}}={{.ID}}={{.Task}} a'), /^app_a\.1=(\w{12})=\1\n$/);
 });
 
+test('ps tells a container that is paused, or waits for its restart, from one that runs', async (t) => {
+  const { cli, compose } = await project(t, 'services: {a: {image: a}}');
+  await compose('up --no-wait');
+  const member = { name: '', state: 'backoff', isReady: false, restarts: 0, run: { exitCode: 3 } } as const;
+  for (const [status, expected] of [
+    [{ container: { containerId: 'a', pid: 1, paused: true } }, 'paused=0\n'],
+    [{ members: [member] }, 'restarting=3\n'],
+  ] as const) {
+    editList<Task>(cli, 'task.list', (tasks) =>
+      tasks.map((task) => ({ ...task, status: { ...task.status, state: 'running', ...status } })),
+    );
+    assert.equal(await compose('ps --format {{.State}}={{.ExitCode}}'), expected);
+  }
+});
+
 test('ps shows ports in host mode too', async (t) => {
   const { cli, compose } = await project(
     t,
