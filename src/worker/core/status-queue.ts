@@ -9,6 +9,7 @@ import type { StatusReport } from '../../model/session/messages.ts';
 import type { TaskStatus } from '../../model/objects.ts';
 import { announcesVolumes } from '../../model/task-state.ts';
 import type { WorkerState } from './local-task.ts';
+import { updatesSafely } from '../../model/workload/safe-update.ts';
 
 export type StatusQueue = ReadonlyMap<TaskId, TaskStatus>;
 export type StatusUpdates = StatusReport['updates'];
@@ -20,15 +21,18 @@ export function post(queue: StatusQueue, taskId: TaskId, status: TaskStatus): St
 
 /**
  * Whether a status is reported without the batching delay: an update's next step waits for it, and no operation in flight
- * could add to the batch. `running` is always delayed, so that an immediate exit can still replace it.
+ * could add to the batch. `running` is delayed, so that an immediate exit can still replace it.
  */
 export function isUrgent({ tasks }: WorkerState, taskId: TaskId, status: TaskStatus): boolean {
   const { state } = status;
   // Its own start waits for the response.
   if (state === 'starting' && announcesVolumes(status)) return tasks.get(taskId)?.areVolumesKnown !== true;
+  const task = tasks.get(taskId)?.task;
+  // Routers wait for this report, and a safe update keeps the old task even if this one exits at once.
+  if (state === 'running' && task) return updatesSafely(task.serviceAnnotations);
   return (
     (state === 'ready' || state === 'shutdown') &&
-    state === tasks.get(taskId)?.task?.desiredState &&
+    state === task?.desiredState &&
     tasks.values().every(({ busy }) => busy === null)
   );
 }

@@ -22,6 +22,7 @@ import { parseSessionMessage } from '../../../src/worker/connection/session-mess
 import { WorkerStore } from '../../../src/worker/store.ts';
 import { freshTaskId, makeTask } from '../../support/fixtures/worker.ts';
 import { afterProbe, dueProbes, type ProbesState } from '../../../src/worker/core/probes.ts';
+import { SAFE_UPDATE_LABEL } from '../../../src/model/workload/safe-update.ts';
 
 describe('assignments', () => {
   const set = (parts: Partial<AssignmentMessage>): AssignmentMessage => ({
@@ -316,8 +317,9 @@ test('a status is urgent if the task is ready or shut down as desired, and the n
     desiredState: Task['desiredState'],
     state: TaskStatus['state'],
     isOtherBusy = false,
+    labels = {},
   ): boolean => {
-    const task = makeTask({ desiredState });
+    const task = makeTask({ desiredState, serviceAnnotations: { name: 'web', labels } });
     const event = { kind: 'assignments', complete: true, put: [task, makeTask()], remove: [] } as const;
     const worker = reconcile(initialWorkerState(), event, 0).state;
     const tasks = new Map(worker.tasks);
@@ -326,6 +328,7 @@ test('a status is urgent if the task is ready or shut down as desired, and the n
     return isUrgent({ ...worker, tasks }, task.id, { ...task.status, state });
   };
   assert.equal(urgent('ready', 'ready'), true);
+  assert.equal(urgent('running', 'running', false, { [SAFE_UPDATE_LABEL]: 'true' }), true);
   assert.equal(urgent('shutdown', 'shutdown'), true);
   assert.equal(urgent('shutdown', 'shutdown', true), false);
   for (const state of ['ready', 'running', 'failed'] as const)

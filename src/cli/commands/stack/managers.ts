@@ -1,11 +1,17 @@
 /** Whether the managers store stacks. Until all of them are upgraded, stack commands fall back to older-clusters/. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { BASE_FEATURE_LEVEL, STACKS_LEVEL } from '../../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL, STACKS_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../../../base/feature-level.ts';
 import type { ApiConnection } from '../../context.ts';
+
+/** A level never falls, so a command that has seen this version's level need not ask again. */
+const reached = new WeakMap<ApiConnection, number>();
 
 /** Reads the cluster object: the level in `info` may lag on a manager that has just started. */
 export async function clusterLevel(api: ApiConnection): Promise<number> {
+  const known = reached.get(api);
+  if (known !== undefined) return known;
   const { featureLevel = BASE_FEATURE_LEVEL } = await api.call('cluster.inspect', {});
+  if (featureLevel >= SUPPORTED_FEATURE_LEVEL) reached.set(api, featureLevel);
   return featureLevel;
 }
 
