@@ -133,11 +133,16 @@ export interface ChannelRequest {
 }
 
 /** What is done to the main container of a running task. */
-export type TaskAction =
+export type ContainerAction =
   /** `signal` is a name, with or without `SIG`, or a number. */
   | { readonly kind: 'signal'; readonly signal: string }
   | { readonly kind: 'pause' }
   | { readonly kind: 'unpause' };
+
+export type TaskAction =
+  | ContainerAction
+  /** Begins to restart a project's task in place. `graceMs` replaces its main container's grace period. */
+  | { readonly kind: 'restart'; readonly graceMs?: number };
 
 export interface ControlRequest {
   readonly taskId: TaskId;

@@ -8,7 +8,7 @@
  * - A task is never reported as failed because its runtime is unreachable.
  */
 import { sleep, type Timer } from '../base/clock.ts';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../base/errors.ts';
 import type { NodeDescription, TaskStatus } from '../model/objects.ts';
 import type { ServiceId, TaskId } from '../model/ids.ts';
 import type { Inventory } from '../model/session/inventory.ts';
@@ -74,7 +74,7 @@ export class Agent {
   readonly #fence: TaskFence;
   readonly #probes: TaskProbes;
   readonly #ports: PortWatcher;
-  readonly #controls = new TaskControls();
+  readonly #controls = new TaskControls((taskId, graceMs) => this.restart(taskId, graceMs));
   readonly #sampler: NodeSampler;
   readonly #reverseDialer: ReverseDialer;
   readonly #leaderless: Leaderless;
@@ -175,6 +175,13 @@ export class Agent {
     const failures = await runBackupHooks(task, hook, { runtime, taskId: task.id, clock, signal }, env);
     return failures?.map((text) => concealedHookFailure(text, task.spec, this.#assignments.tables)) ?? null;
   };
+
+  /** Begins to restart a task in place. */
+  restart(taskId: TaskId, graceMs?: number): void {
+    if (!canRestart(this.#state.tasks.get(taskId), this.#state.tasks))
+      throw failedPrecondition(`task ${taskId} cannot restart in place; "swarmd task rm" replaces it`);
+    this.#dispatch({ kind: 'restart', taskId, graceMs });
+  }
 
   /** Asks the leader to start services that are scaled to zero. Does nothing without a session. */
   async wake(services: readonly ServiceId[]): Promise<void> {

@@ -16,7 +16,7 @@ import type {
   ChannelPurpose,
   LogBatch,
   LogRequest,
-  TaskAction,
+  ContainerAction,
   TaskChannel,
   TaskImage,
   TaskProcesses,
@@ -229,7 +229,7 @@ export interface Runtime {
   /** Whether any of the task's containers is paused, or has been since the monotonic time `sinceMs`. */
   wasPaused?(taskId: TaskId, sinceMs?: number): boolean;
   /** Acts on the main container. Throws FAILED_PRECONDITION if its state does not allow that. */
-  control?(taskId: TaskId, action: TaskAction, signal: AbortSignal): Promise<void>;
+  control?(taskId: TaskId, action: ContainerAction, signal: AbortSignal): Promise<void>;
   /** What only a runtime of containers knows about a task's main container. */
   readonly details?: ContainerDetails | undefined;
   /** A task's resource usage; null if it is not running. */

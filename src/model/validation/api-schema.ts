@@ -385,7 +385,8 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: {
       ref,
       action: anyObject.meta({
-        description: 'Its `kind` is `pause`, `unpause`, or `signal` with a `signal` such as `SIGHUP`.',
+        description:
+          'Its `kind` is `pause`, `unpause`, `signal` with a `signal` such as `SIGHUP`, or for a project `restart` with an optional `graceMs`.',
         type: 'object',
       }),
       once,

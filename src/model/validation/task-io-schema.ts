@@ -87,6 +87,7 @@ const taskAction = variants<TaskAction>({
   signal: { signal: z.string().regex(/^[A-Za-z0-9+-]{1,16}$/, 'expected a signal, such as SIGHUP or 1') },
   pause: {},
   unpause: {},
+  restart: { graceMs: z.int().min(0).max(99_999_000).optional() },
 });
 const controlRequest = object<ControlRequest>({ taskId, action: taskAction, once: text.optional() });
 

@@ -21,6 +21,7 @@ const actionNames = [
   'promote',
   'runJob',
   'removeTask',
+  'restartTask',
   'remove',
   'recreate',
   'deploy',
@@ -89,8 +90,8 @@ const themes: readonly (readonly Feature[])[] = [
     'shareImage',
   ],
   ['oneOff', 'projectNetwork', 'priority', 'volume', 'drain', 'stopDaemon'],
-  ['anonymousVolume', 'bundle', 'volume', 'removeVolume', 'up', 'rollback', 'drain', 'rejoin'],
   ['soleReplica', 'startFirst', 'update', 'rollback', 'bounce', 'drain', 'stopDaemon', 'stopEngine'],
+  ['restartTask', 'anonymousVolume', 'bundle', 'volume', 'removeVolume', 'up', 'rollback', 'drain', 'rejoin'],
 ];
 
 /** For a recovery from an old state: exclusive tasks that start and move in the time that is lost. */
@@ -102,7 +103,6 @@ const recoveryThemes: typeof themes = [
 const dataThemes: typeof themes = [
   ['volume', 'slotVolume', 'volumeAffinity', 'move', 'cancel', 'evacuate', 'bounce'],
   ['slotVolume', 'shares', 'budget', 'job', 'move', 'evacuate', 'pause'],
-  ['anonymousVolume', 'bundle', 'pin', 'move', 'evacuate', 'up', 'rollback'],
   ['backup', 'backUp', 'verify', 'restore', 'move', 'loseOwner'],
   ['backup', 'backUp', 'restore', 'removeNode', 'abandon', 'pruneVolume', 'removeVolume'],
   ['copies', 'loseOwner', 'move', 'rejoin'],

@@ -123,6 +123,13 @@ export class Operator {
     },
     runJob: (ref) => this.#call('service.run', { ref, replace: this.#dice.chance(500) }),
     removeTask: (name) => removeTask(this.#ledger, this.#call.bind(this), name, this.#anyCaller()),
+    restartTask: async (service) => {
+      const tasks = await this.#call('task.list', { service, node: null, stack: null });
+      const task = this.#dice.pick(tasks.filter(isWanted));
+      if (task === undefined) return;
+      this.#ledger.restartedTasks.add(task.id);
+      await this.#call('task.control', { ref: task.id, action: { kind: 'restart' } }, this.#anyCaller());
+    },
     remove: (ref) => this.#call('service.remove', { ref }),
     recreate: async (ref) => {
       await this.#call('service.remove', { ref });

@@ -15,6 +15,7 @@ import type {
 } from '../../../src/model/spec.ts';
 import type { Dice } from '../draws.ts';
 import { ANONYMOUS_PATH, IMAGE_WITH_VOLUME } from '../world/runtime.ts';
+import { KEEP_CONTAINER_LABEL } from '../../../src/model/workload/traits.ts';
 import { maybe, type Patch, type Recipe } from './recipe.ts';
 import { DEFAULT_RESTART_LABEL } from '../../../src/model/workload/one-shot.ts';
 import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
@@ -440,6 +441,7 @@ export const serviceSettings = {
     labels: { ...OF_PROJECT, [SAFE_UPDATE_LABEL]: 'true' },
     update: { order: 'start-first' },
   }),
+  newContainers: () => ({ labels: { [KEEP_CONTAINER_LABEL]: 'false' } }),
   slowStart: () => ({
     labels: { [SLOW_START_LABEL]: 'true' },
     ...container({ healthCheck: { test: ['CMD', 'slow'] } }),

@@ -13,6 +13,7 @@ import type { UpdateConfig } from '../../../model/spec.ts';
 import { hasEnded, isHeldBack, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
 import type { StateView } from '../../state/view.ts';
+import { wholeMember } from '../../../model/status/restarts.ts';
 import { isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { startsAfter, stopTask } from '../replacement/replace.ts';
 import { handoverRules } from '../replacement/rules.ts';
@@ -131,6 +132,7 @@ function isUnderWay(view: StateView, task: Task): boolean {
       return false;
     case 'under-way':
     case 'up':
+      if (wholeMember(task.spec, task.status)?.exitsInRow !== undefined) return false;
       // A delayed start means that the task replaces a successor that has failed already.
       return !(isHeldBack(task) && task.delayedStart !== undefined) && restartCause(view, task) === null;
   }

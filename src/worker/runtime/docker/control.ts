@@ -3,7 +3,7 @@ import type Dockerode from 'dockerode';
 import type { Clock } from '../../../base/clock.ts';
 import { failedPrecondition, hasCode } from '../../../base/errors.ts';
 import type { TaskId } from '../../../model/ids.ts';
-import type { TaskAction, TaskImage, TaskProcesses } from '../../../model/task-io.ts';
+import type { ContainerAction, TaskImage, TaskProcesses } from '../../../model/task-io.ts';
 import type { ContainerDetails, RuntimeTaskState } from '../../types.ts';
 import type { DockerEngine } from './engine.ts';
 import { withoutDeadlock } from '../../volumes/stores/freezer.ts';
@@ -26,7 +26,7 @@ export class DockerControl implements ContainerDetails {
     this.#inspect = inspect;
   }
 
-  async control(taskId: TaskId, action: TaskAction, signal: AbortSignal): Promise<void> {
+  async control(taskId: TaskId, action: ContainerAction, signal: AbortSignal): Promise<void> {
     const { Id, State } = await this.#inspect(taskId, signal);
     const refusal = (state: string): Error =>
       failedPrecondition(`the container of task ${taskId} is ${state}`);

@@ -13,7 +13,13 @@ import type { Logger } from '../../../base/log.ts';
 import type { Random } from '../../../base/random.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import type { NodeDescription, Task } from '../../../model/objects.ts';
-import type { LogBatch, LogRequest, TaskAction, TaskChannel, TaskStats } from '../../../model/task-io.ts';
+import type {
+  LogBatch,
+  LogRequest,
+  ContainerAction,
+  TaskChannel,
+  TaskStats,
+} from '../../../model/task-io.ts';
 import { checkedHealth, initialHealth } from '../../core/health.ts';
 import { TaskApiSocket } from './sandbox/api-socket.ts';
 import { downloadsOf, fetchArtifacts, removeDownloads } from '../artifacts/downloads.ts';
@@ -357,7 +363,7 @@ export class ProcessRuntime implements Runtime {
     return { host: '127.0.0.1', port: mapping?.hostPort ?? port };
   }
 
-  async control(taskId: TaskId, action: TaskAction): Promise<void> {
+  async control(taskId: TaskId, action: ContainerAction): Promise<void> {
     if (action.kind !== 'signal')
       throw failedPrecondition(`cannot ${action.kind} task ${taskId}: it is a process, not a container`);
     const run = await readRun(taskDirectory(this.#root, taskId));

@@ -3,6 +3,7 @@ import { NameTable } from '../../../../src/dns/table.ts';
 import { QuotaUsage } from '../../../../src/manager/admission/quotas/usage.ts';
 import { ONE_OFF_LABEL } from '../../../../src/model/stack/one-off.ts';
 import { UNHEALTHY_ERROR } from '../../../../src/model/status/texts.ts';
+import { Agent } from '../../../../src/worker/agent.ts';
 import { patch, planWith, planWithSpecs, rewriteActions } from '../../patches.ts';
 import { calm, type Mutant } from './mutant.ts';
 
@@ -40,6 +41,24 @@ export const lifecycleMutants = {
     skipsHealing: true,
     patch: () => planWith(['replicated'], { task: ({ finished: _finished, ...task }) => task }),
     stake: calm(['oneShot'], { workloadEveryMs: 5_000 }),
+  },
+  'restart-unasked': {
+    defect: 'a node restarts its running containers in place',
+    promise: 'lifecycle',
+    violation: /^in place: /,
+    skipsHealing: true,
+    patch: () =>
+      patch(
+        Agent.prototype,
+        'refreshDescription',
+        (original) =>
+          function (this: Agent) {
+            for (const { id, task, status } of this.tasks())
+              if (task?.inPlace && status.state === 'running') this.restart(id);
+            return original.call(this);
+          },
+      ),
+    stake: { theme: ['anonymousVolume', 'projectNetwork', 'shares', 'restartTask', 'drain', 'rollback'] },
   },
   'fail-slow-starters': {
     defect: 'a slow starter fails with its health check',

@@ -91,6 +91,7 @@ export function restartsInPlace(ledger: Ledger): PromiseCheck {
       const hasOtherCause = ledger.restartedTasks.has(id) || (spec.shares ?? container.pod) !== undefined;
       if (container.revivedAfter === 'stop' && !hasOtherCause)
         ledger.breach(`in place: ${describeRun(run)} was stopped and started unasked`);
+      if (container.revivedAfter === 'stop') ledger.count('check.restartAfterStop');
       if (hasOtherCause) return;
       const { condition, maxAttempts, windowMs } = spec.restart;
       const count = (attempts.get(id) ?? 0) + 1;
