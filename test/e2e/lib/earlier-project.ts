@@ -47,6 +47,12 @@ networks:
 
 /** The next `up` replaces the tasks of 0.2.0 by itself; those of a later release are replaced by force. */
 export async function assertProjectKeepsItsData(manager: Daemon, release: Release): Promise<void> {
+  if (release !== '0.2.0') {
+    // The release's own container starts again.
+    await manager.run('exec', 'shop_db', 'touch', '/own');
+    await manager.run('compose', '-p', 'shop', 'restart', '-t', '0', 'db');
+    await manager.run('exec', 'shop_db', 'test', '-e', '/own');
+  }
   const hostname = await manager.run('exec', 'shop_app', 'hostname');
   if (release === '0.2.0') {
     const diff = await upProject(manager);

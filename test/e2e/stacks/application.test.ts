@@ -233,6 +233,16 @@ test("compose cp keeps a file's owner", async () => {
   assert.equal(await succeeds('compose', 'exec', '-u', '1234', 'db', 'cat', '/private'), 'mine');
 });
 
+test('compose restart keeps the task, its files and the rollback target', async () => {
+  const versionOf = async () => (await manager.call('service.inspect', { ref: 'teamnotes_db' })).specVersion;
+  const [version, [earlier]] = [await versionOf(), await manager.waitForRunning('teamnotes_db', 1)];
+  await succeeds('compose', 'restart', '--no-deps', 'db');
+  const [later] = await manager.waitForRunning('teamnotes_db', 1);
+  assert.deepEqual([later?.id, await versionOf()], [earlier?.id, version]);
+  assert.notEqual(later?.status.container?.pid, earlier?.status.container?.pid);
+  assert.equal(await succeeds('compose', 'exec', '-u', '1234', 'db', 'cat', '/private'), 'mine');
+});
+
 test("compose run has the service's volume on its node, all output and the exit code", async () => {
   await succeeds('compose', 'exec', 'db', 'sh', '-c', 'echo real >/data/mark');
   const { code, stdout } = await swarmd(

@@ -7,6 +7,7 @@ import { registerDown } from './down.ts';
 import { registerProjectCopy, registerProjectExec } from './exec.ts';
 import { withProjectFlags } from './find-project.ts';
 import { registerProjectBuild, registerProjectPull } from './images.ts';
+import { registerRestart } from './restart.ts';
 import { registerProjectRemove } from './remove.ts';
 import { registerLifecycle } from './lifecycle.ts';
 import { registerProjectLogs } from './logs.ts';
@@ -38,6 +39,7 @@ export function registerCompose(program: SwarmdCommand, run: Run): void {
   registerProjectRun(compose, run);
   registerCreate(compose, run);
   registerLifecycle(compose, run);
+  registerRestart(compose, run);
   registerProjectRemove(compose, run);
   registerProjectBuild(compose, run);
   registerProjectPull(compose, run);

@@ -1,4 +1,4 @@
-/** `compose stop`, `start` and `restart`. */
+/** `compose stop` and `start`, and what `restart` shares with them. */
 import { sleep } from '../../../base/clock.ts';
 import { failedPrecondition } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
@@ -24,52 +24,51 @@ import { plainDeployOptions } from '../stack/deploy-options.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { type DeployedProject, hasFinishedSlot, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
 import { INTERRUPTED, removeOneOff } from './one-off.ts';
-import { changeService, restarted, startService, withLabels } from './change.ts';
+import { changeService, startService, withLabels } from './change.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { unwrap } from '../../flags/values.ts';
 
-interface Flags {
+export interface Flags {
   readonly force?: boolean;
   readonly deps?: boolean;
   readonly timeout?: string;
   readonly waitTimeout?: string;
 }
 
+export function registerVerb(
+  compose: SwarmdCommand,
+  run: Run,
+  name: string,
+  description: string,
+  work: (cli: CliEnv, api: ApiConnection, project: DeployedProject, flags: Flags) => Promise<number>,
+): SwarmdCommand {
+  const command = compose.sub(name, description).argument(...SERVICES_ARGUMENT);
+  if (name === 'start')
+    command
+      .flag('--wait', 'has no effect: the command always waits')
+      .value('--wait-timeout <seconds>', 'how long to wait');
+  else
+    command
+      .flag('--force', 'go on even if anonymous volumes may be lost')
+      .value('-t, --timeout <seconds>', STOP_TIMEOUT);
+  runWithApi(command, run, async (api, cli, keys) => {
+    const project = await findDeclared(cli, api, command, keys);
+    const oneOff = keys.length > 0 && project.services.find(({ spec }) => isOneOff(spec));
+    if (oneOff && name !== 'stop')
+      throw failedPrecondition(`${oneOff.spec.name} runs only once; use "swarmd compose run"`);
+    const services = project.services.filter(
+      ({ spec, launch }) => (keys.length > 0 || !isOneOff(spec)) && !spec.selector && !launch,
+    );
+    return await work(cli, api, { ...project, services }, command.opts<Flags>());
+  });
+  return command;
+}
+
 export function registerLifecycle(compose: SwarmdCommand, run: Run): void {
-  const verb = (
-    name: string,
-    description: string,
-    work: (cli: CliEnv, api: ApiConnection, project: DeployedProject, flags: Flags) => Promise<number>,
-  ): SwarmdCommand => {
-    const command = compose.sub(name, description).argument(...SERVICES_ARGUMENT);
-    if (name === 'start')
-      command
-        .flag('--wait', 'has no effect: the command always waits')
-        .value('--wait-timeout <seconds>', 'how long to wait');
-    else
-      command
-        .flag('--force', 'go on even if anonymous volumes may be lost')
-        .value('-t, --timeout <seconds>', STOP_TIMEOUT);
-    runWithApi(command, run, async (api, cli, keys) => {
-      const project = await findDeclared(cli, api, command, keys);
-      const oneOff = keys.length > 0 && project.services.find(({ spec }) => isOneOff(spec));
-      if (oneOff && name !== 'stop')
-        throw failedPrecondition(`${oneOff.spec.name} runs only once; use "swarmd compose run"`);
-      const services = project.services.filter(
-        ({ spec, launch }) => (keys.length > 0 || !isOneOff(spec)) && !spec.selector && !launch,
-      );
-      return await work(cli, api, { ...project, services }, command.opts<Flags>());
-    });
-    return command;
-  };
-  verb('stop', 'stop services until "start" or "up"; their containers stay', stop);
-  verb('start', 'start stopped services, and those that they depend on', start);
-  verb('restart', 'replace the containers of services; their volumes stay', restart).flag(
-    '--no-deps',
-    'refuse if "depends_on" would restart other services',
-  );
+  registerVerb(compose, run, 'stop', 'stop services until "start" or "up"; their containers stay', stop);
+  registerVerb(compose, run, 'start', 'start stopped services, and those that they depend on', start);
 }
 
 function namesOf(services: readonly ServiceView[]): string[] {
@@ -77,7 +76,7 @@ function namesOf(services: readonly ServiceView[]): string[] {
 }
 
 /** Throws if new containers of these services may lack their anonymous volumes. */
-async function requireLastingVolumes(
+export async function requireLastingVolumes(
   api: ApiConnection,
   { services, tasks }: DeployedProject,
   { force, stops }: { readonly force: boolean; readonly stops: boolean },
@@ -201,7 +200,7 @@ async function awaitStop(
   }
 }
 
-function inStartOrder({ all, services }: DeployedProject): ServiceView[] {
+export function inStartOrder({ all, services }: DeployedProject): ServiceView[] {
   const names = withPrerequisites(
     all.map(({ spec }) => spec),
     namesOf(services),
@@ -224,51 +223,25 @@ async function start(
   const services = inStartOrder(project).filter(
     (service) => isStartable(service, tasks) || (startsSlots && hasFinishedSlot(service, tasks)),
   );
-  return await startAgain(cli, api, stack, services, wait);
+  for (const { id } of services) await startService(cli, api, id);
+  return await awaitServices(cli, api, stack, services, wait);
 }
 
-async function restart(
-  cli: CliEnv,
-  api: ApiConnection,
-  project: DeployedProject,
-  { force = false, deps, timeout }: Flags,
-): Promise<number> {
-  const labels = await timeoutLabels(api, project.stack, timeout);
-  const names = namesOf(project.services);
-  const followers = project.all.filter(
-    ({ spec }) =>
-      !names.includes(spec.name) && spec.dependsOn?.some((one) => one.restart && names.includes(one.service)),
-  );
-  if (deps === false && followers.length > 0)
-    throw failedPrecondition(
-      `${namesOf(followers).join(', ')} would restart too, because of "restart: true" in depends_on; nothing was changed`,
-    );
-  await requireLastingVolumes(api, project, { force, stops: false });
-  return await startAgain(
-    cli,
-    api,
-    project.stack,
-    inStartOrder(project).filter((one) => project.services.includes(one)),
-    { labels },
-  );
-}
-
-async function startAgain(
+/** Waits as `up` does, and resolves to the exit code. */
+export async function awaitServices(
   cli: CliEnv,
   api: ApiConnection,
   stack: string,
   services: readonly ServiceView[],
-  { labels, waitMs }: { readonly labels?: Labels; readonly waitMs?: number },
+  {
+    waitMs,
+    changed = services,
+  }: { readonly waitMs?: number; readonly changed?: readonly ServiceView[] } = {},
 ): Promise<number> {
   if (services.length === 0) return 0;
-  const tasks = await api.call('task.list', { service: null, node: null, stack });
-  for (const service of services)
-    await (labels === undefined || isStartable(service, tasks)
-      ? startService(cli, api, service.id)
-      : changeService(cli, api, service.id, (spec) => restarted(spec, labels)));
   const names = namesOf(services);
   const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
-  const deployed = { stack, services: names, changed: new Set(names), before, revision: null };
+  const deployed = { stack, services: names, changed: new Set(namesOf(changed)), before, revision: null };
   const exitCode = await waitForStack(cli, api, deployed, {
     ...plainDeployOptions,
     timeoutMs: waitMs || plainDeployOptions.timeoutMs,

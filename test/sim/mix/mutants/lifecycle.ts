@@ -58,7 +58,7 @@ export const lifecycleMutants = {
             return original.call(this);
           },
       ),
-    stake: { theme: ['anonymousVolume', 'projectNetwork', 'shares', 'restartTask', 'drain', 'rollback'] },
+    stake: calm(['anonymousVolume']),
   },
   'fail-slow-starters': {
     defect: 'a slow starter fails with its health check',

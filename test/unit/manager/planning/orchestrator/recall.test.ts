@@ -5,6 +5,7 @@ import { assignedTask, endpointOf } from '../../../../../src/manager/cluster/dis
 import { goneAt } from '../../../../../src/manager/planning/replacement/claims.ts';
 import { isDesired, isServing } from '../../../../../src/model/task-state.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 import { withTransition } from '../../../../../src/manager/cluster/dispatcher/node-writes.ts';
 import { taskCountsOf } from '../../../../../src/manager/calls/views/services.ts';
@@ -284,3 +285,30 @@ for (const returns of [true, false])
     } else stay('ready', 10_000, others[1]);
     assert.equal(standIns(), returns ? 0 : 1);
   });
+
+const ofProject = { labels: { [PROJECT_LABEL]: 'true' } };
+
+test("a project's task with data outlasts a reboot after which its engine is late", () => {
+  const { cluster, task, stay, assertKept } = site({ ...ofProject, ...bound['a task with required data'] });
+  const { description } = cluster.node(task().nodeId);
+  const describe = (facts) => {
+    const node = cluster.node(task().nodeId);
+    const object = { ...node, description: { ...description, featureLevel: 9, ...facts } };
+    cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  };
+  stay('down', 600_000);
+  describe({ runtimes: [], isEngineAwaited: true });
+  stay('ready', 60_000);
+  describe({});
+  cluster.advance(5_000);
+  assertKept();
+});
+
+test("only a project's task is told to restart in place, unless its label says otherwise", () => {
+  const off = { labels: { ...ofProject.labels, 'swarmd.keep-container': 'false' } };
+  const sent = [ofProject, off, {}].map(site).map(({ cluster, task }) => assignedTask(cluster.store, task()));
+  assert.deepEqual(
+    sent.map(({ inPlace }) => inPlace),
+    [{}, undefined, undefined],
+  );
+});

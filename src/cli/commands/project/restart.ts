@@ -1,0 +1,171 @@
+/** `compose restart`. Nodes restart running containers in place (ADR 139); other services get new tasks. */
+import { sleep } from '../../../base/clock.ts';
+import { failedPrecondition, SwarmdError } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import type { Task } from '../../../model/objects.ts';
+import { needsRunning } from '../../../model/placement/sharing.ts';
+import { stopTimeMs } from '../../../model/pod.ts';
+import { isStarting, wholeMember } from '../../../model/status/restarts.ts';
+import { hasRun, isLive } from '../../../model/task-state.ts';
+import { keepsItsContainer } from '../../../model/workload/in-place.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printLine } from '../../output/format.ts';
+import { POLL_MS } from '../../wait.ts';
+import { clusterLevel } from '../stack/managers.ts';
+import { changeService, restarted, startService } from './change.ts';
+import { type DeployedProject, hasFinishedSlot, isStartable } from './deployed.ts';
+import { awaitServices, type Flags, inStartOrder, registerVerb, requireLastingVolumes } from './lifecycle.ts';
+import { timeoutLabels } from './stop-timeout.ts';
+
+/** How long a node may take to restart a container, beyond the container's time to stop. */
+const RESTART_WAIT_MS = 120_000;
+
+export function registerRestart(compose: SwarmdCommand, run: Run): void {
+  registerVerb(compose, run, 'restart', 'restart the containers of services', restart).flag(
+    '--no-deps',
+    'do not restart the services that depend on them with "restart: true"',
+  );
+}
+
+async function restart(
+  cli: CliEnv,
+  api: ApiConnection,
+  project: DeployedProject,
+  { force = false, deps = true, timeout }: Flags,
+): Promise<number> {
+  const { stack, all } = project;
+  const labels = await timeoutLabels(api, stack, timeout);
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  const isInPlace = await inPlaceCheck(api, all, tasks);
+  const chosen = deps ? withFollowers(all, project.services) : project.services;
+  const replaced = chosen.filter((service) => !isInPlace(service));
+  // The managers restart the dependants of a service whose tasks are replaced.
+  const updated = replaced.filter((service) => !isStartable(service, tasks));
+  const unasked = withFollowers(all, updated).filter((service) => !project.services.includes(service));
+  if (!deps && unasked.length > 0)
+    throw failedPrecondition(
+      `${unasked.map(({ spec }) => spec.name).join(', ')} would restart too, because of "restart: true" in depends_on; nothing was changed`,
+    );
+  const services = inStartOrder({ ...project, services: chosen }).filter(
+    (one) => chosen.includes(one) && !unasked.includes(one),
+  );
+  await requireLastingVolumes(api, { ...project, services: replaced, tasks }, { force, stops: false });
+  const canConverge = (one: ServiceView): boolean =>
+    !isInPlace(one) || isStartable(one, tasks) || !isHeld(one);
+  for (let rest = services; rest.length > 0; ) {
+    const wave = rest.filter((one) => !rest.some((other) => follows(one, other)));
+    for (const service of wave) {
+      if (updated.includes(service))
+        await changeService(cli, api, service.id, (spec) => restarted(spec, labels));
+      else if (isStartable(service, tasks) || hasFinishedSlot(service, tasks))
+        await startService(cli, api, service.id);
+    }
+    await Promise.all(wave.filter(isInPlace).map((one) => restartReplicas(cli, api, one, tasks, timeout)));
+    rest = rest.filter((one) => !wave.includes(one));
+    const needed = wave.filter((one) => rest.some((next) => isInPlace(next) && awaits(next, one)));
+    const exitCode = await awaitServices(cli, api, stack, needed.filter(canConverge), { changed: [] });
+    if (exitCode !== 0) return exitCode;
+  }
+  return await awaitServices(cli, api, stack, services.filter(canConverge), { changed: replaced });
+}
+
+/** Whether its update is paused or waits for a dependency, which a restart in place does not change. */
+function isHeld({ updateStatus, dependencyStatus }: ServiceView): boolean {
+  return isPaused(updateStatus) || dependencyStatus?.wait !== undefined;
+}
+
+function follows({ spec }: ServiceView, other: ServiceView): boolean {
+  return spec.dependsOn?.some((one) => one.restart && one.service === other.spec.name) === true;
+}
+
+/** Whether the service follows only once the other is healthy, or has completed. */
+function awaits({ spec }: ServiceView, other: ServiceView): boolean {
+  const dependency = spec.dependsOn?.find((one) => one.restart && one.service === other.spec.name);
+  return dependency !== undefined && dependency.condition !== 'started';
+}
+
+/** The services, and those that `restart: true` in `depends_on` restarts after them, also indirectly. */
+function withFollowers(all: readonly ServiceView[], services: readonly ServiceView[]): ServiceView[] {
+  const found = new Set(services);
+  for (const cause of found)
+    for (const one of all) if (follows(one, cause) && !one.spec.schedule) found.add(one);
+  return [...found];
+}
+
+/** Returns a predicate for the services whose live tasks can all restart in place, with their sharers. */
+async function inPlaceCheck(
+  api: ApiConnection,
+  all: readonly ServiceView[],
+  tasks: readonly Task[],
+): Promise<(service: ServiceView) => boolean> {
+  if ((await clusterLevel(api)) < LEVEL_0_4) return () => false;
+  const nodes = await api.call('node.list', {});
+  const older = nodes.filter(({ description }) => (description.featureLevel ?? 0) < LEVEL_0_4);
+  const canRestart = (service: ServiceView): boolean =>
+    liveTasks(service, tasks).every(
+      (task) => keepsItsContainer(service, task) && !older.some(({ id }) => id === task.nodeId),
+    ) && all.every((one) => !needsRunning(one.spec.task, service.spec.name) || canRestart(one));
+  return (service) => keepsItsContainer(service, { spec: service.spec.task }) && canRestart(service);
+}
+
+function liveTasks({ id }: ServiceView, tasks: readonly Task[]): Task[] {
+  return tasks.filter((task) => task.serviceId === id && isLive(task));
+}
+
+/** As many at a time as in an update, so that the others serve meanwhile. */
+async function restartReplicas(
+  cli: CliEnv,
+  api: ApiConnection,
+  service: ServiceView,
+  tasks: readonly Task[],
+  timeout: string | undefined,
+): Promise<void> {
+  const queue = liveTasks(service, tasks)
+    .filter(hasRun)
+    .sort((a, b) => a.slot - b.slot);
+  if (queue.length > 0) printLine(cli, `Restarting ${service.spec.name}`);
+  const graceMs = timeout === undefined ? undefined : Number(timeout) * 1_000;
+  while (queue.length > 0) {
+    const batch = queue.splice(0, service.spec.update.parallelism || queue.length);
+    await Promise.all(
+      batch.map(({ id }) => restartTask(cli, api, id, graceMs, queue.length > 0 || isHeld(service))),
+    );
+  }
+}
+
+/** Resolves once the task runs again or has ended; with `untilUp`, only once it serves or is in trouble. */
+async function restartTask(
+  { clock, interrupt }: CliEnv,
+  api: ApiConnection,
+  ref: string,
+  graceMs: number | undefined,
+  untilUp: boolean,
+): Promise<void> {
+  const before = await api.call('task.inspect', { ref });
+  if (!isLive(before)) return;
+  const { spec, serviceAnnotations } = before;
+  const lastStart = wholeMember(spec, before.status)?.run?.startedAt;
+  await api.call('task.control', {
+    ref,
+    action: { kind: 'restart', ...(graceMs !== undefined && { graceMs }) },
+  });
+  const deadlineMs = clock.monotonicMs() + stopTimeMs(spec) + (graceMs ?? 0) + RESTART_WAIT_MS;
+  for (;;) {
+    await sleep(clock, POLL_MS, interrupt);
+    const task = await api.call('task.inspect', { ref });
+    const { status } = task;
+    const member = wholeMember(spec, status);
+    const hasBegun = member?.state !== 'waiting' && member?.run?.startedAt !== lastStart;
+    const isLate = clock.monotonicMs() >= deadlineMs;
+    const isAwaited = untilUp && isStarting(spec, status) && status.error === '' && !isLate;
+    if (!isLive(task) || (hasBegun && !isAwaited)) return;
+    if (isLate)
+      throw new SwarmdError(
+        'TIMEOUT',
+        `a container of ${serviceAnnotations.name} has not started again; see "swarmd service ps ${serviceAnnotations.name}"`,
+      );
+  }
+}
