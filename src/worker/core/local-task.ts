@@ -136,6 +136,25 @@ export interface WorkerState {
   readonly sequence: number;
 }
 
+/** The next step of a task. */
+export type Advance =
+  /** The record changed. `status` must also be persisted and reported; `record` is local only. */
+  | { readonly kind: 'status'; readonly local: LocalTask }
+  | { readonly kind: 'record'; readonly local: LocalTask }
+  | { readonly kind: 'run'; readonly operation: Operation }
+  | { readonly kind: 'abort'; readonly local: LocalTask }
+  | { readonly kind: 'forget' };
+
+/** What a transition depends on besides the task. */
+export interface StepContext {
+  readonly nowMs: number;
+  readonly complete: boolean;
+  readonly leaving: boolean;
+  readonly isLeaderless?: boolean;
+  /** All tasks of the node, for those that share. */
+  readonly tasks: ReadonlyMap<TaskId, LocalTask>;
+}
+
 /** Why an operation failed. */
 export interface OperationFailure {
   readonly code: ErrorCode;

@@ -18,12 +18,20 @@ import { STOP_REASONS } from '../../model/status/texts.ts';
 import { hasEnded } from '../../model/task-state.ts';
 import { delayInPlaceMs, GOOD_RUN_MS, type TaskInPlace } from '../../model/workload/in-place.ts';
 import { endsOneShot } from '../../model/workload/one-shot.ts';
-import { DRAIN_MS, isBefore, isDown, type LocalTask, memberOf, type Observation } from './local-task.ts';
+import {
+  type Advance,
+  DRAIN_MS,
+  isBefore,
+  isDown,
+  type LocalTask,
+  memberOf,
+  type Observation,
+  type StepContext,
+} from './local-task.ts';
 import { hasSucceeded } from './pod.ts';
 import { exitText, RESTART_RESET_MS, restartText, runOf } from './pod-restarts.ts';
 import { mayStartAgain } from './resume.ts';
 import { awaitedProvider, hasProviderDown, namespaceSharers } from './sharing.ts';
-import type { Advance, StepContext } from './task-step.ts';
 
 /**
  * Exits that follow the first one faster than this count as one with it. A program that only waits a moment

@@ -14,6 +14,7 @@ import { backoffMs } from '../../base/backoff.ts';
 import type { TaskStatus } from '../../model/objects.ts';
 import { compareTaskStates, hasEnded, isTerminalState, type TaskState } from '../../model/task-state.ts';
 import {
+  type Advance,
   isBefore,
   isDown,
   isRetriable,
@@ -27,13 +28,13 @@ import {
   RETRY_BASE_MS,
   RETRY_CAP_MS,
   runState,
+  type StepContext,
 } from './local-task.ts';
 import { isSettled } from './pod.ts';
 import { beginRebuild, isIncomplete, isPartial, rebuildOperation } from './rebuild.ts';
 import { mayBeginAnew, mayResume, mayStartAgain, resumed } from './resume.ts';
 import { awaitedProvider, awaitsContainer, lendsVolumes } from './sharing.ts';
 import { noticeOf, restartStep } from './task-restarts.ts';
-import type { TaskId } from '../../model/ids.ts';
 import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
 import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
 import { isPod } from '../../model/pod.ts';
@@ -42,26 +43,7 @@ import { sharedBundles } from '../../model/stack/sent-files.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { updatesSafely } from '../../model/workload/safe-update.ts';
 
-/** The next step of a task. */
-export type Advance =
-  /** The record changed. `status` must also be persisted and reported; `record` is local only. */
-  | { readonly kind: 'status'; readonly local: LocalTask }
-  | { readonly kind: 'record'; readonly local: LocalTask }
-  | { readonly kind: 'run'; readonly operation: Operation }
-  | { readonly kind: 'abort'; readonly local: LocalTask }
-  | { readonly kind: 'forget' };
-
 type Change = Extract<Advance, { kind: 'status' | 'record' }>;
-
-/** What a transition depends on besides the task. */
-export interface StepContext {
-  readonly nowMs: number;
-  readonly complete: boolean;
-  readonly leaving: boolean;
-  readonly isLeaderless?: boolean;
-  /** All tasks of the node, for those that share. */
-  readonly tasks: ReadonlyMap<TaskId, LocalTask>;
-}
 
 /** The next transition of a task, or null when there is nothing to do for now. */
 export function advance(local: LocalTask, context: StepContext): Advance | null {
