@@ -9,6 +9,7 @@ import { conditionsOf, waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { printError, printLine, printRaw, styled } from './output/format.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
+import { awaitedCheck } from '../presentation/awaited-check.ts';
 import { type Problem, progressView, type ProgressView } from './output/progress.ts';
 import { StackProgress } from './output/stack-progress.ts';
 import { humanDuration } from '../presentation/format.ts';
@@ -205,7 +206,7 @@ async function pollUntilOutcome(
       if (options.timeoutMs !== null && now - startedAt > options.timeoutMs && isAccepted !== false) {
         if (isAccepted === true && view.done >= view.desired) return { kind: 'converged' };
         const why = view.errors.at(-1) ?? {
-          message: portWait(result) ?? `${view.done} of ${view.desired} tasks run`,
+          message: portWait(result) ?? checkAmong(tasks) ?? `${view.done} of ${view.desired} tasks run`,
         };
         const time = humanDuration(options.timeoutMs);
         return {
@@ -394,7 +395,7 @@ function convergedText({ view, service, tasks }: PollResult): string {
   return tasks.some(({ status }) => status.state === 'running') ? 'running' : 'completed';
 }
 
-/** What the service waits for, if that may take long: a dependency, a volume or a node. */
+/** What the service waits for, if that may take long: a dependency, a volume, a node or a check. */
 function longWait({ service, tasks }: PollResult): string | undefined {
   const held = tasks
     .filter((task) => isLive(task) && !(isGlobal(service) && isUnreachable(task)))
@@ -402,7 +403,11 @@ function longWait({ service, tasks }: PollResult): string | undefined {
     .find(({ reason }) =>
       ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown', 'Retrying'].includes(reason),
     );
-  return (service.dependencyStatus?.wait ?? held)?.message;
+  return (service.dependencyStatus?.wait ?? held)?.message ?? checkAmong(tasks);
+}
+
+function checkAmong(tasks: readonly Task[]): string | undefined {
+  return tasks.map(awaitedCheck).find((text) => text !== '');
 }
 
 /** The port that a new task has not opened yet. */

@@ -145,7 +145,11 @@ export class Agent {
       membersOf: (taskId: TaskId) => this.#state.tasks.get(taskId)?.status.members,
       changed: (taskId: TaskId) => this.#dispatch({ kind: 'changed', taskId }),
     };
-    this.#probes = new TaskProbes({ ...watching, specOf: (taskId) => watching.taskOf(taskId)?.spec });
+    this.#probes = new TaskProbes({
+      ...watching,
+      specOf: (taskId) => watching.taskOf(taskId)?.spec,
+      serviceOf: (id) => this.#assignments.tables.service.get(id),
+    });
     this.#ports = new PortWatcher({ ...watching, read: dependencies.readBindings });
   }
 

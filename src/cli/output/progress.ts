@@ -16,6 +16,7 @@ import { groupSlots, type Slot } from '../../model/slots/slot.ts';
 import { classifySlot, type SlotState } from '../../model/slots/slot-state.ts';
 import { isUpdating } from '../../model/status/service-status.ts';
 import { splitUpdateWait } from '../../model/status/texts.ts';
+import { awaitedCheck } from '../../presentation/awaited-check.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { hasEnded, isActive, isTerminalState, isUnreachable, taskStateRank } from '../../model/task-state.ts';
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
@@ -221,7 +222,7 @@ function slotLine(slot: SlotView, label: string): string {
   }
   // The view has one line for what the whole service waits for.
   const isHeld = findCondition(task, 'Waiting')?.reason === 'AwaitingDependency';
-  const waiting = (isHeld ? '' : waitingFor(task)) || taskWarnings(task).join('; ');
+  const waiting = (isHeld ? '' : waitingFor(task)) || taskWarnings(task).join('; ') || awaitedCheck(task);
   return `${label}: ${task.status.state.padEnd(9)} ${bar(task.status.state)}${waiting === '' ? '' : ` ${waiting}`}`;
 }
 

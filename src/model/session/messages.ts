@@ -150,6 +150,8 @@ export interface ServiceRecord {
   readonly selector?: SelectorRecord;
   readonly networkPolicy?: NetworkPolicy;
   readonly stopTimeout?: StopTimeout;
+  /** A failed health check does not stop its task, if that has data. */
+  readonly keepsUnhealthy?: true;
   /** Of the stored Kubernetes object from which it is derived. */
   readonly namespace?: string;
   readonly offer?: ServiceOffer;

@@ -25,6 +25,10 @@ export interface Traits {
   readonly keepsWarningsOnExit: boolean;
   /** Tasks that are not healthy yet get traffic while the service has no ready task. */
   readonly servesWhileStarting: boolean;
+  /** After each start, the node runs the health check without waiting for the check's interval. */
+  readonly checksHealthEarly: boolean;
+  /** A sole replica with data keeps running, and keeps its traffic, while its health check fails. */
+  readonly keepsUnhealthyData: boolean;
   /** A task's own host name and service names resolve to its own address, from its first moment. */
   readonly resolvesOwnNames: boolean;
   /** All tasks of a slot have the same default host name. */
@@ -66,6 +70,8 @@ const SWARM: Traits = {
   finishesOnExit: false,
   keepsWarningsOnExit: false,
   servesWhileStarting: false,
+  checksHealthEarly: false,
+  keepsUnhealthyData: false,
   resolvesOwnNames: false,
   keepsHostname: false,
   keepsAddress: false,
@@ -88,6 +94,8 @@ const PROJECT: Traits = {
   finishesOnExit: true,
   keepsWarningsOnExit: true,
   servesWhileStarting: true,
+  checksHealthEarly: true,
+  keepsUnhealthyData: true,
   resolvesOwnNames: true,
   keepsHostname: true,
   keepsAddress: true,

@@ -17,6 +17,7 @@ import type { EndpointRecord } from '../../model/session/messages.ts';
 import { isOneOff } from '../../model/stack/one-off.ts';
 import { taskName } from '../../model/task-template.ts';
 import { attemptsInPlace } from '../../model/status/restarts.ts';
+import { isKeptUnhealthy } from '../../model/workload/unhealthy.ts';
 import { hasSameTarget } from '../../model/variables/node-ports.ts';
 import { hasEnded } from '../../model/task-state.ts';
 import { hasStaticAddress, isFenced } from '../../model/workload/exclusivity.ts';
@@ -184,7 +185,8 @@ export function withOwnEndpoints(
   const changes = [...tasks.values()].flatMap(({ id, status }): MapChange<EndpointRecord>[] => {
     const record = stored.get(id);
     if (record === undefined) return [];
-    if (status.state !== 'running' || status.healthy === false) return [[id, null]];
+    const isUnready = status.healthy === false && !isKeptUnhealthy({ status });
+    if (status.state !== 'running' || isUnready) return [[id, null]];
     const ports = record.ports.map((port) => status.ports?.find((one) => hasSameTarget(one, port)) ?? port);
     return deepEqual(ports, record.ports) ? [] : [[id, { ...record, ports }]];
   });

@@ -12,6 +12,8 @@ import { UNHEALTHY_ERROR } from '../../model/status/texts.ts';
 import type { HookAction, Probes, TaskSpec } from '../../model/spec.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 import type { Observation } from '../core/local-task.ts';
+import { hasData } from '../../model/workload/unhealthy.ts';
+import type { ServiceRecord } from '../../model/session/messages.ts';
 import { isSettled } from '../core/pod.ts';
 import {
   type ContainerHealth,
@@ -35,6 +37,7 @@ export interface TaskProbesDependencies {
   /** Whether the task has reached RUNNING, which shows that its start hooks have passed. */
   hasStarted(taskId: TaskId): boolean;
   taskOf?(taskId: TaskId): Task | undefined;
+  serviceOf?(id: Task['serviceId']): Pick<ServiceRecord, 'keepsUnhealthy'> | undefined;
   /** The containers in the task's last status. */
   membersOf?(taskId: TaskId): readonly MemberStatus[] | undefined;
   /** Called when a task's health or its reason changes. */
@@ -85,6 +88,10 @@ function healthOf({ name, probes, schedulers, hookFailure }: Watched): Container
   };
 }
 
+function unhealthyText({ checkOutput }: Pick<Observation, 'checkOutput'>): string {
+  return [UNHEALTHY_ERROR, checkOutput ?? []].flat().join(': ');
+}
+
 /** The start hooks and probes of all tasks of a worker. */
 export class TaskProbes {
   readonly #dependencies: TaskProbesDependencies;
@@ -110,7 +117,12 @@ export class TaskProbes {
     const containers = names.flatMap(
       (name) => this.#watched.get(taskId)?.get(name) ?? this.#begin(runtime, taskId, name) ?? [],
     );
-    return seen && withHealth(seen, containers.map(healthOf));
+    if (seen === null) return null;
+    const checked = withHealth(seen, containers.map(healthOf));
+    // Probes, hooks and sidecars give a reason, and their failure is final.
+    return checked.health === 'unhealthy' && checked.reason === undefined && this.#keepsUnhealthy(seen)
+      ? { ...checked, health: 'unready', reason: unhealthyText(seen) }
+      : checked;
   }
 
   /** Each run of a container has its own hook and probes, and is stopped if they fail. */
@@ -128,8 +140,11 @@ export class TaskProbes {
       const health = watched && healthOf(watched);
       if (health !== null) containers.push(health);
       const check = seen.unhealthy?.find((one) => one.name === name);
-      const checked = check && [UNHEALTHY_ERROR, check.checkOutput ?? []].flat().join(': ');
-      const isExcused = checked !== undefined && name === '' && this.#mayStartSlowly(taskId, member);
+      const checked = check && unhealthyText(check);
+      const isExcused =
+        checked !== undefined &&
+        name === '' &&
+        (this.#mayStartSlowly(taskId, member) || this.#keepsUnhealthy(seen));
       if (isExcused)
         containers.push({ name, health: 'unready', reason: checked, isStarted: true, hasProbes: false });
       const reason = health?.health === 'unhealthy' ? health.reason : isExcused ? undefined : checked;
@@ -151,6 +166,13 @@ export class TaskProbes {
     const task = this.#dependencies.taskOf?.(taskId);
     const state = this.#reached(taskId, member) === 'ready' ? 'running' : 'starting';
     return task !== undefined && mayStartSlowly(task, { ...task.status, state });
+  }
+
+  #keepsUnhealthy({ taskId, container }: Observation): boolean {
+    const { taskOf, serviceOf } = this.#dependencies;
+    const task = taskOf?.(taskId);
+    if (task === undefined) return false;
+    return serviceOf?.(task.serviceId)?.keepsUnhealthy === true && hasData(task.spec, container);
   }
 
   /** Aborts all hooks and probes. */

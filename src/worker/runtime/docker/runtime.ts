@@ -52,6 +52,8 @@ import {
   unstartedSuffix,
 } from './ownership.ts';
 import { holderOf, memberId } from '../../core/pod.ts';
+import { EARLY_CHECKS_LABEL, EarlyChecks } from './early-checks.ts';
+import { runProbe } from '../../tasks/probe-actions.ts';
 import { heldImages } from './held-images.ts';
 import { DockerImages } from './image.ts';
 import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
@@ -154,6 +156,7 @@ export class DockerRuntime implements Runtime {
   readonly #downloads: ContainerDownloads;
   readonly #channels: DockerChannels;
   readonly #gates: StartGates;
+  readonly #earlyChecks: EarlyChecks;
   readonly pauseImage: PauseImage;
   readonly #apiMounts: ApiMounts | null;
   readonly #revived = new RevivedContainers();
@@ -209,6 +212,11 @@ export class DockerRuntime implements Runtime {
     this.#channels = new DockerChannels(this.#engine, dependencies.clock);
     this.pauseImage = new PauseImage(this.#engine);
     this.#gates = new StartGates(dependencies.clock);
+    this.#earlyChecks = new EarlyChecks({
+      clock: this.#clock,
+      run: (taskId, probe, signal) => runProbe(this, taskId, probe, this.#clock, signal),
+      changed: (taskId) => this.#emit(taskId),
+    });
     const { taskApi: api } = dependencies;
     this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
   }
@@ -337,6 +345,8 @@ export class DockerRuntime implements Runtime {
     const nanoCpus = this.#engine.factsNow?.resources?.nanoCpus;
     const bare = containerCreateOptions(storage.task, setup, this.#options, nanoCpus);
     Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
+    if (traitsOf(task.serviceAnnotations).checksHealthEarly)
+      bare.body.Labels = { ...bare.body.Labels, [EARLY_CHECKS_LABEL]: 'true' };
     if (storage.warnings.length > 0)
       bare.body.Labels = { ...bare.body.Labels, [NOTE_LABEL]: storage.warnings.map(warningNote).join('; ') };
     if (traitsOf(task.serviceAnnotations).keepsAnonymousVolumes && setup.pod === undefined)
@@ -457,6 +467,7 @@ export class DockerRuntime implements Runtime {
     this.#exits.revived(task.id);
     this.#pauses.forget(task.id);
     this.#revived.add(task.id, info);
+    if (traitsOf(task.serviceAnnotations).checksHealthEarly) this.#earlyChecks.include(task.id);
   }
 
   /** Lets a container start whose pod's network has ended with its holder. */
@@ -540,12 +551,14 @@ export class DockerRuntime implements Runtime {
     this.details.forget(taskId);
     this.#gates.forget(taskId);
     this.#revived.forget(taskId);
+    this.#earlyChecks.forget(taskId);
     this.#liveness.observe(taskId, null);
   }
 
   async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
     const state = await this.#currentState(taskId, signal);
     this.#liveness.observe(taskId, state);
+    if (state === null) this.#earlyChecks.forget(taskId);
     if (state?.phase === 'exited' && state.pod === undefined) await this.release(taskId, [taskId]);
     return state;
   }
@@ -580,7 +593,7 @@ export class DockerRuntime implements Runtime {
     const stored = info.Config.Labels?.[NOTE_LABEL]?.slice(0, NOTE_LENGTH_MAX) ?? [];
     const note = [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
     const state = {
-      ...taskState(taskId, info, this.wasPaused(taskId, 0)),
+      ...this.#earlyChecks.apply(taskState(taskId, info, this.wasPaused(taskId, 0)), info),
       ...(note === '' ? {} : { note }),
       ...(isInherited(found) && { isInherited: true as const }),
     };
@@ -674,6 +687,7 @@ export class DockerRuntime implements Runtime {
 
   async close(): Promise<void> {
     this.#liveness.close();
+    this.#earlyChecks.close();
     this.#storage.groups.forget();
     await Promise.all([this.#volumes.close(), this.#engine.close()]);
   }

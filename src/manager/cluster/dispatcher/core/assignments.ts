@@ -47,6 +47,7 @@ import { isNamesOnly } from '../../../../model/network/names-only.ts';
 import type { TaskInPlace } from '../../../../model/workload/in-place.ts';
 import { inPlaceOf } from '../../../state/in-place.ts';
 import { withKeptContainer } from '../../../state/kept-containers.ts';
+import { isKeptUnhealthy, keepsUnhealthy } from '../../../../model/workload/unhealthy.ts';
 import { UNREADY } from '../../../../model/network/selected-endpoints.ts';
 import { includingSelectors, selectionsOf, selectorRecordOf } from './selections.ts';
 import { withSelectorDraining } from '../../../state/selected-ports.ts';
@@ -102,7 +103,7 @@ export function sameAssignment(a: Task, b: Task): boolean {
 export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
   const isLast = servesAsLast(view, task);
   if (!(isLast || isLive(task)) || task.nodeId === '') return null;
-  const isReady = isLast || isServing(task) || servesWhileStarting(view, task);
+  const isReady = isLast || isServing(task) || servesWhileStarting(view, task) || isKeptUnhealthy(task);
   const selectors = includingSelectors(view, task, isReady).filter((one) => !isLast || !isServed(view, one));
   // A replacement that waits for its predecessor has the same host name, and must not answer for it yet.
   const hasBegun = isReleased(task) && holdsPlace(task);
@@ -195,6 +196,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
     images: imagesOf(service),
     ...(networkPolicy && { networkPolicy }),
     ...(stopTimeout && { stopTimeout }),
+    ...(keepsUnhealthy(service.spec) && { keepsUnhealthy: true }),
     ...(draining === null ? {} : { draining }),
     ...(networkNames.length > 0 && { networkNames }),
     ...selectorRecordOf(service.spec),

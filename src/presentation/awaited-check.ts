@@ -1,0 +1,20 @@
+/** Names the check that keeps a started task from being ready. */
+import type { Task } from '../model/objects.ts';
+import { isLive } from '../model/task-state.ts';
+
+/** '' unless the task's program runs, and only its start hook, health check or probes have yet to pass. */
+export function awaitedCheck(task: Task): string {
+  const { state, healthy, error, members = [] } = task.status;
+  if (!isLive(task) || healthy !== false || error !== '') return '';
+  const main = members.find(({ name }) => name === '');
+  if (main === undefined ? state !== 'starting' : main.state !== 'running' || main.isReady) return '';
+  const { healthCheck, hooks, probes } = task.spec.container;
+  const [, ...command] = healthCheck?.test ?? [];
+  const awaited = [
+    hooks?.postStart !== undefined && main?.reached === undefined && 'its post_start hook',
+    probes !== undefined && 'its probes',
+    command.length > 0 && `its health check: ${command.join(' ').replace(/\s+/g, ' ').trim()}`,
+  ].filter((text) => text !== false);
+  const other = (task.spec.sidecars ?? []).length > 0 ? "its containers' checks" : "its image's health check";
+  return `waiting for ${awaited.join(' and ') || other}`;
+}
