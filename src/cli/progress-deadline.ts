@@ -42,11 +42,13 @@ export class ProgressDeadline {
   readonly #endedBefore: ReadonlySet<string>;
   readonly #failures = new Map<string, Set<string>>();
   #stuckSince: number | null = null;
+  readonly #slowStartMs: number;
   #done = -1;
   #dependency = { state: 'waiting', since: 0 };
 
   /** `tasks` are the service's tasks when the wait begins. */
-  constructor(tasks: readonly Task[]) {
+  constructor(tasks: readonly Task[], isHealthAwaited = false) {
+    this.#slowStartMs = isHealthAwaited ? 0 : SLOW_START_MS;
     this.#endedBefore = new Set(tasks.filter(endedEarly).map((task) => task.id));
   }
 
@@ -128,14 +130,14 @@ export class ProgressDeadline {
   }
 
   #stuckBecause(own: readonly Task[], done: number, nowMs: number): Problem | null {
-    const stuck = own.filter((task) => deadlineMs(task) !== null);
+    const stuck = own.filter((task) => deadlineMs(task, this.#slowStartMs) !== null);
     const isJobRunning = own.some((task) => isRunningJobTask(task));
     if (stuck.length === 0 || isJobRunning || done !== this.#done) this.#stuckSince = null;
     this.#done = done;
     if (stuck.length === 0 || isJobRunning) return null;
     this.#stuckSince ??= nowMs;
     const waited = nowMs - this.#stuckSince;
-    const expired = stuck.find((task) => waited >= (deadlineMs(task) ?? 0));
+    const expired = stuck.find((task) => waited >= (deadlineMs(task, this.#slowStartMs) ?? 0));
     return expired === undefined ? null : taskProblem(expired, expired.status.error);
   }
 }
@@ -182,10 +184,10 @@ function isRunningJobTask({ jobIteration, status: { state } }: Task): boolean {
 }
 
 /** How long the task may stay blocked; null if it is not blocked. */
-function deadlineMs(task: Task): number | null {
+function deadlineMs(task: Task, slowStartMs: number): number | null {
   if (isDesired(task) && isKeptUnhealthy(task)) return UNHEALTHY_MS;
   const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
   if (blocked === undefined) return null;
   if (blocked.reason !== 'NotReady') return UNSCHEDULABLE_MS;
-  return isOverdue(task) ? SLOW_START_MS : NOT_READY_MS;
+  return isOverdue(task) ? slowStartMs : NOT_READY_MS;
 }

@@ -59,6 +59,8 @@ export interface WaitOptions {
   readonly provenAfterMs?: number | undefined;
   /** Among several services: says when its tasks are up, and what the command still waits for. */
   readonly announcesStart?: boolean;
+  /** Another service waits for its health, so a health check that has used up its retries ends the wait. */
+  readonly isHealthAwaited?: boolean;
   /** Sees each poll. */
   readonly onPoll?: (result: PollResult) => void;
   /** The services that the same command has given up on. A service that requires one is not waited for. */
@@ -197,7 +199,7 @@ async function pollUntilOutcome(
       }
       const blocker = blockerAmong(service, options.givenUp);
       if (blocker !== null) return { kind: 'blocked', message: `service ${name} waits for ${blocker}` };
-      deadline ??= new ProgressDeadline(tasks);
+      deadline ??= new ProgressDeadline(tasks, options.isHealthAwaited);
       const failure = deadline.check(service, tasks, view.done, now);
       if (failure !== null) {
         const what = isJob(service.spec) ? 'does not succeed' : 'does not come up';

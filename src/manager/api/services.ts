@@ -18,6 +18,7 @@ import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { credentialActions } from '../calls/credentials.ts';
+import { skipDependencies } from '../planning/orchestrator/hold.ts';
 import { startedAgain } from '../controllers/stacks/retries.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
@@ -84,7 +85,8 @@ export async function updateService(
   const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
   const { service, actions } =
     params.start === true ? startedAgain(context.view, next) : { service: next, actions: [] };
-  return await replace(context, current, service, signal, [...credentials, ...actions]);
+  const held = skipDependencies(context.view, service, params.skipDependencies);
+  return await replace(context, current, held, signal, [...credentials, ...actions]);
 }
 
 /**

@@ -36,7 +36,14 @@ export const serviceContracts = {
       readsPast: true,
     }),
     'service.update': onLeader<
-      { ref: string; version: number; spec: ServiceSpec; start?: boolean } & WithRegistryAuth & Keyed,
+      {
+        ref: string;
+        version: number;
+        spec: ServiceSpec;
+        start?: boolean;
+        skipDependencies?: readonly string[];
+      } & WithRegistryAuth &
+        Keyed,
       ServiceView & Warned
     >('deployer', 'change', { locks: 'ports', retriedBy: 'client', inDashboard: true }),
     'service.rollback': onLeader<{ ref: string; version: number } & Keyed, ServiceView & Warned>(

@@ -17,6 +17,8 @@ export interface StackTarget {
   readonly prune: boolean;
   /** Also runs again the services whose tasks have ended for good, and resumes paused updates. */
   readonly retry?: boolean;
+  /** With `retry`: the names of the services that this deployment does not wait for. */
+  readonly skipDependencies?: readonly string[];
 }
 
 /** One changed setting. An absent value was not set, or is not set any more. */

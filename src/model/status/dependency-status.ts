@@ -17,6 +17,8 @@ export interface DependencyHold {
   readonly released?: TaskTemplate;
   /** The dependencies that were already rolled back when the wait began, as `ID/SPEC-VERSION`. They do not hold it. */
   readonly earlierRollbacks?: readonly string[];
+  /** The names of the dependencies that this change does not wait for. From feature level 9. */
+  readonly skipped?: readonly string[];
 }
 
 /** The dependency that a service waits for. */

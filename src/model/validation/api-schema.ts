@@ -24,6 +24,7 @@ import { oidcShapes } from './methods/oidc.ts';
 import { sampleShapes } from './methods/samples.ts';
 import { frameworkShapes, subscribeParamsSchema } from './methods/frameworks.ts';
 import { kubernetesShapes } from './methods/kubernetes.ts';
+import { DEPENDENCIES_MAX } from '../stack/dependencies.ts';
 import { quotaShapes } from './methods/quota.ts';
 import { resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
@@ -102,6 +103,12 @@ const acmeSecrets = anyObject
   .optional();
 
 const stackName = string('The name of the stack.');
+const skipDependencies = z
+  .array(z.string().max(256))
+  .max(DEPENDENCIES_MAX)
+  .describe('The services that this change does not wait for. A deployment also needs `retry`.')
+  .optional();
+
 const stackTarget = {
   stack: stackName,
   definition: spec('StackDefinition').nullable().default(null),
@@ -120,6 +127,7 @@ const stackTarget = {
     .boolean()
     .describe('Also run again the services whose tasks have ended for good, and resume paused updates.')
     .optional(),
+  skipDependencies,
 };
 
 const override = (about: string): z.ZodType<string | null> =>
@@ -241,6 +249,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       version,
       spec: spec('ServiceSpec'),
       registryAuth,
+      skipDependencies,
       once,
       start: z
         .boolean()

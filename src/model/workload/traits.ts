@@ -23,6 +23,8 @@ export interface Traits {
   readonly finishesOnExit: boolean;
   /** The status of a task that has exited keeps its runtime's warnings, which `up` prints. */
   readonly keepsWarningsOnExit: boolean;
+  /** Dependants wait only until its tasks meet their condition, and not for the end of its update. */
+  readonly releasesDependantsEarly: boolean;
   /** Tasks that are not healthy yet get traffic while the service has no ready task. */
   readonly servesWhileStarting: boolean;
   /** After each start, the node runs the health check without waiting for the check's interval. */
@@ -69,6 +71,7 @@ const SWARM: Traits = {
   keepsAnonymousVolumes: false,
   finishesOnExit: false,
   keepsWarningsOnExit: false,
+  releasesDependantsEarly: false,
   servesWhileStarting: false,
   checksHealthEarly: false,
   keepsUnhealthyData: false,
@@ -93,6 +96,7 @@ const PROJECT: Traits = {
   keepsAnonymousVolumes: true,
   finishesOnExit: true,
   keepsWarningsOnExit: true,
+  releasesDependantsEarly: true,
   servesWhileStarting: true,
   checksHealthEarly: true,
   keepsUnhealthyData: true,

@@ -5,26 +5,36 @@ import type { Labels } from '../../../model/meta.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { compact } from '../../../base/compact.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { isStoppedService, started } from '../../../model/stack/stopped.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 
+type ChangeOptions = Pick<ApiParams<'service.update'>, 'start' | 'skipDependencies'>;
+
 export async function changeService(
   cli: CliEnv,
   api: ApiConnection,
   ref: string,
   edit: (spec: ServiceSpec) => ServiceSpec,
-  more: Pick<ApiParams<'service.update'>, 'start'> = {},
+  { start, skipDependencies }: ChangeOptions = {},
 ): Promise<void> {
   await retryOnConflict(async () => {
     const { spec: before, meta } = await api.call('service.inspect', { ref });
     const spec = edit(before);
-    if (deepEqual(spec, before) && more.start !== true) return;
+    if (deepEqual(spec, before) && start !== true) return;
     printWarnings(
       cli,
-      (await api.call('service.update', { ref, version: meta.version, spec, ...more })).warnings,
+      (
+        await api.call('service.update', {
+          ref,
+          version: meta.version,
+          spec,
+          ...compact({ start, skipDependencies }),
+        })
+      ).warnings,
     );
   });
 }
@@ -45,9 +55,10 @@ export async function startService(
   api: ApiConnection,
   ref: string,
   edit = (spec: ServiceSpec): ServiceSpec => spec,
+  options: ChangeOptions = {},
 ): Promise<void> {
   const start = (await clusterLevel(api)) >= LEVEL_0_4;
   const change = (spec: ServiceSpec): ServiceSpec =>
     edit(start || isStoppedService(spec) ? started(spec) : restarted(spec));
-  await changeService(cli, api, ref, change, start ? { start } : {});
+  await changeService(cli, api, ref, change, start ? { ...options, start } : {});
 }

@@ -7,6 +7,7 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
 import { removeServices } from './remove.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
@@ -86,7 +87,8 @@ export async function recreate(
     },
   });
   if (deployed === null) return 0;
-  for (const name of untouched) await changeService(cli, api, name, (spec) => restarted(spec, timeout));
+  for (const name of untouched)
+    await changeService(cli, api, name, (spec) => restarted(spec, timeout), options);
   return await waitForStack(cli, api, { ...deployed, changed: untouched.union(deployed.changed) }, options);
 }
 
@@ -132,10 +134,11 @@ export async function deployMissing(
     const mode = plan.services.find(({ name }) => name === service.spec.name)?.mode;
     const starts = !isJob(service.spec) && isStartable(service, tasks);
     if (starts) changed.add(service.spec.name);
-    await (starts ? startService : changeService)(cli, api, service.id, (spec) => {
+    const scaled = (spec: ServiceSpec): ServiceSpec => {
       if (mode?.kind !== 'replicated' || spec.mode.kind !== 'replicated' || spec.autoscale) return spec;
       return { ...spec, mode: { ...spec.mode, replicas: mode.replicas } };
-    });
+    };
+    await (starts ? startService : changeService)(cli, api, service.id, scaled, options);
   }
   return await waitForStack(cli, api, { ...deployed, services: names, changed }, options);
 }

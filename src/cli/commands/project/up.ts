@@ -13,8 +13,9 @@ import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options
 import { deployStack, reportWarnings } from '../stack/deployment.ts';
 import { hintAtTraefikLabels, TRAEFIK_FLAG } from '../stack/traefik-labels.ts';
 import { createContainers } from './no-start.ts';
+import { skippingOthers, withoutAbsentDependencies } from './no-deps.ts';
 import { warnOfUnshared } from './binds/unshared.ts';
-import { nameOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
+import { nameOf, SERVICES_ARGUMENT } from './deployed.ts';
 import { type ProjectFlags, withProjectFlags } from './find-project.ts';
 import { withOtherFlags } from './other-flags.ts';
 import { deployMissing, recreate, withNewVolumes, withTimeout } from './recreate.ts';
@@ -157,7 +158,8 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     const renewed = flags.renewAnonVolumes === true ? withNewVolumes(cli, plan, names, options) : options;
     if (flags.start === false)
       return await createContainers(cli, api, plan, flags.recreate ? recreated : null, renewed);
-    const monitored = withMonitor(plan, renewed, recreated);
+    const ordered = { ...renewed, ...(await skippingOthers(api, plan.services)) };
+    const monitored = withMonitor(plan, ordered, recreated);
     if (!flags.recreate) return await deployMissing(cli, api, plan, monitored);
     const timed = withTimeout(plan, monitored, timeout);
     return recreated.length > 0
@@ -180,21 +182,6 @@ function scaled(command: SwarmdCommand, plan: ProjectPlan, text: string): Projec
     if (spec.mode.kind !== 'replicated' || spec.autoscale !== undefined)
       throw new UsageError(`--scale: ${key} has no fixed number of replicas`, fullName(command));
     return { ...spec, mode: { ...spec.mode, replicas: Number(count) } };
-  });
-  return { ...plan, services };
-}
-
-/** With `--no-deps`, a service must not wait for one that nothing starts. */
-async function withoutAbsentDependencies(api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
-  const deployed = (await api.call('service.list', { stack: plan.name })).map(({ spec }) => spec);
-  const present = new Set(
-    [...plan.services, ...deployed]
-      .filter(({ labels }) => !(STOPPED_LABEL in labels))
-      .map(({ name }) => name),
-  );
-  const services = plan.services.map(({ dependsOn = [], ...spec }) => {
-    const kept = dependsOn.filter(({ service }) => present.has(service));
-    return kept.length === 0 ? spec : { ...spec, dependsOn: kept };
   });
   return { ...plan, services };
 }

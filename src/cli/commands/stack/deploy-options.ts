@@ -38,6 +38,8 @@ export interface DeployOptions {
   readonly showDiff?: boolean;
   /** Also runs again what has ended, and resumes paused updates. */
   readonly retry?: boolean;
+  /** The services that the deployment does not wait for. */
+  readonly skipDependencies?: readonly string[];
   /** One line for the history. */
   readonly note?: string;
   /** The package that the files come from. */

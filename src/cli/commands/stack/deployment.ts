@@ -91,13 +91,19 @@ export async function targetOf(
   api: ApiConnection,
   plan: StackPlan,
   existing: readonly Service[],
-  { prune, withImages, package: from, retry }: DeployOptions,
+  { prune, withImages, package: from, retry, skipDependencies }: DeployOptions,
 ): Promise<StackTarget> {
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, existing);
   const services = await withImages(api, plan.services, existing);
   const retries = retry === true && (await prepareRetry(cli, api, services, existing));
-  const target = { stack: plan.name, revision: null, prune, ...(retries && { retry: true }) };
+  const target = {
+    stack: plan.name,
+    revision: null,
+    prune,
+    ...(retries && { retry: true }),
+    ...(skipDependencies && { skipDependencies }),
+  };
   if (plan.manifests !== undefined)
     return { ...target, definition: null, manifests: withChoices(plan.manifests, services) };
   const definition = toDefinition({ ...plan, services });
@@ -158,6 +164,7 @@ export async function applyTarget(
     hasRoutes:
       services.some(({ routes }) => routes !== undefined) ||
       reached.some(({ fields }) => fields.some(({ path }) => path[0] === 'routes')),
+    dependencies: options.retry === true ? services.flatMap(({ dependsOn = [] }) => dependsOn) : [],
     mayWait: plan.manifests !== undefined,
   };
 }

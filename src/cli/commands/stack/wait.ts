@@ -8,6 +8,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
 import { awaitsRestart } from '../../../model/status/restarts.ts';
+import type { ServiceDependency } from '../../../model/stack/dependencies.ts';
 import {
   POLL_MS,
   reportOutcome,
@@ -40,6 +41,8 @@ export interface Deployed {
   readonly hasSharedBundles?: boolean;
   /** Whether its services may wait for objects that are not stored yet. */
   readonly mayWait?: boolean;
+  /** What the deployed services of a project depend on. */
+  readonly dependencies?: readonly ServiceDependency[];
 }
 
 /** Waits unless the options say not to, or nothing was deployed. Resolves to the exit code. */
@@ -76,7 +79,29 @@ async function waitForOutcome(
   const isUp = results.every(({ outcome }) => outcome.kind === 'converged');
   const services = isUp && options.retry === true ? await unsettled(api, deployed) : [];
   const again = await watch(cli, api, { ...deployed, services }, options);
-  return report(cli, deployed.stack, [...results, ...again], options.strict);
+  const all = [...results, ...again];
+  return report(
+    cli,
+    deployed.stack,
+    options.strict ? all : warnOfOptional(cli, deployed, all),
+    options.strict,
+  );
+}
+
+/** The failure of a dependency that no service requires is only a warning. Returns the other results. */
+function warnOfOptional(
+  cli: CliEnv,
+  { stack, dependencies = [] }: Deployed,
+  results: readonly ServiceOutcome[],
+): ServiceOutcome[] {
+  const uses = Map.groupBy(dependencies, ({ service }) => service);
+  return results.filter(({ ref, outcome }) => {
+    const isOptional = uses.get(ref)?.every(({ required }) => !required) === true;
+    if (!isOptional || (outcome.kind !== 'failing' && outcome.kind !== 'paused')) return true;
+    const key = ref.slice(stack.length + 1);
+    printError(cli, escapeValue(`warning: optional dependency "${key}" failed to start: ${outcome.message}`));
+    return false;
+  });
 }
 
 /** Resolves to whether a service lacks an object, which only another deployment can bring. */
@@ -141,7 +166,7 @@ async function watchedRevision(api: ApiConnection, deployed: Deployed): Promise<
 function watch(
   cli: CliEnv,
   api: ApiConnection,
-  { stack, services, changed, before }: Deployed,
+  { stack, services, changed, before, dependencies = [] }: Deployed,
   { quiet, strict, timeoutMs, retry, monitorMs = STEADY_MS }: DeployOptions,
   isAccepted?: () => boolean,
   outputs?: ReadonlyMap<string, FailureOutput>,
@@ -161,6 +186,7 @@ function watch(
       timeoutMs,
       isAccepted,
       before: before.get(name),
+      isHealthAwaited: dependencies.some((one) => one.service === name && one.condition === 'healthy'),
       read,
     };
   });

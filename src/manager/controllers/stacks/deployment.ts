@@ -137,7 +137,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   const updated = writtenServices(view, context, plan, request);
   const retried =
     request.retry === true
-      ? retriedServices(view, plan, updated, context.nowMs())
+      ? retriedServices(view, plan, updated, context.nowMs(), request.skipDependencies)
       : new Map<string, Service>();
   const written = new Map(Array.from(updated, ([name, service]) => [name, retried.get(name) ?? service]));
   const retries = [...retried].flatMap(([name, object]): Action[] =>

@@ -8,7 +8,7 @@ import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
-import { holdRestart, holdStart } from '../../planning/orchestrator/hold.ts';
+import { holdRestart, holdStart, skipDependencies } from '../../planning/orchestrator/hold.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
 import { keepsContainers } from '../../state/kept-containers.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
@@ -25,6 +25,7 @@ export function retriedServices(
   plan: DeploymentPlan,
   written: ReadonlyMap<string, Service>,
   nowMs: number,
+  skipped?: readonly string[],
 ): Map<string, Service> {
   const changed = new Map<string, Service>();
   const latest = (one: Service): Service => changed.get(one.spec.name) ?? written.get(one.spec.name) ?? one;
@@ -41,6 +42,11 @@ export function retriedServices(
       const spared = withoutRestartAfter(latest(dependant), before, after);
       if (spared !== null) changed.set(spared.spec.name, spared);
     }
+  }
+  for (const change of plan.services) {
+    const before = change.kind === 'create' ? written.get(change.spec.name) : latest(change.existing);
+    const after = before && skipDependencies(view, before, skipped);
+    if (after !== undefined && after !== before) changed.set(after.spec.name, after);
   }
   return changed;
 }

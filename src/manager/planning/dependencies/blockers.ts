@@ -53,10 +53,11 @@ function rollbackOf(service: Service | undefined): string | null {
 
 /** What the service must wait for, the worst first; undefined if it may go on. */
 export function blockerOf(survey: Survey, service: Service): DependencyWait | undefined {
-  const earlier = service.dependencyStatus?.hold?.earlierRollbacks;
+  const { earlierRollbacks: earlier, skipped = [] } = service.dependencyStatus?.hold ?? {};
   const ready: string[] = [];
   let worst: DependencyWait | undefined;
   for (const dependency of service.spec.dependsOn ?? []) {
+    if (skipped.includes(dependency.service)) continue;
     const rollback = rollbackOf(serviceNamed(survey, dependency.service));
     const wait =
       rollback !== null && earlier?.includes(rollback) === false
@@ -66,7 +67,7 @@ export function blockerOf(survey: Survey, service: Service): DependencyWait | un
     else if (wait.state !== 'waiting' && !dependency.required) continue;
     else if (SEVERITY[wait.state] > SEVERITY[worst?.state ?? 'ready']) worst = wait;
   }
-  return worst ?? indirectBlocker(survey, service, ready);
+  return worst ?? indirectBlocker(survey, service, ready, skipped);
 }
 
 /** What remains of `wait` if a dependency in turn waits for the service's held update; undefined if that may go first. */
@@ -114,12 +115,17 @@ function withDependencies(survey: Survey, service: Service): ReadonlySet<Service
   return reached;
 }
 
-function indirectBlocker(survey: Survey, { spec }: Service, direct: string[]): DependencyWait | undefined {
+function indirectBlocker(
+  survey: Survey,
+  { spec }: Service,
+  direct: string[],
+  skipped: readonly string[],
+): DependencyWait | undefined {
   // Iterating a set visits what is added meanwhile: a breadth-first search.
   const reached = new Set(direct);
   for (const name of reached) {
     for (const dependency of serviceNamed(survey, name)?.spec.dependsOn ?? []) {
-      if (dependency.service === spec.name) continue;
+      if (dependency.service === spec.name || skipped.includes(dependency.service)) continue;
       const wait = waitFor(survey, dependency);
       if (wait?.state === 'waiting') return wait;
       if (wait === undefined) reached.add(dependency.service);

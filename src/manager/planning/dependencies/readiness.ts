@@ -1,16 +1,19 @@
 /** Decides whether one service, by its own tasks and update, meets the condition of a dependency. */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
-import type { Service, Task } from '../../../model/objects.ts';
+import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import { runFailure } from '../../../model/status/job-status.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
-import { awaitsDependency } from '../../../model/status/texts.ts';
+import { awaitsDependency, waitIn } from '../../../model/status/texts.ts';
 import { awaitsNode, isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isOfEarlierRun } from '../../../model/slots/kept-container.ts';
+import { isOverdue } from '../../../model/workload/slow-start.ts';
+import { isKeptUnhealthy } from '../../../model/workload/unhealthy.ts';
+import { traitsOf } from '../../../model/workload/traits.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
@@ -53,12 +56,19 @@ export function readinessOf(
   const failure = scheduleStatus === undefined && own.state !== 'ready' ? runFailure(service) : null;
   if (failure !== null) return { state: 'failed', cause: 'cause' in own ? own.cause : failure };
   if (updateStatus === undefined || updateStatus.completedAt !== undefined || isJob(service.spec)) return own;
+  if (own.state === 'ready' && releasesEarly(service)) return own;
   // Tasks that have completed cannot fail any more, so there is nothing left to monitor.
   const mayBeOver = own.state === 'ready' && updateStatus.state !== 'rollback_started';
   if (mayBeOver && readinessOfTasks(view, service, 'completed', nowMs).state === 'ready') return own;
   if (isPaused(updateStatus))
     return { state: 'failed', cause: 'cause' in own ? own.cause : updateStatus.message };
   return own.state === 'ready' ? UPDATING : own;
+}
+
+/** An update that may still be undone keeps the dependants on their old version too. */
+function releasesEarly({ spec, updateStatus }: Service): boolean {
+  const mayBeUndone = spec.update.failureAction === 'rollback' || isRollback(updateStatus);
+  return traitsOf(spec).releasesDependantsEarly && !mayBeUndone;
 }
 
 /** A selector service can be used as soon as one of its tasks can. */
@@ -146,12 +156,17 @@ function readinessOfSlot(
   if (condition === 'healthy' && tasks.some((task) => isHealthy(view, task))) return READY;
   if (last.finished === true)
     return { state: 'failed', cause: last.status.error || 'its task ended and is not restarted' };
+  if (condition === 'healthy' && (isOverdue(last) || isKeptUnhealthy(last)))
+    return { state: 'failed', cause: last.status.error };
   return troubleOf(tasks, last, nowMs);
 }
 
-/** Whether the task's program was started. A task stays in STARTING until its first health check passes. */
-function hasStarted({ status: { state, healthy } }: Task): boolean {
-  return state === 'running' || state === 'failed' || (state === 'starting' && healthy === false);
+/** Whether the task's program was started. A task stays in STARTING until it is healthy, or listens. */
+function hasStarted({ status, serviceAnnotations }: Task): boolean {
+  const { state, healthy } = status;
+  if (state !== 'starting') return state === 'running' || state === 'failed';
+  if (traitsOf(serviceAnnotations).releasesDependantsEarly && waitIn(status) === 'port') return true;
+  return healthy === false;
 }
 
 export function isHealthy(view: StateView, task: Task): boolean {

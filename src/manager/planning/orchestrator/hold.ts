@@ -11,6 +11,9 @@ import {
   withDependencyStatus,
 } from '../../../model/status/dependency-status.ts';
 import { isStoppedService, startsNoTask } from '../../../model/stack/stopped.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import type { StateView } from '../../state/view.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 
 function withHold(service: Service, hold: DependencyHold | undefined): Service {
@@ -39,6 +42,17 @@ export function holdChange(before: Service, after: Service, kind: 'update' | 'ro
 /** `after`, which restarts the tasks of `before`, held like an update. */
 export function holdRestart(before: Service, after: Service): Service {
   return withHold(after, holdsNewTasks(before) ? {} : { released: releasedTemplate(before) });
+}
+
+/** The service, whose held change does not wait for `skipped`. The same object if that changes nothing. */
+export function skipDependencies(
+  view: StateView,
+  service: Service,
+  skipped: readonly string[] = [],
+): Service {
+  const hold = service.dependencyStatus?.hold;
+  if (hold === undefined || skipped.length === 0 || clusterLevel(view) < LEVEL_0_4) return service;
+  return withHold(service, { ...hold, skipped });
 }
 
 function isBetweenRuns({ scheduleStatus: status }: Service): boolean {

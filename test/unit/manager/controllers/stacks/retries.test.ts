@@ -1,16 +1,18 @@
 /** The lifecycle of a Compose project: what ends, and what the next `up` starts again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEVEL_0_3 } from '../../../../../src/base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { ONE_SHOT_MS_MAX } from '../../../../../src/model/workload/one-shot.ts';
+import type { TaskStatus } from '../../../../../src/model/objects.ts';
+import { AWAITS_PORT_MESSAGE } from '../../../../../src/model/status/texts.ts';
 import { toDefinition } from '../../../../../src/stacks/compose/definition.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
 import { load } from '../../../../support/fixtures/stack-files.ts';
 
 class Project extends StackCluster {
-  constructor() {
-    super(LEVEL_0_3);
+  constructor(level = LEVEL_0_3) {
+    super(level);
   }
 
   /** Resolves to the tasks that the plan says restart. */
@@ -26,6 +28,15 @@ class Project extends StackCluster {
     });
     await this.run(20);
     return changes.flatMap(({ restarts = [] }) => restarts);
+  }
+
+  /** Reports for the task whose image is `stuck`. */
+  async report(change: Partial<TaskStatus>): Promise<void> {
+    const { id, nodeId } =
+      this.store.all('task').find(({ spec }) => spec.container.image === 'stuck') ?? assert.fail();
+    const status: TaskStatus = { state: 'starting', at: this.log.nowMs, message: '', error: '', ...change };
+    this.log.apply([{ kind: 'report-task', id, nodeId, status }]);
+    await this.run(10);
   }
 
   states(key: string): string[] {
@@ -89,6 +100,41 @@ test('a service that recovered from a paused update keeps its task, and is no lo
   assert.deepEqual(await project.up('web: {image: b, ports: [80]}'), []);
   assert.equal(project.service('shop_web').updateStatus, undefined);
   assert.deepEqual(project.states('web'), ['shutdown', 'failed', 'running']);
+});
+
+for (const status of [{ healthy: false }, { message: `${AWAITS_PORT_MESSAGE} 80` }])
+  test(`service_started does not wait for an updated dependency with ${JSON.stringify(status)}`, async () => {
+    const project = new Project();
+    const deploy = `deploy: {labels: [${PROJECT_LABEL}=true]}`;
+    await project.up(`db: {image: a, ${deploy}}, web: {image: a, depends_on: [db]}`);
+    await project.up(`db: {image: stuck, ${deploy}}, web: {image: b, depends_on: [db]}`);
+    assert.deepEqual(project.states('web'), ['running']);
+    await project.report(status);
+    assert.deepEqual(project.states('web'), ['shutdown', 'running']);
+  });
+
+test('an unhealthy dependency fails those that require it, until it is healthy', async () => {
+  const project = new Project();
+  const dependant = (required: boolean) =>
+    `{image: a, depends_on: {db: {condition: service_healthy, required: ${required}}}}`;
+  await project.up(`db: {image: stuck}, web: ${dependant(true)}, cron: ${dependant(false)}`);
+  await project.report({ healthy: false, error: 'unhealthy container' });
+  assert.equal(project.service('shop_web').dependencyStatus?.wait?.state, 'failed');
+  assert.deepEqual(project.states('cron'), ['running']);
+  await project.report({ state: 'running', healthy: true });
+  assert.deepEqual(project.states('web'), ['running']);
+});
+
+test('a skipped dependency does not hold that deployment, but holds the next', async () => {
+  const project = new Project(LEVEL_0_4);
+  const text = (image: string) => `db: {image: stuck}, web: {image: ${image}, depends_on: [db]}`;
+  const skip = { skipDependencies: ['shop_db'] };
+  await project.up(text('a'), true, skip);
+  await project.up(text('b'));
+  assert.deepEqual(project.states('web'), ['running']);
+  await project.up(text('b'), true, skip);
+  await project.up(text('c'), true, skip);
+  assert.deepEqual(project.states('web'), ['shutdown', 'shutdown', 'running']);
 });
 
 test('a data container does not run again', async () => {

@@ -1,0 +1,33 @@
+/** `--no-deps`: the named services wait only for one another. */
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import type { ApiConnection } from '../../context.ts';
+import type { DeployOptions } from '../stack/deploy-options.ts';
+import { clusterLevel } from '../stack/managers.ts';
+import { STOPPED_LABEL } from './deployed.ts';
+
+/** The option that skips the dependencies outside `specs`. Older managers would refuse it. */
+export async function skippingOthers(
+  api: ApiConnection,
+  specs: readonly ServiceSpec[],
+): Promise<Pick<DeployOptions, 'skipDependencies'>> {
+  const needed = new Set(specs.flatMap(({ dependsOn = [] }) => dependsOn.map(({ service }) => service)));
+  const others = needed.difference(new Set(specs.map(({ name }) => name)));
+  return others.size > 0 && (await clusterLevel(api)) >= LEVEL_0_4 ? { skipDependencies: [...others] } : {};
+}
+
+/** Later changes of a service must not wait either for a dependency that nothing starts. */
+export async function withoutAbsentDependencies(api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
+  const deployed = (await api.call('service.list', { stack: plan.name })).map(({ spec }) => spec);
+  const present = new Set(
+    [...plan.services, ...deployed]
+      .filter(({ labels }) => !(STOPPED_LABEL in labels))
+      .map(({ name }) => name),
+  );
+  const services = plan.services.map(({ dependsOn = [], ...spec }) => {
+    const kept = dependsOn.filter(({ service }) => present.has(service));
+    return kept.length === 0 ? spec : { ...spec, dependsOn: kept };
+  });
+  return { ...plan, services };
+}
