@@ -7,6 +7,7 @@ import { payloadFields } from '../../model/payloads.ts';
 import { composeError } from './compose-error.ts';
 import type { LoadContext, NamedObject, StackVolume } from './load-context.ts';
 import { absolutePath } from './paths.ts';
+import { payloadVariable } from './includes.ts';
 import {
   bool,
   checkKeys,
@@ -256,7 +257,7 @@ function readContent(node: MappingNode, path: string, context: LoadContext): Uin
   }
   const variable = optional(node, path, 'environment', text);
   if (variable !== undefined) {
-    const value = context.environment(variable);
+    const value = payloadVariable(node, context.environment);
     if (value !== undefined) return new TextEncoder().encode(value);
     throw composeError(node.mark, `${path}.environment: the variable ${variable} is not set`, {
       missing: variable,

@@ -223,7 +223,29 @@ function readIncluded(item: YamlNode, at: string, reader: FileReader): MappingNo
   checkKeys(tree, '', rootKeys, reader.warnings);
   const inherits: Lookup = (name) =>
     reader.environment(name) === undefined ? inner.environment(name) : undefined;
-  return withServices(rebaseFile(tree, inner), (service) => withInherited(service, inherits));
+  return withServices(withIncludedPayloads(rebaseFile(tree, inner), inherits), (service) =>
+    withInherited(service, inherits),
+  );
+}
+
+/** Notes the value of each secret's and config's `environment`, outside the text that `config` prints. */
+function withIncludedPayloads(root: MappingNode, lookup: Lookup): MappingNode {
+  const noted = (payload: YamlNode): YamlNode => {
+    const name = payload.kind === 'mapping' ? get(payload, 'environment') : undefined;
+    if (payload.kind !== 'mapping' || name?.kind !== 'scalar') return payload;
+    const included = lookup(name.text);
+    if (included === undefined) return payload;
+    return withEntries(payload, [['environment', { mark: name.mark, value: { ...name, included } }]]);
+  };
+  return mapChildren(root, (node, key) =>
+    (key === 'secrets' || key === 'configs') && node.kind === 'mapping' ? mapChildren(node, noted) : node,
+  ) as MappingNode;
+}
+
+/** The value of the variable that a secret or config names under `environment`. */
+export function payloadVariable(payload: MappingNode, environment: Lookup): string | undefined {
+  const name = get(payload, 'environment');
+  return name?.kind === 'scalar' ? (name.included ?? environment(name.text)) : undefined;
 }
 
 /** The caller's variables, and below them those of the files. */

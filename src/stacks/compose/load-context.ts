@@ -59,6 +59,8 @@ export interface LoadContext {
   readonly isProject?: boolean;
   /** Keys under top-level `services`. */
   readonly services: ReadonlySet<string>;
+  /** The keys of the services that the command uses. Absent: all. */
+  readonly needed?: ReadonlySet<string>;
   readonly warnings: Warnings;
   /** Collects the bind mounts of the service that is being read. */
   readonly binds?: Omit<StackBind, 'service'>[];

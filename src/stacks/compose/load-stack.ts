@@ -36,7 +36,7 @@ import { parseDocuments, resolveDocuments } from './includes.ts';
 import { formerPayloadsOf, formerValuesOf } from '../../compat/compose/values.ts';
 import { tracked, warnOfUnread } from './yaml/unread.ts';
 import { interpolateTree } from './interpolate.ts';
-import { activeProfiles, withProfiles } from './profiles.ts';
+import { activeProfiles, neededServices, withProfiles } from './profiles.ts';
 import {
   checkKeys,
   get,
@@ -79,6 +79,8 @@ export interface LoadStackInput {
   readonly fallbackName?: string;
   /** The active profiles; `*` is all of them. If there are none, COMPOSE_PROFILES in `environment` applies. */
   readonly profiles?: readonly string[];
+  /** The keys of the services that a command names. Those that they do not need may lack their `env_file`. */
+  readonly selected?: readonly string[];
   readonly environment: Lookup;
   /** The variables as 0.1.0 read them, if some come from files. */
   readonly formerEnvironment?: Lookup;
@@ -223,6 +225,7 @@ function contextOf(
     formerEnvironment: input.formerEnvironment ?? input.environment,
     readFile: input.readFile,
     readMode: input.readMode,
+    ...(input.selected && { needed: neededServices(root, input.selected) }),
     directory: input.directory,
     home: input.home,
   };

@@ -92,14 +92,7 @@ function withoutDisabled(service: YamlNode, path: string, disabled: Disabled): Y
       `${path}.${key}: the service "${name}" is disabled by its profiles; enable it with --profile ${profile}`,
     );
   };
-  for (const key of ['depends_on', 'links', 'volumes_from'])
-    for (const item of listed(get(service, key)))
-      if (item.kind === 'scalar') require(item.text.replace(/:.*/, ''), item.mark, key);
-  for (const key of ['network_mode', 'ipc', 'pid']) {
-    const node = get(service, key);
-    if (node?.kind === 'scalar' && node.text.startsWith('service:'))
-      require(node.text.slice('service:'.length), node.mark, key);
-  }
+  forEachReference(service, require);
   const dependencies = get(service, 'depends_on');
   if (dependencies?.kind !== 'mapping') return service;
   for (const [name, { value, mark }] of dependencies.entries) {
@@ -108,6 +101,35 @@ function withoutDisabled(service: YamlNode, path: string, disabled: Disabled): Y
       require(name, mark, 'depends_on');
   }
   return withValue(service, 'depends_on', without(dependencies, disabled));
+}
+
+/** Visits the services that a service names, except in the long syntax of `depends_on`. */
+function forEachReference(
+  service: MappingNode,
+  visit: (name: string, mark: Mark, key: string) => void,
+): void {
+  for (const key of ['depends_on', 'links', 'volumes_from'])
+    for (const item of listed(get(service, key)))
+      if (item.kind === 'scalar') visit(item.text.replace(/:.*/, ''), item.mark, key);
+  for (const key of ['network_mode', 'ipc', 'pid']) {
+    const node = get(service, key);
+    if (node?.kind === 'scalar' && node.text.startsWith('service:'))
+      visit(node.text.slice('service:'.length), node.mark, key);
+  }
+}
+
+/** `keys`, and the services that they depend on, also indirectly. */
+export function neededServices(root: MappingNode, keys: readonly string[]): Set<string> {
+  const services = get(root, 'services');
+  const needed = new Set(keys);
+  for (const key of needed) {
+    const service = services?.kind === 'mapping' ? get(services, key) : undefined;
+    if (service?.kind !== 'mapping') continue;
+    forEachReference(service, (name) => needed.add(name));
+    const long = get(service, 'depends_on');
+    if (long?.kind === 'mapping') for (const name of long.entries.keys()) needed.add(name);
+  }
+  return needed;
 }
 
 /** The keys in `section` that the services refer to anywhere: in their pods, builds, artifacts and routes too. */

@@ -72,7 +72,7 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
 
 /** Null for a project that is only named: there is no compose file, or the command can do without it. */
 async function projectOf(cli: CliEnv, flags: ProjectFlags, deletesVolumes: boolean): Promise<Project | null> {
-  const isNamed = flags.projectName !== undefined;
+  const isNamed = Boolean(flags.projectName ?? cli.env['COMPOSE_PROJECT_NAME']);
   if (isNamed && !deletesVolumes && flags.file.includes('-')) return null;
   return await findProject(cli, flags).catch((error: unknown) => {
     if (isNamed && (!deletesVolumes || (flags.file.length === 0 && hasCode(error, 'COMPOSE')))) return null;

@@ -4,6 +4,8 @@ import { fullName, type Run, type SwarmdCommand, UsageError } from '../../comman
 import { runWithApi } from '../../connection/run.ts';
 import type { CliEnv } from '../../context.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
+import type { Lookup } from '../../../stacks/compose/substitute.ts';
+import { type ProjectFlags, projectVariables } from './find-project.ts';
 import { copyIn, copyOut, parseCopyEnd } from '../copy.ts';
 import { DETACH_KEYS, exec } from '../exec.ts';
 import { hasStarted, INDEX_FLAG, runningTasks } from './deployed.ts';
@@ -31,18 +33,18 @@ export function withSessionFlags(command: SwarmdCommand): SwarmdCommand {
     .stopAtOperand();
 }
 
-/** A name without a value gets that of this process, or is dropped. */
-export function withLocalValues(cli: CliEnv, entries: readonly string[]): string[] {
+/** A name without a value gets the project's value, or is dropped. */
+export function withValues(variables: Lookup, entries: readonly string[]): string[] {
   return entries.flatMap((entry) => {
     if (entry.includes('=')) return entry;
-    return Object.hasOwn(cli.env, entry) ? `${entry}=${cli.env[entry]}` : [];
+    const value = variables(entry);
+    return value === undefined ? [] : `${entry}=${value}`;
   });
 }
 
 export function sessionFlagsOf(cli: CliEnv, command: SwarmdCommand): SessionFlags {
   const flags = command.opts<SessionFlags>();
-  const env = withLocalValues(cli, flags.env);
-  return { ...flags, env, tty: flags.tty && cli.terminal.isTty && cli.terminal.isInputTty === true };
+  return { ...flags, tty: flags.tty && cli.terminal.isTty && cli.terminal.isInputTty === true };
 }
 
 export function registerProjectExec(compose: SwarmdCommand, run: Run): void {
@@ -54,8 +56,13 @@ export function registerProjectExec(compose: SwarmdCommand, run: Run): void {
     .value(...INDEX_FLAG);
   runWithApi(withSessionFlags(command), run, async (api, cli, [key = '', ...words]) => {
     const task = await taskToEnter(cli, api, command, key);
+    const flags = sessionFlagsOf(cli, command);
+    const env = flags.env.every((entry) => entry.includes('='))
+      ? flags.env
+      : withValues(await projectVariables(cli, command.opts<ProjectFlags>()), flags.env);
     return await exec(cli, command, task.id, words, {
-      ...sessionFlagsOf(cli, command),
+      ...flags,
+      env,
       detachKeys: DETACH_KEYS,
     });
   });

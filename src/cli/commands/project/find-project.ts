@@ -5,6 +5,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { LoadStackInput } from '../../../stacks/compose/load-stack.ts';
 import { DEFAULT_FILES } from '../../../stacks/compose/paths.ts';
 import type { SwarmdCommand } from '../../command.ts';
+import type { Lookup } from '../../../stacks/compose/substitute.ts';
 import type { CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { readSources, type StackFiles } from '../stack/compose-files.ts';
@@ -41,18 +42,19 @@ export function withProjectFlags(command: SwarmdCommand): SwarmdCommand {
 
 /** Reads the project's files. Throws COMPOSE if there are none. */
 export async function findProject(cli: CliEnv, flags: ProjectFlags): Promise<Project> {
-  const composeFile = flags.file.length > 0 ? flags.file : await defaultFiles(cli, flags);
-  const first = composeFile.find((file) => file !== '-');
-  const directory = resolve(cli.cwd, flags.projectDirectory ?? dirname(first ?? '.'));
-  // The .env of the working directory counts only if no file is named, and then takes precedence.
-  const envFile = variableFiles(cli, flags, flags.file.length > 0 ? [directory] : [directory, cli.cwd]);
+  const { composeFile, directory, envFile } = await locate(cli, flags);
+  if (composeFile.length === 0)
+    throw new SwarmdError(
+      'COMPOSE',
+      `no compose.yaml or docker-compose.yml in ${cli.cwd} or above; name the file with -f`,
+    );
   const files = {
     composeFile,
     envFile,
     profile: flags.profile ?? [],
     traefikLabels: flags.traefikLabels === true,
   };
-  const input = await readSources(cli, null, files);
+  const input = await readSources(withPwd(cli), null, files);
   const stack = flags.projectName ?? (input.environment('COMPOSE_PROJECT_NAME') || null);
   return {
     input: {
@@ -67,6 +69,41 @@ export async function findProject(cli: CliEnv, flags: ProjectFlags): Promise<Pro
   };
 }
 
+interface Location {
+  readonly composeFile: readonly string[];
+  readonly directory: string;
+  readonly envFile: readonly string[];
+}
+
+async function locate(cli: CliEnv, flags: ProjectFlags): Promise<Location> {
+  const composeFile = flags.file.length > 0 ? flags.file : await defaultFiles(cli, flags);
+  const first = composeFile.find((file) => file !== '-');
+  const directory = resolve(cli.cwd, flags.projectDirectory ?? dirname(first ?? '.'));
+  // The .env of the working directory counts only if no file or directory is named, and then takes precedence.
+  const isNamed = flags.file.length > 0 || flags.projectDirectory !== undefined;
+  const envFile = variableFiles(cli, flags, isNamed ? [directory] : [directory, cli.cwd]);
+  return { composeFile, directory, envFile };
+}
+
+/** Files use `${PWD}`, which `sudo` and cron do not set. */
+function withPwd(cli: CliEnv): CliEnv {
+  return { ...cli, env: { PWD: cli.cwd, ...cli.env } };
+}
+
+async function variablesIn(cli: CliEnv, envFile: readonly string[]): Promise<Lookup> {
+  return (await readSources(withPwd(cli), null, { composeFile: [], envFile })).environment;
+}
+
+/** The shell's variables, and below them those of the project's `.env`. It needs no compose file. */
+export async function projectVariables(cli: CliEnv, flags: ProjectFlags): Promise<Lookup> {
+  return await variablesIn(cli, (await locate(cli, flags)).envFile);
+}
+
+/** Whether a variable such as COMPOSE_REMOVE_ORPHANS is switched on. */
+export function isOn(value: string | undefined): boolean {
+  return /^(1|t|true|y)$/i.test(value?.trim() ?? '');
+}
+
 function readMode(path: string): number | undefined {
   const stats = statSync(path, { throwIfNoEntry: false });
   return stats?.isFile() === true ? stats.mode & 0o777 : undefined;
@@ -78,26 +115,23 @@ export async function projectName(
   flags: ProjectFlags,
   found: Project | null = null,
 ): Promise<string> {
-  if (flags.projectName !== undefined) return flags.projectName;
+  const named = flags.projectName ?? (cli.env['COMPOSE_PROJECT_NAME'] || undefined);
+  if (named !== undefined) return named;
   const { readStackName } = await import('../../../stacks/compose/load-stack.ts');
   return readStackName((found ?? (await findProject(cli, flags))).input);
 }
 
 /** The files that COMPOSE_FILE lists, or else the nearest compose file and its override. */
 async function defaultFiles(cli: CliEnv, flags: ProjectFlags): Promise<readonly string[]> {
-  const envFile = variableFiles(cli, flags, [cli.cwd]);
-  const { environment } = await readSources(cli, null, { composeFile: [], envFile });
+  const start = resolve(cli.cwd, flags.projectDirectory ?? '.');
+  const environment = await variablesIn(cli, variableFiles(cli, flags, [start]));
   const listed = environment('COMPOSE_FILE') ?? '';
   if (listed !== '') return listed.split(environment('COMPOSE_PATH_SEPARATOR') || ':');
-  for (let directory = resolve(cli.cwd, flags.projectDirectory ?? '.'); ; directory = dirname(directory)) {
+  for (let directory = start; ; directory = dirname(directory)) {
     const main = preferredFile(cli, directory, DEFAULT_FILES);
     if (main.length > 0) return [...main, ...preferredFile(cli, directory, OVERRIDE_FILES)];
-    if (directory === dirname(directory)) break;
+    if (directory === dirname(directory)) return [];
   }
-  throw new SwarmdError(
-    'COMPOSE',
-    `no compose.yaml or docker-compose.yml in ${cli.cwd} or above; name the file with -f`,
-  );
 }
 
 /** The first of `names` that is in the directory, as a list of at most one. Warns of the others. */
@@ -113,6 +147,8 @@ function preferredFile(cli: CliEnv, directory: string, names: readonly string[])
 
 function variableFiles(cli: CliEnv, flags: ProjectFlags, directories: readonly string[]): readonly string[] {
   if (flags.envFile.length > 0) return flags.envFile;
+  const listed = (cli.env['COMPOSE_ENV_FILES'] ?? '').split(',').filter((file) => file !== '');
+  if (listed.length > 0 || isOn(cli.env['COMPOSE_DISABLE_ENV_FILE'])) return listed;
   return existingFiles(
     cli,
     [...new Set(directories)].map((directory) => join(directory, '.env')),

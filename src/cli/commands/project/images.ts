@@ -13,7 +13,7 @@ import { printError } from '../../output/format.ts';
 import { buildImages } from '../image/build.ts';
 import { REGISTRY_AUTH } from '../stack/deploy-options.ts';
 import { hasStarted, SERVICES_ARGUMENT } from './deployed.ts';
-import { withLocalValues } from './exec.ts';
+import { withValues } from './exec.ts';
 import { requireProjectNodes, withOneOff } from './one-off.ts';
 import { loadSelection, partOf } from './selection.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
@@ -39,8 +39,8 @@ export function registerProjectBuild(compose: SwarmdCommand, run: Run): void {
     .flag('-q, --quiet', 'show the output only of a build that fails');
   runWithApi(command, run, async (api, cli, keys) => {
     const flags = command.opts<BuildFlags>();
-    const args = keyValues('build-arg', withLocalValues(cli, flags.buildArg));
-    const { plan, names } = await loadSelection(cli, command, keys);
+    const { plan, names, input } = await loadSelection(cli, command, keys);
+    const args = keyValues('build-arg', withValues(input.environment, flags.buildArg));
     const part = partOf(
       plan,
       flags.withDependencies === true ? withPrerequisites(plan.services, names) : names,

@@ -7,10 +7,11 @@ import { splitShellWords } from '../../../stacks/compose/service/shell-words.ts'
 import type { OneOffOptions } from '../../../stacks/plan/project/one-off.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { endpointOf, isRemote } from '../../connection/host.ts';
+import type { Lookup } from '../../../stacks/compose/substitute.ts';
 import type { CliEnv } from '../../context.ts';
 import { keyValues, parsePublish, unwrap } from '../../flags/values.ts';
 import { REGISTRY_AUTH } from '../stack/deploy-options.ts';
-import { sessionFlagsOf, withSessionFlags } from './exec.ts';
+import { sessionFlagsOf, withSessionFlags, withValues } from './exec.ts';
 import { errorMessage, invalidArgument } from '../../../base/errors.ts';
 import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
 import { changeCapabilities } from '../../../stacks/compose/service/capabilities.ts';
@@ -23,6 +24,7 @@ export interface RunFlags {
   readonly pull?: string;
   readonly capAdd: readonly string[];
   readonly capDrop: readonly string[];
+  readonly env: readonly string[];
   readonly envFromFile: readonly string[];
   readonly removeOrphans?: boolean;
   readonly build?: boolean;
@@ -69,7 +71,7 @@ export function overridesOf(
   variables: readonly string[],
 ): Omit<OneOffOptions, 'constraints'> {
   const flags = command.opts<RunFlags>();
-  const { env, tty, interactive, user, workdir } = sessionFlagsOf(cli, command);
+  const { tty, interactive, user, workdir } = sessionFlagsOf(cli, command);
   const own = task.container;
   const binds = flags.volume.map((text) => bindOf(cli, command, text));
   const entrypoint =
@@ -87,7 +89,7 @@ export function overridesOf(
     command: entrypoint?.length === 0 ? [''] : entrypoint,
     args: words.length > 0 || entrypoint !== undefined ? words : undefined,
     clearArgs: words.length > 0 && own.clearArgs === true ? false : undefined,
-    env: lastOfEach([...own.env, ...variables, ...env], (entry) => entry.split('=')[0]),
+    env: lastOfEach([...own.env, ...variables], (entry) => entry.split('=')[0]),
     mounts: lastOfEach([...own.mounts, ...binds], ({ target }) => target),
     labels: { ...own.labels, ...keyValues('label', flags.label) },
     tty: tty && interactive,
@@ -100,17 +102,22 @@ export function overridesOf(
   return { container, ports, usesAliases: flags.useAliases === true, ...compact({ alias: flags.name }) };
 }
 
-export function variablesOf(cli: CliEnv, file: string): string[] {
+/** The variables of `--env-from-file`, and over them those of `--env`, to which the files can refer. */
+export function variablesOf(cli: CliEnv, { env, envFromFile }: RunFlags, project: Lookup): string[] {
+  const given = withValues(project, env);
+  const known: Lookup = (name) =>
+    given.findLast((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1) ?? project(name);
+  return [...envFromFile.flatMap((file) => variablesIn(cli, file, known)), ...given];
+}
+
+function variablesIn(cli: CliEnv, file: string, known: Lookup): string[] {
   let content: Buffer;
   try {
     content = readFileSync(resolve(cli.cwd, file));
   } catch (error) {
     throw invalidArgument(`cannot read ${file}: ${errorMessage(error)}`);
   }
-  const { assignments } = unwrap(
-    'env-from-file',
-    parseEnvFile(content, 'compose', (name) => (Object.hasOwn(cli.env, name) ? cli.env[name] : undefined)),
-  );
+  const { assignments } = unwrap('env-from-file', parseEnvFile(content, 'compose', known));
   return assignments.map(({ name, value }) => `${name}=${value}`);
 }
 

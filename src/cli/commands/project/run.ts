@@ -65,14 +65,14 @@ async function runOnce(
   words: readonly string[],
 ): Promise<number> {
   const flags = command.opts<RunFlags>();
-  const { plan, names } = await loadSelection(cli, command, [key]);
+  const { plan, names, input } = await loadSelection(cli, command, [key]);
   const [name = ''] = names;
   requireRunnable(specOf(plan, name));
   const taken = [...plan.services.map((spec) => spec.name), ...plan.disabledServices];
   if (flags.name !== undefined && taken.includes(`${plan.name}_${flags.name}`))
     throw failedPrecondition(`--name: the project has a service ${flags.name}; choose another name`);
   // Read once: a file may be a pipe.
-  const variables = flags.envFromFile.flatMap((file) => variablesOf(cli, file));
+  const variables = variablesOf(cli, flags, input.environment);
   // Rejects bad flags before anything is deployed.
   overridesOf(cli, command, specOf(plan, name), words, variables);
   reportWarnings(cli, plan, false);

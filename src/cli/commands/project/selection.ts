@@ -26,7 +26,8 @@ export async function loadSelection(
   keys: readonly string[],
   isDeployed = false,
 ): Promise<Selection> {
-  const { input, files } = await findProject(cli, command.opts<ProjectFlags>());
+  const { input: whole, files } = await findProject(cli, command.opts<ProjectFlags>());
+  const input = keys.length === 0 ? whole : { ...whole, selected: keys };
   const plan = await loadAnyFormat(cli, command, input, files, isDeployed);
   const enabled = plan.services.map(({ name }) => name);
   const known = [...enabled, ...plan.disabledServices];

@@ -16,7 +16,7 @@ import { createContainers } from './no-start.ts';
 import { skippingOthers, withoutAbsentDependencies } from './no-deps.ts';
 import { warnOfUnshared } from './binds/unshared.ts';
 import { nameOf, SERVICES_ARGUMENT } from './deployed.ts';
-import { type ProjectFlags, withProjectFlags } from './find-project.ts';
+import { type ProjectFlags, withProjectFlags, isOn } from './find-project.ts';
 import { withOtherFlags } from './other-flags.ts';
 import { deployMissing, recreate, withNewVolumes, withTimeout } from './recreate.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
@@ -104,7 +104,9 @@ function withCreationFlags(command: SwarmdCommand): SwarmdCommand {
 
 async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]): Promise<number> {
   const flags = command.opts<UpFlags>();
-  const prune = flags.removeOrphans === true;
+  const { plan: written, names, input } = await loadSelection(cli, command, keys, true);
+  const ignoresOrphans = isOn(input.environment('COMPOSE_IGNORE_ORPHANS'));
+  const prune = flags.removeOrphans ?? (!ignoresOrphans && isOn(input.environment('COMPOSE_REMOVE_ORPHANS')));
   const options = {
     ...projectOptionsOf(cli, command),
     prune,
@@ -128,14 +130,13 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       cli,
       'warning: a node still pulls an image that it lacks, unless the service has "pull_policy: never"',
     );
-  const { plan: written, names } = await loadSelection(cli, command, keys, true);
   const loaded = flags.scale.reduce((plan, text) => scaled(command, plan, text), written);
   reportWarnings(cli, loaded, options.strict);
   hintAtTraefikLabels(cli, loaded, flags);
   const endpoint = endpointOf(command, cli);
   return await withApi(command, cli, async (api) => {
     const timeout = await timeoutLabels(api, loaded.name, flags.t);
-    if (!prune && loaded.manifests === undefined) await warnOfOrphans(cli, api, loaded);
+    if (!prune && !ignoresOrphans && loaded.manifests === undefined) await warnOfOrphans(cli, api, loaded);
     const whole: PlacedPlan =
       loaded.manifests === undefined
         ? await keepWithData(cli, api, endpoint, loaded, { ...options, builds: flags.build })

@@ -150,7 +150,8 @@ export async function readSources(
   const sources: StackSource[] = [];
   for (const file of files)
     sources.push({ file: file === '-' ? 'stdin' : file, text: decodeText(await readSourceBytes(cli, file)) });
-  const variables = await readVariables(cli, (variable) => cli.env[variable], envFile);
+  const shell: Lookup = (variable) => (Object.hasOwn(cli.env, variable) ? cli.env[variable] : undefined);
+  const variables = await readVariables(cli, shell, envFile);
   if (!variables.ok) throw new SwarmdError('COMPOSE', `--env-file ${variables.reason}`);
   const first = files.find((file) => file !== '-');
   return {

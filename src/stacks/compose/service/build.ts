@@ -5,6 +5,7 @@ import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
 import { longBuild } from '../merge-files.ts';
 import { absolutePath } from '../paths.ts';
+import { payloadVariable } from '../includes.ts';
 import { withEntry } from '../yaml/unread.ts';
 import {
   bool,
@@ -258,8 +259,7 @@ function readSecrets(node: YamlNode, path: string, root: MappingNode, context: L
       throw composeError(item.mark, `${at}: secret "${source}" is not declared under \`secrets\``);
     const file = optional(secret, `secrets.${source}`, 'file', text);
     if (file !== undefined) return { id, file: absolutePath(context, file) };
-    const variable = optional(secret, `secrets.${source}`, 'environment', text);
-    const value = variable === undefined ? undefined : context.environment(variable);
+    const value = payloadVariable(secret, context.environment);
     if (value !== undefined) return { id, value };
     throw composeError(
       item.mark,

@@ -76,9 +76,14 @@ export function listedFiles(
       return [
         { file, content: content.value, format: isRaw ? 'raw' : 'compose-or-raw', mark: item.mark, at },
       ];
-    if (isRequired) throw composeError(item.mark, `${at}: ${content.reason}`);
+    if (isRequired && isNeeded(path, context)) throw composeError(item.mark, `${at}: ${content.reason}`);
     return [];
   });
+}
+
+/** Whether the command uses the service at `path`, or the service of the sidecar there. */
+function isNeeded(path: string, { needed }: LoadContext): boolean {
+  return needed?.values().some((key) => `${path}.`.startsWith(`services.${key}.`)) ?? true;
 }
 
 function valuesOf(files: readonly ListedFile[], known: Lookup, context: LoadContext): Map<string, string> {

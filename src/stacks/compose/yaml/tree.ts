@@ -29,6 +29,8 @@ export interface ScalarNode {
   readonly tag: string;
   /** The file has a relative path here, which was made absolute (rebase.ts). */
   readonly wasRelative?: true;
+  /** It names a variable that only its included file has, with this value (includes.ts). */
+  readonly included?: string;
   /** What 0.1.0 read here, if that was something else (compat/compose/values.ts). */
   readonly former?: YamlNode;
 }

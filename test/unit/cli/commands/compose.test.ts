@@ -7,6 +7,9 @@ import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
+import { projectVariables } from '../../../../src/cli/commands/project/find-project.ts';
+import { type RunFlags, variablesOf } from '../../../../src/cli/commands/project/run-flags.ts';
+import type { CliEnv } from '../../../../src/cli/context.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import { stopTimeoutMs, stopTimeoutOf } from '../../../../src/model/stack/stop-timeout.ts';
 import { makeNode, makeService, makeTask } from '../../../support/fixtures/planner.ts';
@@ -73,6 +76,47 @@ test('bad input changes nothing', async (t) => {
   assert.match(await compose('run --env-from-file absent web', 1), /cannot read absent/);
   assert.match(await compose('start', 1), /not deployed/);
   assert.equal(await services(), '');
+});
+
+test("Compose's settings and variables come from the shell and from .env", async (t) => {
+  const { cli, compose, services } = await project(t);
+  await compose('up --no-wait');
+  writeFileSync(join(cli.cwd, 'app.yml'), `services: {db: {image: "\${IMAGE:-plain}"}}`);
+  writeFileSync(join(cli.cwd, '.env'), 'IMAGE=dotenv\nCOMPOSE_REMOVE_ORPHANS=True');
+  writeFileSync(join(cli.cwd, 'other.env'), 'IMAGE=other\nCOPY=$IMAGE-$B');
+  await compose('up --no-wait');
+  assert.equal(await services(), 'db=1');
+  assert.equal(await compose('config --images'), 'dotenv\n');
+  const shell = { cwd: cli.cwd, env: { B: 'shell' } } as unknown as CliEnv;
+  const flags = { env: ['IMAGE', 'B', 'UNSET'], envFromFile: ['other.env'] } as unknown as RunFlags;
+  const variables = await projectVariables(shell, { file: ['app.yml'], envFile: [] });
+  assert.deepEqual(variablesOf(shell, flags, variables).slice(1), [
+    'COPY=dotenv-shell',
+    'IMAGE=dotenv',
+    'B=shell',
+  ]);
+  cli.env['COMPOSE_DISABLE_ENV_FILE'] = '1';
+  assert.equal(await compose('config --images'), 'plain\n');
+  cli.env['COMPOSE_ENV_FILES'] = '.env,other.env';
+  assert.equal(await compose('config --images'), 'other\n');
+});
+
+test("an included secret takes its variable from the include's env_file", async (t) => {
+  const { cli, compose } = await project(t, 'include: [{path: part.yml, env_file: part.env}]');
+  const part = '{services: {a: {image: a, secrets: [key]}}, secrets: {key: {environment: KEY}}}';
+  writeFileSync(join(cli.cwd, 'part.yml'), part);
+  writeFileSync(join(cli.cwd, 'part.env'), 'KEY=hunter2');
+  await compose('up --no-wait');
+  assert.doesNotMatch(await compose('config'), /hunter2/);
+});
+
+test('a missing env_file stops only the commands that need its service', async (t) => {
+  const { compose } = await project(
+    t,
+    'services: {a: {image: a}, b: {image: b, env_file: absent}, c: {image: c, depends_on: {b: {}}}}',
+  );
+  await compose('up --no-wait a');
+  for (const line of ['up', 'up b', 'up c']) assert.match(await compose(line, 1), /no such file.*absent/);
 });
 
 test('config prints the selected services and lists', async (t) => {
