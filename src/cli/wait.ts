@@ -10,6 +10,8 @@ import type { ApiConnection, CliEnv } from './context.ts';
 import { printError, printLine, printRaw, styled } from './output/format.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
 import { awaitedCheck } from '../presentation/awaited-check.ts';
+import { hookFailureText } from '../presentation/hook-failure.ts';
+import { hasFailedStartHook } from '../model/workload/hook-commands.ts';
 import { type Problem, progressView, type ProgressView } from './output/progress.ts';
 import { StackProgress } from './output/stack-progress.ts';
 import { humanDuration } from '../presentation/format.ts';
@@ -159,6 +161,7 @@ async function pollUntilOutcome(
   const stability = new StabilityWindow();
   let deadline: ProgressDeadline | null = null;
   let rollbackCause: Problem | null = null;
+  let knownHookFailures: ReadonlySet<string> | null = null;
   try {
     for (;;) {
       const isAccepted = options.isAccepted?.();
@@ -175,6 +178,11 @@ async function pollUntilOutcome(
         return { kind: 'converged', isScheduled: true };
       }
       if (service.updateStatus?.state === 'rollback_started') rollbackCause = view.interruption;
+      // `provenAfterMs` marks a service that the command has not changed.
+      const earlier = options.provenAfterMs === undefined ? [] : tasks;
+      knownHookFailures ??= new Set(earlier.filter(hasFailedStartHook).map(({ id }) => id));
+      const hookFailure = failedHook(result, knownHookFailures);
+      if (hookFailure !== null) return hookFailure;
       const ended = endOf(view, rollbackCause);
       if (ended !== null) {
         const what = ended.kind === 'rolled-back' ? 'rolled back' : `service ${name} paused`;
@@ -232,6 +240,13 @@ export function pollDelayMs(waitedMs: number, readMs: number): number {
   // Whole steps keep the services of a stack on one shared read.
   const steps = Math.max(1, Math.ceil((readMs * PAUSE_PER_READ) / FAST_POLL_MS));
   return Math.min(POLL_MS, steps * FAST_POLL_MS);
+}
+
+/** A failed `post_start` fails the command that started its task, unless a rollback is to follow. */
+function failedHook({ service, tasks }: PollResult, known: ReadonlySet<string>): WaitOutcome | null {
+  const isUndone = service.updateStatus !== undefined && service.spec.update.failureAction === 'rollback';
+  const task = tasks.find((one) => hasFailedStartHook(one) && isUpToDate(service, one) && !known.has(one.id));
+  return task === undefined || isUndone ? null : { kind: 'failing', message: hookFailureText(task) };
 }
 
 /** The required dependency that the service waits for, if it is one of `names`. */

@@ -101,9 +101,20 @@ export interface Probes {
   readonly liveness?: Probe;
 }
 
+/** One entry of Compose's `post_start` or `pre_stop`. Absent members: those of the container. */
+export interface HookCommand {
+  readonly command: readonly string[];
+  readonly user?: string;
+  readonly dir?: string;
+  /** `NAME=value` entries, in addition to the container's. */
+  readonly env?: readonly string[];
+}
+
 /** What a hook does. */
 export type HookAction =
   | Exclude<ProbeAction, { readonly kind: 'grpc' }>
+  /** They run in order until one fails. As under Compose, a failure leaves the container running. */
+  | { readonly kind: 'commands'; readonly commands: readonly HookCommand[] }
   | { readonly kind: 'sleep'; readonly durationMs: number };
 
 export interface Hooks {

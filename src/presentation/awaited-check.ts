@@ -1,17 +1,22 @@
 /** Names the check that keeps a started task from being ready. */
 import type { Task } from '../model/objects.ts';
 import { isLive } from '../model/task-state.ts';
+import { START_HOOK_RUNS } from '../model/workload/hook-commands.ts';
 
 /** '' unless the task's program runs, and only its start hook, health check or probes have yet to pass. */
 export function awaitedCheck(task: Task): string {
   const { state, healthy, error, members = [] } = task.status;
+  if (isLive(task) && error === START_HOOK_RUNS) return error;
   if (!isLive(task) || healthy !== false || error !== '') return '';
   const main = members.find(({ name }) => name === '');
   if (main === undefined ? state !== 'starting' : main.state !== 'running' || main.isReady) return '';
   const { healthCheck, hooks, probes } = task.spec.container;
   const [, ...command] = healthCheck?.test ?? [];
   const awaited = [
-    hooks?.postStart !== undefined && main?.reached === undefined && 'its post_start hook',
+    hooks?.postStart !== undefined &&
+      hooks.postStart.kind !== 'commands' &&
+      main?.reached === undefined &&
+      'its post_start hook',
     probes !== undefined && 'its probes',
     command.length > 0 && `its health check: ${command.join(' ').replace(/\s+/g, ' ').trim()}`,
   ].filter((text) => text !== false);

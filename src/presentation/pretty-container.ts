@@ -33,6 +33,8 @@ function healthText(check: HealthCheck | undefined): string {
 
 function actionText(action: Probe['action'] | HookAction): string {
   if (action.kind === 'exec') return `exec:${action.command.join(' ')}`;
+  if (action.kind === 'commands')
+    return action.commands.map(({ command }) => actionText({ kind: 'exec', command })).join(', ');
   if (action.kind === 'sleep') return `sleep:${formatDuration(action.durationMs)}`;
   if (action.kind === 'http') return `http:${action.port}${action.path ?? '/'}`;
   return `${action.kind}:${action.port}${action.kind === 'grpc' && action.service ? `/${action.service}` : ''}`;

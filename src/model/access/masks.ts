@@ -59,14 +59,21 @@ function changingProbes(
 
 function hideInContainer(container: ContainerSpec, hide: Hide): ContainerSpec {
   const values = hidingValues(hide);
+  const variables = (env: readonly string[]): string[] =>
+    env.map((entry) => entry.replace(/(?<==).*/s, hide));
+  const words = (command: readonly string[]): string[] =>
+    command.map((word, i) => (i > 0 ? hide(word) : word));
   const hook = (action: HookAction): HookAction => {
-    if (action.kind === 'exec')
-      return { ...action, command: action.command.map((word, i) => (i > 0 ? hide(word) : word)) };
+    if (action.kind === 'exec') return changing(action, 'command', words);
+    if (action.kind === 'commands')
+      return changing(action, 'commands', (all) =>
+        all.map((one) => changing(changing(one, 'command', words), 'env', variables)),
+      );
     return action.kind === 'http' ? changing(action, 'headers', values) : action;
   };
   let masked: ContainerSpec = {
     ...container,
-    env: container.env.map((entry) => entry.replace(/(?<==).*/s, hide)),
+    env: variables(container.env),
     mounts: container.mounts.map((mount) =>
       changing(mount, 'volume', (volume) => changing(volume, 'driverOptions', values)),
     ),

@@ -14,7 +14,9 @@ import {
   ROUTES_LEVEL,
   WORKLOADS_LEVEL,
   LEVEL_0_3,
+  LEVEL_0_4,
 } from '../../base/feature-level.ts';
+import { hasHookCommands } from '../workload/hook-commands.ts';
 import { usesTraffic } from '../autoscale.ts';
 import { clusterDigestsOf } from '../images/reference.ts';
 import { isBound } from '../network/port-addresses.ts';
@@ -109,6 +111,9 @@ export const workerUses: readonly Use<TaskSpec>[] = [
       containersOf(task).some(({ mounts }) => mounts.some(hasShortOptions)),
     'a bundle of files': (task) =>
       containersOf(task).some(({ secrets }) => secrets.some((one) => bundleOf(one) !== null)),
+  }),
+  ...usesAt<TaskSpec>(LEVEL_0_4, {
+    'a hook with a list of commands': (task) => containersOf(task).some(hasHookCommands),
   }),
   ...usesAt<TaskSpec>(CONTAINER_SETTINGS_LEVEL, {
     'a variable with plain braces': (task) =>

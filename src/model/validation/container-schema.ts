@@ -18,6 +18,7 @@ import type {
   Probes,
 } from '../spec.ts';
 import { integer, list, nonEmptyText, number, object, portNumber, record, text, variants } from './schema.ts';
+import type { HookCommand } from '../container-spec.ts';
 import { containerSettings } from '../settings/container.ts';
 import { settingsSchema } from './settings-schema.ts';
 import { TMPFS_OPTION } from '../workload/mount-options.ts';
@@ -121,7 +122,17 @@ const probeAction = variants<ProbeAction>({
   ...probeActions,
   grpc: { port: portNumber, service: text.optional() },
 });
-const hookAction = variants<HookAction>({ ...probeActions, sleep: { durationMs } });
+const hookCommand = object<HookCommand>({
+  command: texts,
+  user: text.optional(),
+  dir: text.optional(),
+  env: texts.optional(),
+});
+const hookAction = variants<HookAction>({
+  ...probeActions,
+  sleep: { durationMs },
+  commands: { commands: list(hookCommand) },
+});
 
 const probe = object<Probe>({
   action: probeAction,

@@ -47,6 +47,8 @@ export function checkHooks(hooks: Hooks, path: string, problems: Problems): void
   for (const kind of hookKinds) {
     const action = hooks[kind];
     if (action !== undefined) checkAction(action, `${path}.${kind}`, problems);
+    if (action?.kind === 'commands' && kind !== 'postStart' && kind !== 'preStop')
+      problems.push(`${path}.${kind}: a backup hook has one command; use exec`);
   }
 }
 
@@ -54,6 +56,9 @@ function checkAction(action: ProbeAction | HookAction, path: string, problems: P
   if (action.kind === 'exec' && (action.command[0] ?? '') === '') {
     problems.push(`${path}.command: there is no command to run`);
   }
+  if (action.kind === 'commands')
+    for (const [index, { command }] of action.commands.entries())
+      checkAction({ kind: 'exec', command }, `${path}.commands[${index}]`, problems);
   if (action.kind !== 'http') return;
   if (!(action.path ?? '/').startsWith('/')) problems.push(`${path}.path: must begin with /`);
   if ((action.statusMin ?? 200) > (action.statusMax ?? 399)) {

@@ -6,11 +6,12 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
+import { withoutHookCommands } from '../../model/workload/hook-commands.ts';
 import { isOfProject } from '../../model/stack/project.ts';
 import { keepEquivalent } from './equivalent.ts';
 
 function withoutIgnored({ domainname: _domainname, ...container }: ContainerSpec): ContainerSpec {
-  return container;
+  return withoutHookCommands(container);
 }
 
 /** `spec` with the task of `found`, if only such keys would change that task. */

@@ -7,10 +7,11 @@ import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { earlySidecars } from '../../model/pod.ts';
 import type { ContainerSpec, HookAction } from '../../model/spec.ts';
+import type { HookCommand } from '../../model/container-spec.ts';
 import { namedContainers, runningNames } from '../core/pod-checks.ts';
 import type { ProbeResult } from '../core/probes.ts';
 import type { Runtime } from '../types.ts';
-import { inContainer, named, type Probed, runAction } from './probe-actions.ts';
+import { inContainer, named, type Probed, runAction, withSettingsOf } from './probe-actions.ts';
 
 /** How long a start hook waits for its port to open. */
 export const HOOK_CONNECT_WAIT_MS = 30_000;
@@ -27,6 +28,7 @@ interface HookRun {
 
 async function runHook(action: HookAction, limitMs: number | null, run: HookRun): Promise<ProbeResult> {
   const { runtime, taskId, clock, signal } = run;
+  if (action.kind === 'commands') return await runCommands(action.commands, limitMs, run);
   if (action.kind === 'sleep') {
     await sleep(clock, Math.min(action.durationMs, limitMs ?? Infinity), signal).catch(() => {});
     return { passed: true, output: '' };
@@ -39,6 +41,23 @@ async function runHook(action: HookAction, limitMs: number | null, run: HookRun)
   return named(shown, await runAction(runtime, taskId, lenient, limitMs, clock, signal));
 }
 
+/** Runs the commands in order until one fails. They share the time limit. */
+async function runCommands(
+  commands: readonly HookCommand[],
+  limitMs: number | null,
+  run: HookRun,
+): Promise<ProbeResult> {
+  const startedMs = run.clock.monotonicMs();
+  for (const one of commands) {
+    const leftMs =
+      limitMs === null ? null : Math.max(0, Math.round(startedMs + limitMs - run.clock.monotonicMs()));
+    const runtime = withSettingsOf(run.runtime, one);
+    const result = await runHook({ kind: 'exec', command: one.command }, leftMs, { ...run, runtime });
+    if (!result.passed || run.signal.aborted) return result;
+  }
+  return { passed: true, output: '' };
+}
+
 /** Runs a start hook, without a time limit. Never rejects. An outage of the runtime is no failure of the hook. */
 export async function runStartHook(action: HookAction, run: HookRun): Promise<ProbeResult> {
   const { clock, signal } = run;
@@ -46,7 +65,7 @@ export async function runStartHook(action: HookAction, run: HookRun): Promise<Pr
   for (;;) {
     const result = await runHook(action, null, run);
     const isEarly =
-      action.kind !== 'exec' && result.output.includes('ECONNREFUSED') && clock.monotonicMs() < deadlineMs;
+      'port' in action && result.output.includes('ECONNREFUSED') && clock.monotonicMs() < deadlineMs;
     if (signal.aborted || !(isEarly || result.isOutage === true)) return result;
     await sleep(clock, RETRY_MS, signal).catch(() => {});
   }

@@ -4,6 +4,8 @@ import { request as httpsRequest } from 'node:https';
 import { connect } from 'node:net';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import type { HookCommand } from '../../model/container-spec.ts';
+import { compact } from '../../base/compact.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Probe, ProbeAction } from '../../model/spec.ts';
 import {
@@ -45,6 +47,15 @@ export function inContainer(runtime: Probed, container: string, env: readonly st
       ),
     addressOf: (...args) => runtime.addressOf(...args),
     wasPaused: (...args) => runtime.wasPaused?.(...args) ?? false,
+  };
+}
+
+/** Makes commands run with the user, directory and variables of a hook. */
+export function withSettingsOf(runtime: Probed, { user, dir, env = [] }: HookCommand): Probed {
+  const inner = inContainer(runtime, '', env);
+  return {
+    ...inner,
+    open: (taskId, purpose, signal) => inner.open(taskId, { ...purpose, ...compact({ user, dir }) }, signal),
   };
 }
 

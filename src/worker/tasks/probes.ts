@@ -13,6 +13,7 @@ import type { HookAction, Probes, TaskSpec } from '../../model/spec.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 import type { Observation } from '../core/local-task.ts';
 import { hasData } from '../../model/workload/unhealthy.ts';
+import { START_HOOK_FAILED, START_HOOK_RUNS } from '../../model/workload/hook-commands.ts';
 import type { ServiceRecord } from '../../model/session/messages.ts';
 import { isSettled } from '../core/pod.ts';
 import {
@@ -57,6 +58,8 @@ interface Watched {
   schedulers: readonly ProbeScheduler[];
   /** Why the start hook failed; empty unless it did. */
   hookFailure: string;
+  /** What the status says of a start hook that cannot fail its task: that it runs, or why it failed. */
+  hookRemark: string;
 }
 
 /** Caches addresses, which do not change while a task runs, to avoid an engine call per probe. */
@@ -106,6 +109,22 @@ export class TaskProbes {
 
   /** Adds their results to an observation. Also starts and stops them as the task's containers do. */
   apply(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
+    const checked = this.#withResults(runtime, taskId, seen);
+    // A reason would make the failure of a health check final.
+    if (
+      checked === null ||
+      checked.health === 'unhealthy' ||
+      (checked.health === 'unready' && checked.reason)
+    )
+      return checked;
+    const remarked = this.#watched
+      .get(taskId)
+      ?.values()
+      .find(({ hookRemark }) => hookRemark !== '');
+    return remarked === undefined ? checked : { ...checked, reason: remarked.hookRemark };
+  }
+
+  #withResults(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
     if (seen?.members !== undefined && seen.phase === 'running' && seen.needs !== 'stop')
       return this.#applyToMembers(runtime, seen, seen.members);
     const names =
@@ -199,6 +218,7 @@ export class TaskProbes {
       probes: [probes, ...moreProbes],
       schedulers: [],
       hookFailure: '',
+      hookRemark: hook?.kind === 'commands' ? START_HOOK_RUNS : '',
     };
     this.#watched.getOrInsert(taskId, new Map()).set(name, watched);
     if (hook === undefined) this.#schedule(watched);
@@ -219,7 +239,8 @@ export class TaskProbes {
     const { runtime, taskId, abort } = watched;
     const { passed, output } = await runStartHook(hook, { runtime, taskId, clock, signal: abort.signal });
     if (abort.signal.aborted) return;
-    if (passed) this.#schedule(watched);
+    if (hook.kind === 'commands') watched.hookRemark = passed ? '' : `${START_HOOK_FAILED}: ${output}`;
+    if (passed || hook.kind === 'commands') this.#schedule(watched);
     else watched.hookFailure = output;
     changed(taskId);
   }

@@ -16,6 +16,7 @@ import type {
 import type { Dice } from '../draws.ts';
 import { ANONYMOUS_PATH, IMAGE_WITH_VOLUME } from '../world/runtime.ts';
 import { KEEP_CONTAINER_LABEL } from '../../../src/model/workload/traits.ts';
+import type { HookAction } from '../../../src/model/container-spec.ts';
 import { maybe, type Patch, type Recipe } from './recipe.ts';
 import { DEFAULT_RESTART_LABEL } from '../../../src/model/workload/one-shot.ts';
 import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
@@ -218,7 +219,12 @@ export const serviceSettings = {
   probes: (dice) =>
     container({ probes: { startup: probe(dice), readiness: probe(dice), liveness: probe(dice) } }),
   hooks: (dice) => {
-    const hook = dice.chance(500) ? EXEC : ({ kind: 'sleep', durationMs: 1_500 } as const);
+    const commands = [{ command: EXEC.command, user: 'root', dir: '/', env: ['A=b'] }];
+    const hook = dice.oneOf<HookAction>(
+      EXEC,
+      { kind: 'sleep', durationMs: 1_500 },
+      { kind: 'commands', commands },
+    );
     return container({ hooks: { postStart: maybe(dice, hook), preStop: maybe(dice, hook) } });
   },
   secret: (dice) => container({ secrets: [{ ...file<SecretId>(dice), file: { name: 'key' } }] }),

@@ -12,6 +12,7 @@ import { isDue } from '../../state/deadline.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isOfEarlierRun } from '../../../model/slots/kept-container.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
+import { START_HOOK_RUNS } from '../../../model/workload/hook-commands.ts';
 import { isKeptUnhealthy } from '../../../model/workload/unhealthy.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
@@ -166,7 +167,7 @@ function hasStarted({ status, serviceAnnotations }: Task): boolean {
   const { state, healthy } = status;
   if (state !== 'starting') return state === 'running' || state === 'failed';
   if (traitsOf(serviceAnnotations).releasesDependantsEarly && waitIn(status) === 'port') return true;
-  return healthy === false;
+  return healthy === false && status.error !== START_HOOK_RUNS;
 }
 
 export function isHealthy(view: StateView, task: Task): boolean {

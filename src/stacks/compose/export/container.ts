@@ -216,6 +216,12 @@ function probeKeys({ action, ...probe }: Probe): Keys | undefined {
 }
 
 function hookKeys(action: HookAction | undefined): Keys | undefined {
+  if (action?.kind === 'commands')
+    return {
+      commands: action.commands.map(({ command, user, dir, env }) =>
+        section({ command, user, working_dir: dir, environment: env }),
+      ),
+    };
   return (
     action && { [action.kind]: action.kind === 'sleep' ? duration(action.durationMs) : actionValue(action) }
   );

@@ -112,9 +112,9 @@ export const serviceKeys: KeyTable = {
     mac_address: ONE_HOST,
     models: 'models are not supported',
     oom_kill_disable: ONE_HOST,
-    post_start: 'hooks are not run; use `x-hooks`',
+    post_start: 'only `swarmd up` runs it; use `x-hooks`',
     pre_start: 'hooks are not run; use `x-init-containers`',
-    pre_stop: 'hooks are not run; use `x-hooks`',
+    pre_stop: 'only `swarmd up` runs it; use `x-hooks`',
     provider: 'providers are not run',
     storage_opt: ONE_HOST,
     use_api_socket: ONE_HOST,
@@ -125,7 +125,10 @@ export const serviceKeys: KeyTable = {
 };
 
 /** A project also applies some of the keys that Swarm ignores. */
-export const projectServiceKeys: KeyTable = { ...serviceKeys, known: [...serviceKeys.known, 'domainname'] };
+export const projectServiceKeys: KeyTable = {
+  ...serviceKeys,
+  known: [...serviceKeys.known, 'domainname', 'post_start', 'pre_stop'],
+};
 
 /** The extension keys for init containers and sidecars, by spec field. */
 export const podKeys = { initContainers: 'x-init-containers', sidecars: 'x-sidecars' } as const;

@@ -3,6 +3,7 @@ import type { Artifact, HookAction, Hooks, Probe, ProbeAction, Probes } from '..
 import { composeError } from '../compose-error.ts';
 import { type Declared, declaredName, type LoadContext } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
+import { readHookCommands, withHookCommands } from './hook-commands.ts';
 import {
   bool,
   choice,
@@ -70,19 +71,28 @@ function readProbe(node: YamlNode, path: string, warnings: Warnings): Probe {
 }
 
 /** The hooks of a service; undefined where it has none. */
-export function readHooks(service: MappingNode, path: string, { warnings }: LoadContext): Hooks | undefined {
-  const actions = { http: httpAction(warnings), tcp: tcpAction, exec: execAction, sleep: sleepAction };
+export function readHooks(service: MappingNode, path: string, context: LoadContext): Hooks | undefined {
+  const { warnings } = context;
+  const commands: Reader<HookAction> = (node, at) => readHookCommands(node, at, context);
+  const actions = {
+    http: httpAction(warnings),
+    tcp: tcpAction,
+    exec: execAction,
+    sleep: sleepAction,
+    commands,
+  };
   const hook: Reader<HookAction> = (node, at) => {
     const [action, ...others] = Object.values(fields(warnings, actions)(node, at));
     if (action !== undefined && others.length === 0) return action;
     throw composeError(node.mark, `${at} needs one of \`http\`, \`tcp\`, \`exec\` and \`sleep\``);
   };
-  return optional(
+  const own = optional(
     service,
     path,
     'x-hooks',
     fields(warnings, { postStart: hook, preStop: hook, preBackup: hook, postBackup: hook }),
   );
+  return withHookCommands(own, service, path, context);
 }
 
 /** What both a probe and a hook can do. */

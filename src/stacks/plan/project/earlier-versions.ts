@@ -1,11 +1,12 @@
 /** Fits a project to the nodes and deployments of earlier versions, and says what differs meanwhile. */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { EXPOSE_LABEL } from '../../../model/network/expose.ts';
 import { containersOf, mapContainers } from '../../../model/pod.ts';
 import { hasShortOptions, withoutShortOptions } from '../../../model/workload/mount-options.ts';
 import { hasDefaultRestart } from '../../../model/workload/one-shot.ts';
-import type { ContainerSpec, TaskSpec } from '../../../model/spec.ts';
+import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../model/spec.ts';
+import { hasHookCommands, withoutHookCommands } from '../../../model/workload/hook-commands.ts';
 import type { Network } from '../../../model/objects.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
@@ -21,6 +22,15 @@ interface VersionFacts extends ProjectFacts {
 
 /** The plan without the corrections that would take a service from its data, or leave it without a network. */
 export function fitEarlierVersions<T extends Pick<StackDefinition, 'services' | 'networks'>>(
+  plan: T,
+  facts: VersionFacts,
+): { readonly plan: T; readonly warnings: readonly string[] } {
+  const { services, warnings } = fitHookCommands(plan.services, facts);
+  const rest = fitBeforeProjects({ ...plan, services }, facts);
+  return { plan: rest.plan, warnings: [...rest.warnings, ...warnings] };
+}
+
+function fitBeforeProjects<T extends Pick<StackDefinition, 'services' | 'networks'>>(
   plan: T,
   facts: VersionFacts,
 ): { readonly plan: T; readonly warnings: readonly string[] } {
@@ -102,5 +112,28 @@ function withFormerModes(wanted: ContainerSpec, running: ContainerSpec): Contain
     ...wanted,
     secrets: kept(wanted.secrets, running.secrets),
     configs: kept(wanted.configs, running.configs),
+  };
+}
+
+/** The services without Compose's hooks while a node is too old for them, and might hold their data. */
+function fitHookCommands(
+  services: readonly ServiceSpec[],
+  { level, nodes, deployed }: VersionFacts,
+): { readonly services: readonly ServiceSpec[]; readonly warnings: readonly string[] } {
+  const hasOlder =
+    level < LEVEL_0_4 ||
+    nodes.some(
+      ({ status, description }) => status.state === 'ready' && (description.featureLevel ?? 0) < LEVEL_0_4,
+    );
+  const hasHooks = ({ task }: ServiceSpec): boolean => containersOf(task).some(hasHookCommands);
+  const known = new Set(deployed.flatMap(({ spec }) => (hasHooks(spec) ? spec.name : [])));
+  const omitted = services.filter((spec) => hasOlder && hasHooks(spec) && !known.has(spec.name));
+  return {
+    services: services.map((spec) =>
+      omitted.includes(spec) ? { ...spec, task: mapContainers(spec.task, withoutHookCommands) } : spec,
+    ),
+    warnings: omitted.map(
+      ({ name }) => `until all nodes are upgraded, ${name} runs no post_start or pre_stop`,
+    ),
   };
 }

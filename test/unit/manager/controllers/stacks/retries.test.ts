@@ -137,6 +137,18 @@ test('a skipped dependency does not hold that deployment, but holds the next', a
   assert.deepEqual(project.states('web'), ['shutdown', 'shutdown', 'running']);
 });
 
+test('a post_start that an earlier release ignored restarts nothing, and a new one does', async () => {
+  const web = `image: a, deploy: {labels: [${PROJECT_LABEL}=true]}`;
+  for (const [level, restarts] of [
+    [LEVEL_0_3, []],
+    [LEVEL_0_4, ['shop_web.1']],
+  ] as const) {
+    const project = new Project(level);
+    await project.up(`web: {${web}}`);
+    assert.deepEqual(await project.up(`web: {${web}, post_start: [{command: warm}]}`), restarts);
+  }
+});
+
 test('a data container does not run again', async () => {
   const project = new Project();
   const text = 'data: {image: once, volumes: [/data]}, web: {image: web, volumes_from: [data]}';

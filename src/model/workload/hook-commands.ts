@@ -1,0 +1,26 @@
+/** Compose's `post_start` and `pre_stop`, and what a task's status says about them. */
+import type { Task } from '../objects.ts';
+import type { ContainerSpec } from '../spec.ts';
+import { isLive } from '../task-state.ts';
+
+/** The error of a task while its `post_start` runs. */
+export const START_HOOK_RUNS = 'waiting for its post_start hook';
+
+/** How the error of a task starts that keeps running after its `post_start` has failed. */
+export const START_HOOK_FAILED = 'post_start hook failed';
+
+export function hasFailedStartHook(task: Task): boolean {
+  return isLive(task) && task.status.error.startsWith(START_HOOK_FAILED);
+}
+
+export function hasHookCommands({ hooks }: ContainerSpec): boolean {
+  return hooks?.postStart?.kind === 'commands' || hooks?.preStop?.kind === 'commands';
+}
+
+/** The container as releases before feature level 9 read it. */
+export function withoutHookCommands(container: ContainerSpec): ContainerSpec {
+  if (!hasHookCommands(container)) return container;
+  const { hooks = {}, ...rest } = container;
+  const others = Object.entries(hooks).filter(([, action]) => action.kind !== 'commands');
+  return others.length === 0 ? rest : { ...rest, hooks: Object.fromEntries(others) };
+}
