@@ -243,6 +243,16 @@ const anonymousTheme: readonly Feature[] = [
   'bounce',
   'stopEngine',
 ];
+/** Containers pass from task to task. */
+const keptTheme: readonly Feature[] = [
+  'soleReplica',
+  'anonymousVolume',
+  'stopAndStart',
+  'up',
+  'rollback',
+  'drain',
+  'stopDaemon',
+];
 /** Nodes go down under tasks that wait for them. */
 export const graceTheme: readonly Feature[] = ['unreachableGrace', 'stopDaemon', 'rejoin'];
 /** Nodes go silent and return, under any features. */
@@ -284,6 +294,7 @@ export function mixDraws(seed: number): Partial<Draws> {
     ...(seed % 80 === 31 && { theme: graceTheme }),
     ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
+    ...(seed % 40 === 18 && { theme: keptTheme }),
     ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
     ...(seed % 20 === 9 && outageDraws),

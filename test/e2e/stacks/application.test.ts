@@ -276,10 +276,18 @@ test('compose run -d outlasts its client', async () => {
   assert.equal(await succeeds('compose', 'stop', 'bg'), 'Removed teamnotes_bg\n');
 });
 
-test('compose stop and start keep the data', async () => {
+test('compose stop and start keep the containers, with their files and logs', async () => {
+  const containers = await succeeds('compose', 'ps', '-q');
+  await succeeds('compose', 'exec', 'db', 'sh', '-c', 'echo kept >/tmp/mark');
   assert.match(await succeeds('compose', 'stop', 'web', 'db'), /Stopped teamnotes_web\nStopped teamnotes_db/);
   assert.equal(await succeeds('compose', 'ps', '-q'), '');
+  const logs = await succeeds('compose', 'logs', '-t', 'db');
+  await succeeds('compose', 'cp', 'db:/tmp/mark', join(project, 'mark'));
   await succeeds('compose', 'start');
+  assert.equal(await succeeds('compose', 'ps', '-q'), containers);
+  assert.equal(await succeeds('compose', 'exec', 'db', 'cat', '/tmp/mark'), 'kept\n');
+  const lastLine = logs.trimEnd().split('\n').at(-1) ?? '';
+  assert.equal((await succeeds('compose', 'logs', '-t', 'db')).split(lastLine).length, 2, 'it is shown once');
   await runningIds('teamnotes_web', 3);
   await expectNotes('milk\nbread\n');
 });

@@ -16,6 +16,7 @@ const actionNames = [
   'reconfigure',
   'scale',
   'bounce',
+  'stopAndStart',
   'rollback',
   'revert',
   'promote',
@@ -133,6 +134,7 @@ export function drawFeatures(dice: Dice, draws: Draws): Features {
     (movesData || !dataFeatures.includes(feature)) &&
     !controllerFeatures.includes(feature) &&
     !(feature in themeSettings) &&
+    feature !== 'stopAndStart' &&
     feature !== 'pressure';
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
     all.filter(

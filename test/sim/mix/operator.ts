@@ -11,6 +11,8 @@ import type { Dice } from '../draws.ts';
 import type { Machines } from '../faults/membership.ts';
 import type { Client } from '../keyed-changes.ts';
 import type { Archive } from '../world/archive.ts';
+import { NO_START_LABEL, started, stopped } from '../../../src/model/stack/stopped.ts';
+import { isJob } from '../../../src/model/workload/service-mode.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
 import { clusterSettings, nodeSettings } from './cluster-settings.ts';
 import { type ActionName, drawFeatures, type Features } from './features.ts';
@@ -107,6 +109,24 @@ export class Operator {
       await this.#scale(name, 0);
       await this.#scale(name, this.#dice.between(1, 3));
     },
+    stopAndStart: async (ref) => {
+      const created = (spec: ServiceSpec): ServiceSpec => ({
+        ...started(spec),
+        labels: { ...started(spec).labels, [NO_START_LABEL]: 'true' },
+      });
+      for (const edit of this.#dice.oneOf(
+        [stopped, started],
+        [started],
+        [stopped, created, stopped, started],
+      )) {
+        const { meta, spec } = await this.#call('service.inspect', { ref });
+        if (isJob(spec) || spec.autoscale !== undefined) return;
+        this.#ledger.startedServices.add(ref);
+        const change = { ref, version: meta.version, spec: edit(spec), start: edit === started };
+        await this.#call('service.update', change, this.#anyCaller());
+        await this.#client.sleep(this.#dice.oneOf(0, 500, 6_000));
+      }
+    },
     rollback: async (name) => await this.#call('service.rollback', await this.#current(name)),
     // A release that is regretted: the operator deploys the previous file again.
     revert: async (name) => {
@@ -138,6 +158,7 @@ export class Operator {
     deploy: () => this.#apply({ definition: this.#definition(), revision: null }),
     up: () => {
       const definition = this.#definition(200);
+      for (const { name } of definition.services) this.#ledger.startedServices.add(name);
       return this.#apply({ definition, revision: null, retry: true }, this.#anyCaller());
     },
     oneOff: (name) => this.#runOneOff(name),

@@ -10,6 +10,7 @@ import { FanIn } from '../../../src/base/fan-in.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { RuntimeKind } from '../../../src/model/spec.ts';
+import type { TaskWithContainer } from '../../../src/model/slots/kept-container.ts';
 import { isOfProject } from '../../../src/model/stack/project.ts';
 import type {
   ChannelFrame,
@@ -45,6 +46,7 @@ export type FakeCall =
 interface FakeTask {
   readonly task: Task;
   readonly setup: TaskSetup;
+  readonly containerId: string;
   readonly log: LogRecord[];
   phase: 'created' | 'running' | 'exited';
   exitCode: number;
@@ -164,13 +166,18 @@ export class FakeRuntime implements Runtime {
     await this.#enter('prepare', task.id, signal);
   }
 
-  async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+  async create(task: TaskWithContainer, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     await this.#enter('create', task.id, signal);
     if (this.#tasks.has(task.id)) return;
+    const kept =
+      task.inherits && this.#tasks.values().find((one) => one.containerId === task.inherits?.containerId);
+    if (kept?.phase === 'running') throw new SwarmdError('CONFLICT', 'the container has not stopped yet');
+    if (kept !== undefined) this.#tasks.delete(kept.task.id);
     this.#tasks.set(task.id, {
       task,
       setup,
-      log: [],
+      containerId: kept?.containerId ?? `fake-${task.id}`,
+      log: kept?.log ?? [],
       phase: 'created',
       exitCode: 0,
       error: '',
@@ -339,13 +346,14 @@ export class FakeRuntime implements Runtime {
 
 function stateOf(taskId: TaskId, held: FakeTask): RuntimeTaskState {
   const { phase, exitCode, error, health } = held;
-  const container = { containerId: `fake-${taskId}`, pid: phase === 'running' ? 4_242 : 0 };
+  const container = { containerId: held.containerId, pid: phase === 'running' ? 4_242 : 0 };
   return {
     taskId,
     phase,
     container: phase === 'exited' ? { ...container, exitCode } : container,
     ports: [],
     error,
+    ...(held.starts === 0 && held.containerId !== `fake-${taskId}` && { isInherited: true }),
     ...held.run,
     ...(health === undefined || phase !== 'running' ? {} : { health }),
   };

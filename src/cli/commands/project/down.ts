@@ -91,7 +91,8 @@ async function downServices(
   flags: DownFlags,
 ): Promise<number> {
   const all = await api.call('service.list', { stack });
-  const specs = all.map(({ spec }) => spec);
+  // A chain of dependencies may lead through a service that `rm` has removed.
+  const specs = [...(plan?.services ?? []), ...all.map(({ spec }) => spec)];
   const known = [...specs.map(({ name }) => name), ...declaredNames(plan)];
   const names = keys.map((key) => nameOf(stack, known, key));
   const services = all.filter(({ spec }) =>

@@ -14,10 +14,11 @@ import {
   nameOf,
   SERVICES_ARGUMENT,
 } from './deployed.ts';
+import { hasEnded } from '../../../model/task-state.ts';
 import { containerTask } from './containers.ts';
 import { sleep } from '../../../base/clock.ts';
 import type { ServiceView, TaskOrigin } from '../../../model/api.ts';
-import { chosenName, hasComposeNames } from '../../../model/stack/compose-names.ts';
+import { chosenName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 
 /** How often `--follow` looks for services that were deployed since. */
@@ -75,12 +76,16 @@ async function logs(
   const width = Math.max(
     ...sources.values().map((service) => labelOf(service, { slot: 1, hostname: '' }).length),
   );
+  // A prune may have removed their containers, which Compose would not have kept at all.
+  const current = new Set(currentTasks(project.tasks));
+  const replaced = project.tasks.filter((task) => hasEnded(task) && !current.has(task));
   const ended = new AbortController();
   const signal = AbortSignal.any([cli.interrupt, ended.signal]);
   let exitCode = 0;
   const show = async (ref: string, service: ServiceView): Promise<void> => {
     for await (const batch of api.serviceLogs({ ...selection, ref }, { signal })) {
       if (batch.kind === 'notice') {
+        if (replaced.some(({ id }) => id === batch.taskId)) continue;
         exitCode = 1;
         printBatch(cli, batch, flags);
       } else if (index === null || batch.slot === index) {

@@ -142,7 +142,7 @@ function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {
   const { status, spec } = task;
   const age = humanDuration(nowMs - status.at);
   const reason = status.error === '' ? '' : `: ${status.error}`;
-  if (hasEnded(task) && isKept(task) && !hasRun(task) && status.error === '')
+  if (status.state === 'shutdown' && !hasRun(task) && (isKept(task) || spec.shares !== undefined))
     return { State: 'created', Health: '', ExitCode: '0', Status: 'Created' };
   if (hasEnded(task)) {
     const ExitCode = String(status.container?.exitCode ?? '');

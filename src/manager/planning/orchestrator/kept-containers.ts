@@ -3,8 +3,8 @@
  *
  * Invariants:
  * - A slot has at most one marked task, and no later task of the slot has run.
- * - A container gets its mark only while the slot has no active task. So a task that is replaced at once, as
- *   after a failed health check, passes nothing on.
+ * - A container gets its mark only while the slot has no active task, or waits for a provider that has none.
+ *   So a task that is replaced at once, as after a failed health check, passes nothing on.
  */
 import type { Service, Task } from '../../../model/objects.ts';
 import { canPassOnContainer, containerIdOf, isKept } from '../../../model/slots/kept-container.ts';
@@ -12,6 +12,7 @@ import type { Slot } from '../../../model/slots/slot.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { hasRun, isDesired } from '../../../model/task-state.ts';
 import { fitsService, hasKeptContainers, keepsContainers } from '../../state/kept-containers.ts';
+import { needsRunning, providerNames } from '../../../model/placement/sharing.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, patchTask } from './plan-builder.ts';
@@ -22,11 +23,12 @@ export function planKeptContainers(view: StateView, context: PlanContext): Plan 
   for (const service of eachService(builder, view)) {
     const keeps = keepsContainers(view, service);
     if (!keeps && !hasKeptContainers(view, service)) continue;
+    const isWaiting = lacksProvider(view, service);
     for (const slot of slotsOf(view, service)) {
       // An empty slot gets a task when its service starts again. A finished slot would not.
       if (slot.finished !== null && isStoppedService(service.spec))
         patchTask(builder, slot.finished, { finished: false });
-      const keeper = keeps ? keeperOf(service, slot) : undefined;
+      const keeper = keeps ? keeperOf(service, slot, isWaiting) : undefined;
       for (const task of slot.tasks)
         if ((task.kept === true) !== (task === keeper)) patchTask(builder, task, { kept: task === keeper });
     }
@@ -34,11 +36,19 @@ export function planKeptContainers(view: StateView, context: PlanContext): Plan 
   return finishPlan(builder);
 }
 
+/** Whether it shares a namespace of a service that is stopped or has ended. */
+function lacksProvider(view: StateView, { spec: { task } }: Service): boolean {
+  return providerNames(task).some((name) => {
+    const provider = needsRunning(task, name) ? view.byName('service', name) : undefined;
+    return provider?.pendingDelete === false && ![...view.tasksOfService(provider.id)].some(isDesired);
+  });
+}
+
 /** A task that took the container over and could not start it gets the mark next. */
-function keeperOf(service: Service, { tasks, active }: Slot): Task | undefined {
+function keeperOf(service: Service, { tasks, active }: Slot, isWaiting: boolean): Task | undefined {
   const marked = tasks.filter(isKept).map(containerIdOf);
   return tasks
     .slice(Math.max(0, tasks.findLastIndex(hasRun)))
-    .filter((task) => active.length === 0 || marked.includes(containerIdOf(task)))
+    .filter((task) => active.length === 0 || isWaiting || marked.includes(containerIdOf(task)))
     .findLast((task) => !isDesired(task) && canPassOnContainer(task) && fitsService(service, task));
 }

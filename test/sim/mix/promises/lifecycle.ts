@@ -48,6 +48,8 @@ export function staysDone(ledger: Ledger): PromiseCheck {
         if (service?.spec.mode.kind !== 'replicated' || !isOfProject(service.spec)) continue;
         const { specVersion, spec } = service;
         const key = keyOf(after);
+        if (before?.finished === true && after.finished === false && ledger.startedServices.has(spec.name))
+          done.delete(key);
         const last = done.get(key);
         if (before === null && last !== undefined) {
           if (last.specVersion === specVersion)

@@ -154,3 +154,14 @@ test('after a stop, a dependant waits for the next run of a migration', () => {
   project.advance(60_000);
   assert.equal(project.up('web').length, 1);
 });
+
+test('a service keeps its container while the one whose network it shares is stopped', () => {
+  const project = new Project();
+  const shares = [{ kind: 'network', service: project.service().spec.name }] as const;
+  project.create({ labels, task: { ...TASK, shares }, mode: replicas(1) }, 'side');
+  project.advance(60_000);
+  const before = project.containers(project.up('side'));
+  project.change(stopped);
+  project.change(started);
+  assert.deepEqual([project.containers(project.up('side')), before.length], [before, 1]);
+});
