@@ -166,6 +166,7 @@ export class Agent {
       controls: this.#controls,
       runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
       canRestart: (taskId) => canRestart(this.#state.tasks.get(taskId), this.#state.tasks),
+      beforeCopy: (taskId, signal) => this.#operations.beforeCopy(taskId, signal),
       connectBack: (request) => this.#reverseDialer.connectBack(request),
     });
     return { ...handlers, streams: { ...handlers.streams, ...streams } };

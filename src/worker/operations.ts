@@ -154,6 +154,20 @@ export class OperationRunner {
       await runtime.prepare(one, signal, this.#registryAuth(one), onProgress);
   }
 
+  /**
+   * An engine copies only from a container whose mounts exist, and a reboot erases the secrets. The node does
+   * not get those of an ended task, so it writes empty files. A task that takes the container over writes
+   * them all again.
+   */
+  async beforeCopy(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const local = this.#local(taskId);
+    if (!local?.task || !isTerminalState(local.status.state)) return;
+    const { nodeAddress, hostname } = this.#dependencies;
+    const networking = { attachments: [], dnsServers: [], publishOnNode: false, resolvConf: '' };
+    const setup = { networking, secrets: new Map(), configs: new Map(), nodeAddress, hostname };
+    await this.#runtime(local.runtime).restoreFiles?.(local.task, setup, signal);
+  }
+
   /** Aborts the task's operation, if any. */
   abort(taskId: TaskId): void {
     this.#running.get(taskId)?.abort.abort(new SwarmdError('CANCELLED', 'the task is no longer wanted'));

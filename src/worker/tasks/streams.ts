@@ -51,6 +51,7 @@ export interface TaskStreamDependencies {
   runtimeOf(taskId: TaskId, signal: AbortSignal): Promise<Runtime>;
   /** Whether the task's container may start again after an exit. */
   canRestart?(taskId: TaskId): boolean;
+  beforeCopy?(taskId: TaskId, signal: AbortSignal): Promise<void>;
   /** Opens a reverse connection to a manager that needs channels. */
   connectBack(request: LinkRequest): Promise<null>;
   /** The node's engine, if it runs containers. */
@@ -143,6 +144,8 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
         requireManager(context);
         const { taskId, purpose } = parsed(readChannelRequest(params));
         const runtime = await dependencies.runtimeOf(taskId, context.signal);
+        if (purpose.kind === 'copy-in' || purpose.kind === 'copy-out')
+          await dependencies.beforeCopy?.(taskId, context.signal);
         const channel =
           purpose.kind === 'dial'
             ? await dialTask(runtime, taskId, purpose.port, context.signal)
