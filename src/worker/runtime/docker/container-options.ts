@@ -284,6 +284,10 @@ function ownHosts(task: Task, { networking }: TaskSetup): string[] {
   const address = task.networks[0]?.address.split('/')[0] ?? '';
   if (hostname === '' || address === '') return [];
   if (!networking.attachments.some((one) => one.address === address)) return [];
+  // With one address the engine's entry is right, and it follows a kept container to its next address.
+  const fitsEngine =
+    networking.attachments.length === 1 && (domainname ?? '').length <= KERNEL_DOMAIN_LENGTH_MAX;
+  if (fitsEngine && !networking.isPaired && traitsOf(task.serviceAnnotations).keepsContainer) return [];
   if (domainname !== undefined) return [`${hostname}.${domainname} ${hostname}:${address}`];
   const isOverridden = hosts.flatMap(extraHosts).some((entry) => entry.startsWith(`${hostname}:`));
   const isEarly = networking.isPaired === true && traitsOf(task.serviceAnnotations).resolvesOwnNames;
