@@ -13,7 +13,6 @@ import { isUpdating } from '../model/status/service-status.ts';
 import { isStoppedBySwarmd } from '../model/status/texts.ts';
 import { compareTaskStates, hasEnded, hasFailed, isDesired, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
-import { isKeptUnhealthy } from '../model/workload/unhealthy.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
 import { crashingMember, lastExitOf, wholeMember } from '../model/status/restarts.ts';
@@ -29,8 +28,6 @@ export const UNSCHEDULABLE_MS = 60_000;
 export const NOT_READY_MS = 600_000;
 /** The same limit for a slow starter, from when its health check has used up its retries. */
 export const SLOW_START_MS = 120_000;
-/** The same limit for a task that has become unhealthy, and is left running. */
-const UNHEALTHY_MS = 10_000;
 
 /** How long a dependency must have failed. The managers may not yet have seen the change that repairs it. */
 export const DEPENDENCY_FAILED_MS = 2_000;
@@ -185,7 +182,6 @@ function isRunningJobTask({ jobIteration, status: { state } }: Task): boolean {
 
 /** How long the task may stay blocked; null if it is not blocked. */
 function deadlineMs(task: Task, slowStartMs: number): number | null {
-  if (isDesired(task) && isKeptUnhealthy(task)) return UNHEALTHY_MS;
   const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
   if (blocked === undefined) return null;
   if (blocked.reason !== 'NotReady') return UNSCHEDULABLE_MS;

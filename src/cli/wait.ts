@@ -12,6 +12,7 @@ import { ProgressDeadline } from './progress-deadline.ts';
 import { awaitedCheck } from '../presentation/awaited-check.ts';
 import { hookFailureText } from '../presentation/hook-failure.ts';
 import { hasFailedStartHook } from '../model/workload/hook-commands.ts';
+import { isKeptUnhealthy, survivesFailure } from '../model/workload/unhealthy.ts';
 import { type Problem, progressView, type ProgressView } from './output/progress.ts';
 import { StackProgress } from './output/stack-progress.ts';
 import { humanDuration } from '../presentation/format.ts';
@@ -63,6 +64,8 @@ export interface WaitOptions {
   readonly announcesStart?: boolean;
   /** Another service waits for its health, so a health check that has used up its retries ends the wait. */
   readonly isHealthAwaited?: boolean;
+  /** The command has started none of its tasks, so a hook or check that has already failed does not count. */
+  readonly isUntouched?: boolean;
   /** Sees each poll. */
   readonly onPoll?: (result: PollResult) => void;
   /** The services that the same command has given up on. A service that requires one is not waited for. */
@@ -161,7 +164,7 @@ async function pollUntilOutcome(
   const stability = new StabilityWindow();
   let deadline: ProgressDeadline | null = null;
   let rollbackCause: Problem | null = null;
-  let knownHookFailures: ReadonlySet<string> | null = null;
+  let knownFailures: ReadonlySet<string> | null = null;
   try {
     for (;;) {
       const isAccepted = options.isAccepted?.();
@@ -178,11 +181,10 @@ async function pollUntilOutcome(
         return { kind: 'converged', isScheduled: true };
       }
       if (service.updateStatus?.state === 'rollback_started') rollbackCause = view.interruption;
-      // `provenAfterMs` marks a service that the command has not changed.
-      const earlier = options.provenAfterMs === undefined ? [] : tasks;
-      knownHookFailures ??= new Set(earlier.filter(hasFailedStartHook).map(({ id }) => id));
-      const hookFailure = failedHook(result, knownHookFailures);
-      if (hookFailure !== null) return hookFailure;
+      const earlier = options.isUntouched === true ? tasks : [];
+      knownFailures ??= new Set(earlier.filter(survivesFailure).map(({ id }) => id));
+      const survived = survivedFailure(result, knownFailures);
+      if (survived !== null) return survived;
       const ended = endOf(view, rollbackCause);
       if (ended !== null) {
         const what = ended.kind === 'rolled-back' ? 'rolled back' : `service ${name} paused`;
@@ -242,11 +244,13 @@ export function pollDelayMs(waitedMs: number, readMs: number): number {
   return Math.min(POLL_MS, steps * FAST_POLL_MS);
 }
 
-/** A failed `post_start` fails the command that started its task, unless a rollback is to follow. */
-function failedHook({ service, tasks }: PollResult, known: ReadonlySet<string>): WaitOutcome | null {
+/** A failed hook or health check fails the command that started its task, unless a rollback is to follow. */
+function survivedFailure({ service, tasks }: PollResult, known: ReadonlySet<string>): WaitOutcome | null {
   const isUndone = service.updateStatus !== undefined && service.spec.update.failureAction === 'rollback';
-  const task = tasks.find((one) => hasFailedStartHook(one) && isUpToDate(service, one) && !known.has(one.id));
-  return task === undefined || isUndone ? null : { kind: 'failing', message: hookFailureText(task) };
+  const task = tasks.find((one) => survivesFailure(one) && isUpToDate(service, one) && !known.has(one.id));
+  if (task === undefined || isUndone) return null;
+  const unhealthy = `service ${service.spec.name} does not stay healthy: ${task.status.error}`;
+  return { kind: 'failing', message: hasFailedStartHook(task) ? hookFailureText(task) : unhealthy };
 }
 
 /** The required dependency that the service waits for, if it is one of `names`. */
@@ -409,6 +413,7 @@ function outcomeText(outcome: WaitOutcome, converged: string): string {
 function convergedText({ view, service, tasks }: PollResult): string {
   if (view.desired === 0 && !tasks.some(({ finished }) => finished))
     return service.spec.mode.kind === 'global' ? 'no eligible node' : 'running';
+  if (tasks.some(isKeptUnhealthy)) return 'running, but unhealthy';
   return tasks.some(({ status }) => status.state === 'running') ? 'running' : 'completed';
 }
 

@@ -1,8 +1,12 @@
-/** Reports a failed `post_start` in the form that scripts know from Compose. */
+/** Reports a failed `post_start` or `pre_stop` in the form that scripts know from Compose. */
 import type { Task } from '../model/objects.ts';
 
-export function hookFailureText({ serviceAnnotations: { name }, status: { error } }: Task): string {
+/** `error` starts with the hook's key. */
+export function hookFailureText(
+  { serviceAnnotations: { name }, status }: Task,
+  error = status.error,
+): string {
   const [, code, output] = /: exit code (\d+)(?:, (.*))?/s.exec(error) ?? [];
   if (code === undefined) return `service ${name}: ${error}`;
-  return `post_start: ${name} hook exited with status ${code}${output === undefined ? '' : `: ${output}`}`;
+  return `${error.split(' ', 1)[0]}: ${name} hook exited with status ${code}${output === undefined ? '' : `: ${output}`}`;
 }

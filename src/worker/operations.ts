@@ -260,7 +260,8 @@ export class OperationRunner {
   async #operate(effect: RunEffect, signal: AbortSignal): Promise<Observation | null> {
     const { operation, taskId, task } = effect;
     const runtime = this.#runtime(effect.runtime);
-    const applyProbes = this.#dependencies.applyProbes.bind(this.#dependencies);
+    const applyProbes: OperationDependencies['applyProbes'] = (...args) =>
+      this.#stopHooks.withFailure(this.#dependencies.applyProbes(...args));
     if (task !== null) this.#dependencies.admit?.(task, operation);
     switch (operation) {
       case 'prepare':

@@ -13,6 +13,9 @@ export function hasFailedStartHook(task: Task): boolean {
   return isLive(task) && task.status.error.startsWith(START_HOOK_FAILED);
 }
 
+/** How the warning of a task starts whose `pre_stop` has failed. */
+export const STOP_HOOK_FAILED = 'pre_stop hook failed';
+
 export function hasHookCommands({ hooks }: ContainerSpec): boolean {
   return hooks?.postStart?.kind === 'commands' || hooks?.preStop?.kind === 'commands';
 }

@@ -6,6 +6,7 @@ import type { Task, TaskStatus } from '../objects.ts';
 import { volumeProviders } from '../placement/sharing.ts';
 import type { ServiceSpec, TaskSpec } from '../spec.ts';
 import { isUnhealthyError } from '../status/texts.ts';
+import { hasFailedStartHook } from './hook-commands.ts';
 import { SLOW_START_LABEL } from './slow-start.ts';
 import { traitsOf } from './traits.ts';
 
@@ -36,4 +37,9 @@ export function isKeptUnhealthy({ status }: Pick<Task, 'status'>): boolean {
     status.members?.some(({ name, isReady, reached }) => name === '' && (isReady || reached === 'ready')) ??
     true
   );
+}
+
+/** Whether the task runs on after a failed start hook or health check. That still fails its deployment. */
+export function survivesFailure(task: Task): boolean {
+  return isKeptUnhealthy(task) || hasFailedStartHook(task);
 }

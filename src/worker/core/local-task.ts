@@ -50,6 +50,8 @@ export interface Observation {
   readonly pause?: ContainerStatus;
   readonly error: string;
   readonly note?: string;
+  /** What went wrong while the worker stopped it. */
+  readonly stopWarning?: string;
   /** From `listen` only: the closed ports that are worth another wait. */
   readonly closedPorts?: readonly number[];
   readonly portFaults?: readonly PortFault[];

@@ -35,7 +35,7 @@ import { beginRebuild, isIncomplete, isPartial, rebuildOperation } from './rebui
 import { mayBeginAnew, mayResume, mayStartAgain, resumed } from './resume.ts';
 import { awaitedProvider, awaitsContainer, lendsVolumes } from './sharing.ts';
 import { noticeOf, restartStep } from './task-restarts.ts';
-import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR } from '../../model/status/texts.ts';
+import { AWAITS_PORT_MESSAGE, progressText, UNHEALTHY_ERROR, warningNote } from '../../model/status/texts.ts';
 import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
 import { isPod } from '../../model/pod.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
@@ -108,7 +108,8 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
       error: local.task.eviction,
     });
   if (local.verdict === null) {
-    return withStatus(local, context, 'shutdown', { message: 'shutdown', error: '' });
+    const note = observed?.stopWarning === undefined ? '' : ` (${warningNote(observed.stopWarning)})`;
+    return withStatus(local, context, 'shutdown', { message: `shutdown${note}`, error: '' });
   }
   const code = observed?.container.exitCode ?? 0;
   const error = code === 0 ? `task: ${local.verdict}` : `task: non-zero exit (${code}): ${local.verdict}`;

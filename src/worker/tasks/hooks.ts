@@ -7,6 +7,8 @@ import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { earlySidecars } from '../../model/pod.ts';
 import type { ContainerSpec, HookAction } from '../../model/spec.ts';
+import { STOP_HOOK_FAILED } from '../../model/workload/hook-commands.ts';
+import type { Observation } from '../core/local-task.ts';
 import type { HookCommand } from '../../model/container-spec.ts';
 import { namedContainers, runningNames } from '../core/pod-checks.ts';
 import type { ProbeResult } from '../core/probes.ts';
@@ -122,12 +124,18 @@ export async function runBackupHooks(
   return isSkipped && failures.length === 0 ? null : failures;
 }
 
+/** Without the output, which may hold the value of a secret. */
+function stopFailureText({ output }: ProbeResult): string {
+  return STOP_HOOK_FAILED + (/: (exit code \d+|no answer in \d+ ms)/.exec(output)?.[0] ?? '');
+}
+
 /** Stops tasks after their stop hooks. The hooks of a pod start together, and each container waits only for its own. */
 export class StopHooks {
   readonly #clock: Clock;
   readonly #log: Logger;
   /** What the hooks that have ended left of their containers' grace periods. A stop that is retried does not repeat them. */
   readonly #ended = new Map<TaskId, Map<string, number>>();
+  readonly #failures = new Map<TaskId, string>();
 
   constructor({ clock, log }: { readonly clock: Clock; readonly log: Logger }) {
     this.#clock = clock;
@@ -138,7 +146,8 @@ export class StopHooks {
   async stop(runtime: Runtime, task: Task, signal: AbortSignal, timeoutMs?: number): Promise<void> {
     const timeoutOf = (name: string): number | undefined => (name === '' ? timeoutMs : undefined);
     const hooked = [...namedContainers(task.spec)].flatMap(([name, { hooks, stopGraceMs: ownMs }]) => {
-      const stopGraceMs = timeoutOf(name) ?? ownMs;
+      // As under Compose, a short timeout does not cut a list of commands short.
+      const stopGraceMs = Math.max(timeoutOf(name) ?? ownMs, hooks?.preStop?.kind === 'commands' ? ownMs : 0);
       return hooks?.preStop === undefined || stopGraceMs === 0
         ? []
         : [{ name, action: hooks.preStop, stopGraceMs }];
@@ -164,10 +173,13 @@ export class StopHooks {
       const deadlineMs = this.#clock.monotonicMs() + stopGraceMs;
       const left = runHook(action, stopGraceMs, { ...run, runtime: inContainer(runtime, name) }).then(
         (result) => {
-          const leftMs = Math.max(GRACE_AFTER_HOOK_MIN_MS, deadlineMs - this.#clock.monotonicMs());
+          const restMs = Math.max(GRACE_AFTER_HOOK_MIN_MS, deadlineMs - this.#clock.monotonicMs());
+          const leftMs = action.kind === 'commands' ? Math.min(restMs, timeoutOf(name) ?? restMs) : restMs;
           if (run.signal.aborted) return leftMs;
           // The output is not logged: it may hold the value of a secret.
           if (!result.passed) this.#log.warn('the pre-stop hook failed', { task: task.id, container: name });
+          if (!result.passed && action.kind === 'commands')
+            this.#failures.set(task.id, stopFailureText(result));
           ended.set(name, leftMs);
           return leftMs;
         },
@@ -185,7 +197,14 @@ export class StopHooks {
     }
   }
 
+  /** Adds the failure of the task's `pre_stop`, for the command that stopped it. */
+  withFailure(seen: Observation | null): Observation | null {
+    const stopWarning = seen && this.#failures.get(seen.taskId);
+    return seen && stopWarning ? { ...seen, stopWarning } : seen;
+  }
+
   forget(taskId: TaskId): void {
+    this.#failures.delete(taskId);
     this.#ended.delete(taskId);
   }
 }

@@ -8,6 +8,9 @@ import { printError } from '../../output/format.ts';
 import { loadSources } from '../stack/compose-files.ts';
 import { declaredNames, planIfLoadable } from './declared.ts';
 import { removeServices } from './remove.ts';
+import { canStop, stopInOrder } from './lifecycle.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import { hasStopHooks, reportStopHooks } from './stop-hooks.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { nameOf } from './deployed.ts';
 import { removeExisting } from '../stack/remove.ts';
@@ -65,6 +68,7 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
         `warning: unlike under Compose, the services of inactive profiles are removed too: ${extra.join(', ')}`,
       );
     if (flags.timeout !== undefined) await applyTimeout(cli, api, name, flags.timeout);
+    if (!(await passStopHooks(cli, api, name))) return 1;
     const isRemoved = await removeProject(cli, api, name, volumes.length === 0);
     return (await deleteVolumes(cli, api, name, volumes)) && isRemoved ? 0 : 1;
   });
@@ -103,8 +107,29 @@ async function downServices(
       ? await announceVolumes(cli, api, stack, plan, { services, isAnonymousOnly: false })
       : [];
   if (flags.timeout !== undefined) await applyTimeout(cli, api, stack, flags.timeout, services);
+  if (!(await passStopHooks(cli, api, stack, services))) return 1;
   await removeServices(cli, api, { stack, all, services });
   return (await deleteVolumes(cli, api, stack, volumes)) ? 0 : 1;
+}
+
+/**
+ * Stops the services first if one has a `pre_stop`. If that fails, nothing is removed: it may have been meant to
+ * save the data.
+ */
+async function passStopHooks(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  chosen?: readonly ServiceView[],
+): Promise<boolean> {
+  const all = await api.call('service.list', { stack });
+  const services = (chosen ?? all).filter((one) => canStop(one) && !one.pendingDelete && !one.launch);
+  if (!hasStopHooks({ services })) return true;
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  await stopInOrder(cli, api, { all, services }, { isQuiet: true });
+  if ((await reportStopHooks(cli, api, { stack, all, services, tasks })) === 0) return true;
+  printError(cli, 'The services have stopped. To remove them, repeat the command.');
+  return false;
 }
 
 async function removeProject(

@@ -15,6 +15,7 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { findDeclared } from './declared.ts';
+import { reportStopHooks } from './stop-hooks.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { stopped } from '../../../model/stack/stopped.ts';
 import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
@@ -137,7 +138,8 @@ export async function stop(
     printLine(cli, `Removed ${service.spec.name}`);
   }
   await stopInOrder(cli, api, { ...project, services: plain }, { labels });
-  if (left.length === 0) return 0;
+  const exitCode = await reportStopHooks(cli, api, project);
+  if (left.length === 0) return exitCode;
   throw failedPrecondition(
     `${namesOf(left).join(', ')} did not stop, because jobs and autoscaled services cannot; use "swarmd service rm" or "swarmd down"`,
   );
@@ -241,7 +243,14 @@ export async function awaitServices(
   if (services.length === 0) return 0;
   const names = namesOf(services);
   const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
-  const deployed = { stack, services: names, changed: new Set(namesOf(changed)), before, revision: null };
+  const deployed = {
+    stack,
+    services: names,
+    restartsAll: true,
+    changed: new Set(namesOf(changed)),
+    before,
+    revision: null,
+  };
   const exitCode = await waitForStack(cli, api, deployed, {
     ...plainDeployOptions,
     timeoutMs: waitMs || plainDeployOptions.timeoutMs,

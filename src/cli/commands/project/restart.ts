@@ -10,6 +10,7 @@ import { isStarting, wholeMember } from '../../../model/status/restarts.ts';
 import { hasRun, isLive } from '../../../model/task-state.ts';
 import { keepsItsContainer } from '../../../model/workload/in-place.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
+import { skippingOthers } from './no-deps.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
@@ -58,10 +59,15 @@ async function restart(
   for (let rest = services; rest.length > 0; ) {
     const wave = rest.filter((one) => !rest.some((other) => follows(one, other)));
     for (const service of wave) {
+      const followed = services.filter((other) => follows(service, other));
+      const skipped = await skippingOthers(
+        api,
+        [service, ...followed].map(({ spec }) => spec),
+      );
       if (updated.includes(service))
-        await changeService(cli, api, service.id, (spec) => restarted(spec, labels));
+        await changeService(cli, api, service.id, (spec) => restarted(spec, labels), skipped);
       else if (isStartable(service, tasks) || hasFinishedSlot(service, tasks))
-        await startService(cli, api, service.id);
+        await startService(cli, api, service.id, undefined, skipped);
     }
     await Promise.all(wave.filter(isInPlace).map((one) => restartReplicas(cli, api, one, tasks, timeout)));
     rest = rest.filter((one) => !wave.includes(one));

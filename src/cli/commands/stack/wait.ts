@@ -41,6 +41,8 @@ export interface Deployed {
   readonly hasSharedBundles?: boolean;
   /** Whether its services may wait for objects that are not stored yet. */
   readonly mayWait?: boolean;
+  /** The command has started all `services`, also those that it has not changed. */
+  readonly restartsAll?: boolean;
   /** What the deployed services of a project depend on. */
   readonly dependencies?: readonly ServiceDependency[];
 }
@@ -166,7 +168,7 @@ async function watchedRevision(api: ApiConnection, deployed: Deployed): Promise<
 function watch(
   cli: CliEnv,
   api: ApiConnection,
-  { stack, services, changed, before, dependencies = [] }: Deployed,
+  { stack, services, changed, before, dependencies = [], restartsAll = false }: Deployed,
   { quiet, strict, timeoutMs, retry, monitorMs = STEADY_MS }: DeployOptions,
   isAccepted?: () => boolean,
   outputs?: ReadonlyMap<string, FailureOutput>,
@@ -186,6 +188,7 @@ function watch(
       timeoutMs,
       isAccepted,
       before: before.get(name),
+      isUntouched: !restartsAll && !changed.has(name),
       isHealthAwaited: dependencies.some((one) => one.service === name && one.condition === 'healthy'),
       read,
     };

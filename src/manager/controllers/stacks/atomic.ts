@@ -22,8 +22,7 @@ import { hasFailed, isActive, isUp, hasEnded } from '../../../model/task-state.t
 import { readinessOf } from '../../planning/dependencies/readiness.ts';
 import { owesRestart } from '../../planning/dependencies/restarts.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
-import { hasFailedStartHook } from '../../../model/workload/hook-commands.ts';
-import { isKeptUnhealthy } from '../../../model/workload/unhealthy.ts';
+import { survivesFailure } from '../../../model/workload/unhealthy.ts';
 import { isDue } from '../../state/deadline.ts';
 import { nodeVerdict } from '../../planning/orchestrator/global.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
@@ -163,8 +162,7 @@ function failureOf(
     if (hasFailed(task) && task.finished === true)
       return `a task failed and is not restarted${reasonOf(task)}`;
     if (isOverdue(task)) return `a task does not become healthy${reasonOf(task)}`;
-    if (hasFailedStartHook(task)) return task.status.error;
-    if (isKeptUnhealthy(task)) return `a task has become unhealthy${reasonOf(task)}`;
+    if (survivesFailure(task)) return `a task does not work${reasonOf(task)}`;
     // The first restart in place has no delay.
     if (crashingMember(task.status, CRASHES_MAX + 1)) return `a container keeps exiting${reasonOf(task)}`;
     const isRestarted =

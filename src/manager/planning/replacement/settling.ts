@@ -9,6 +9,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { isUp } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { isDue } from '../../state/deadline.ts';
+import { hasFailedStartHook } from '../../../model/workload/hook-commands.ts';
 import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { listensOnLoopback } from '../../../model/workload/safe-update.ts';
 
@@ -20,6 +21,7 @@ export function settlesAt(service: Service, task: Task, nowMs: number): number {
   if (!isUp(task)) return Infinity;
   const { settlingMs, needsRoutablePorts } = updatePolicy(service);
   if (needsRoutablePorts && listensOnLoopback(task.status)) return Infinity;
+  if (settlingMs > 0 && hasFailedStartHook(task)) return Infinity;
   const { updatedAt } = task.meta;
   return isDue(updatedAt, settlingMs, nowMs) ? nowMs : updatedAt + settlingMs;
 }

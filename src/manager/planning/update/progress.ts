@@ -14,8 +14,7 @@ import { hasEnded, hasFailed, isActive, isUp, taskStateRank } from '../../../mod
 import { isDue, surelyDueAt } from '../../state/deadline.ts';
 import type { PlanContext } from '../../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { hasFailedStartHook } from '../../../model/workload/hook-commands.ts';
-import { isKeptUnhealthy } from '../../../model/workload/unhealthy.ts';
+import { survivesFailure } from '../../../model/workload/unhealthy.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import { isCreatedByUpdate } from '../orchestrator/slots.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
@@ -124,8 +123,7 @@ function nextMark(
     return { ...mark, failedAt: nowMs };
   const hasExited =
     endedByItself(task) ||
-    isKeptUnhealthy(task) ||
-    hasFailedStartHook(task) ||
+    survivesFailure(task) ||
     (policy.countsRestarts && crashingMember(task.status, 1) !== undefined);
   if (mark.runningAt === undefined) {
     if (isUp(task) && !hasExited) return { ...mark, runningAt: nowMs };

@@ -6,9 +6,11 @@ import { maskTaskSpec } from '../../../../src/model/access/masks.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
 import { START_HOOK_RUNS } from '../../../../src/model/workload/hook-commands.ts';
 import { hookFailureText } from '../../../../src/presentation/hook-failure.ts';
+import { StopHooks } from '../../../../src/worker/tasks/hooks.ts';
+import { silentLogger } from '../../../../src/base/log.ts';
 import type { Observation } from '../../../../src/worker/core/local-task.ts';
 import { TaskProbes } from '../../../../src/worker/tasks/probes.ts';
-import type { Runtime, TaskPurpose } from '../../../../src/worker/types.ts';
+import type { GraceOf, Runtime, TaskPurpose } from '../../../../src/worker/types.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { load } from '../../../support/fixtures/stack-files.ts';
 import { makeTask } from '../../../support/fixtures/worker.ts';
@@ -57,4 +59,26 @@ test('the commands run in order with their settings, and a failure leaves the co
 test('viewers see neither arguments nor values, and a stack ignores the key', () => {
   assert.doesNotMatch(JSON.stringify(maskTaskSpec(specOf(true))), /hunter/);
   assert.equal(specOf(false).container.hooks, undefined);
+});
+
+test('pre_stop runs despite a timeout of 0, and its failure is reported without its output', async () => {
+  const task = makeTask({
+    container: {
+      stopGraceMs: 10_000,
+      hooks: { preStop: { kind: 'commands', commands: [{ command: ['dump'] }] } },
+    },
+  });
+  const seen = { taskId: task.id, phase: 'running' } as Observation;
+  const frames = [
+    { kind: 'data', bytes: Buffer.from('hunter2') },
+    { kind: 'exit', code: 3 },
+  ];
+  const runtime = {
+    inspect: () => Promise.resolve(seen),
+    open: () => Promise.resolve(Object.assign(frames, { end: () => {} })),
+    stop: async (_id: string, _signal: AbortSignal, graceOf: GraceOf) => assert.equal(await graceOf(''), 0),
+  };
+  const hooks = new StopHooks({ clock: new ManualClock(0), log: silentLogger });
+  await hooks.stop(runtime as unknown as Runtime, task, new AbortController().signal, 0);
+  assert.match(hookFailureText(task, hooks.withFailure(seen)?.stopWarning), /^pre_stop: .* with status 3$/);
 });
