@@ -12,6 +12,7 @@ import {
   restartKeys,
   rollbackKeys,
   rootKeys,
+  projectServiceKeys,
   serviceKeys,
   updateKeys,
   volumeKeys,
@@ -33,6 +34,7 @@ function declaredIn(table: KeyTable, path: string): Place {
 /** Of several places of a key, a warning names the last. */
 const PLACES: readonly Place[] = [
   declaredIn(serviceKeys, ''),
+  declaredIn(projectServiceKeys, ''),
   declaredIn(deployKeys, 'deploy.'),
   [deployKeys, 'deploy.', ['x-volume-affinity']],
   declaredIn(placementKeys, 'deploy.placement.'),

@@ -82,3 +82,8 @@ test('pre_stop runs despite a timeout of 0, and its failure is reported without 
   await hooks.stop(runtime as unknown as Runtime, task, new AbortController().signal, 0);
   assert.match(hookFailureText(task, hooks.withFailure(seen)?.stopWarning), /^pre_stop: .* with status 3$/);
 });
+
+test("a project's hooks cause no warning, in either syntax", () => {
+  const text = `${FILE}\n    x-hooks: {pre_stop: {commands: [{command: dump}]}}`;
+  assert.deepEqual(load(text, { isProject: true }).warnings, []);
+});
