@@ -7,7 +7,7 @@ import { payloadFields } from '../../model/payloads.ts';
 import { composeError } from './compose-error.ts';
 import type { LoadContext, NamedObject, StackVolume } from './load-context.ts';
 import { absolutePath } from './paths.ts';
-import { payloadVariable } from './includes.ts';
+import { payloadVariable } from './variables.ts';
 import {
   bool,
   checkKeys,

@@ -242,12 +242,6 @@ function withIncludedPayloads(root: MappingNode, lookup: Lookup): MappingNode {
   ) as MappingNode;
 }
 
-/** The value of the variable that a secret or config names under `environment`. */
-export function payloadVariable(payload: MappingNode, environment: Lookup): string | undefined {
-  const name = get(payload, 'environment');
-  return name?.kind === 'scalar' ? (name.included ?? environment(name.text)) : undefined;
-}
-
 /** The caller's variables, and below them those of the files. */
 function withFiles(paths: readonly string[], mark: Mark, at: string, reader: FileReader): Variables {
   const files = paths.map((file) => ({

@@ -2,6 +2,8 @@
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { parseEnvFile } from './env-file.ts';
 import { formerVariables } from '../../compat/compose/variables.ts';
+import type { MappingNode } from './yaml/tree.ts';
+import { get } from './yaml/reader.ts';
 import type { Lookup } from './substitute.ts';
 
 export interface Variables {
@@ -43,4 +45,10 @@ export function withVariableFiles(outer: Variables, files: readonly VariablesFil
     formerEnvironment: (name) => outer.formerEnvironment(name) ?? former.get(name),
     notes,
   });
+}
+
+/** The value of the variable that a secret or config names under `environment`. */
+export function payloadVariable(payload: MappingNode, environment: Lookup): string | undefined {
+  const name = get(payload, 'environment');
+  return name?.kind === 'scalar' ? (name.included ?? environment(name.text)) : undefined;
 }

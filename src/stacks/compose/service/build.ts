@@ -5,7 +5,7 @@ import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
 import { longBuild } from '../merge-files.ts';
 import { absolutePath } from '../paths.ts';
-import { payloadVariable } from '../includes.ts';
+import { payloadVariable } from '../variables.ts';
 import { withEntry } from '../yaml/unread.ts';
 import {
   bool,
