@@ -83,6 +83,8 @@ export interface CliEnv {
   readonly executable: string | null;
   /** Aborts at SIGINT, SIGTERM or SIGUSR2; the details of its reason name the `signal`. */
   readonly interrupt: AbortSignal;
+  /** After an interrupt: a signal that aborts at the next one, which would otherwise end the process. */
+  nextInterrupt?(): AbortSignal;
   connect(endpoint: Endpoint | string): DaemonConnection;
   /** Sends a Docker API GET request to the engine of the daemon at `endpoint`. */
   queryEngine(

@@ -20,15 +20,7 @@ const COMMANDS: Readonly<Record<string, string>> = {
 
 const COMPOSE_COMMANDS: Readonly<Record<string, string>> = {
   attach: 'attach',
-  events: 'events',
-  images: 'compose config --images',
-  kill: 'compose stop -t 0',
-  ls: 'stack ls',
-  port: 'compose ps',
   push: 'compose build',
-  scale: 'up --no-recreate --scale SERVICE=REPLICAS',
-  top: 'compose exec SERVICE ps',
-  version: '--version',
   volumes: 'compose config --volumes',
 };
 

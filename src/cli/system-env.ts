@@ -16,7 +16,7 @@ import { BACKGROUND, RESTART_SIGNAL } from './daemon/process-marks.ts';
 
 /** Creates the environment of this process. `close` removes the signal handlers and closes ssh connections. */
 export function systemEnv(): { readonly cli: CliEnv; close(): void } {
-  const interrupt = new AbortController();
+  let interrupt = new AbortController();
   const signals = ['SIGINT', 'SIGTERM', RESTART_SIGNAL] as const;
   const sshSettings = (): SshSettings => sshSettingsOf(process.env, hasControllingTerminal());
   const connections = new Connections(sshSettings);
@@ -41,6 +41,11 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
     version,
     executable,
     interrupt: interrupt.signal,
+    nextInterrupt: () => {
+      interrupt = new AbortController();
+      for (const signal of signals) process.on(signal, onSignal);
+      return interrupt.signal;
+    },
     queryEngine: connections.queryEngine,
     dial: connections.dial,
     connect: connections.connect,

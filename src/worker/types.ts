@@ -79,7 +79,7 @@ export interface PodPlace {
 export interface RuntimeTaskState
   extends Pick<
       Observation,
-      'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running' | 'isInherited'
+      'reason' | 'checkOutput' | 'needs' | 'waitsFor' | 'main' | 'running' | 'wasSignalled' | 'isInherited'
     >,
     Pick<
       Observation,

@@ -2,9 +2,17 @@
 import { sleep } from '../../base/clock.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
-import type { ApiConnection, CliEnv } from '../context.ts';
-import { withApi, withConnectionFlags } from '../connection/host.ts';
-import { columnsOf, printError, printList, printRaw, type Row } from '../output/format.ts';
+import type { CliEnv } from '../context.ts';
+import { runWithApi } from '../connection/run.ts';
+import {
+  type Column,
+  columnsOf,
+  printError,
+  printList,
+  printRaw,
+  type Row,
+  whileRead,
+} from '../output/format.ts';
 import { formatBytes } from '../../model/quantities.ts';
 import { shortId } from '../../presentation/format.ts';
 
@@ -33,41 +41,53 @@ export function registerStats(program: SwarmdCommand, run: Run): void {
   const command = program
     .sub('stats', 'show live resource usage of running tasks')
     .alias('top')
-    .argument('[service|task]', 'show only this service or task')
-    .flag('--no-stream', 'print one sample and exit')
-    .flag('--no-trunc', 'do not truncate ids')
-    .value('--format <format>', '"table", "json" or a template with fields such as {{.Name}}');
-  withConnectionFlags(command).run(run, (args, self) => stats(run.cli, self, args[0] ?? null));
-}
-
-async function stats(cli: CliEnv, command: SwarmdCommand, service: string | null): Promise<number> {
-  const flags = command.opts<StatsFlags>();
-  const isLive = flags.stream !== false && cli.terminal.isTty && flags.format === undefined;
-  const { interrupt, clock } = cli;
-  return withApi(command, cli, async (api) => {
-    let before = await sample(api, service);
-    try {
-      for (;;) {
-        await sleep(clock, STATS_INTERVAL_MS, interrupt);
-        const now = await sample(api, service);
-        if (isLive) printRaw(cli, HOME);
-        printList(cli, statsRows(before, now, flags.trunc === false), COLUMNS, flags);
-        if (isLive) printRaw(cli, CLEAR_REST);
-        for (const { hostname, reason } of now.missing)
-          printError(cli, `warning: node ${hostname}: ${reason}`);
-        if (!isLive) return now.missing.length === 0 ? 0 : 1;
-        before = now;
-      }
-    } catch (error) {
-      // Ctrl-C is the normal way to stop.
-      if (!interrupt.aborted) throw error;
-      return 0;
-    }
+    .argument('[service|task]', 'show only this service or task');
+  runWithApi(withStatsFlags(command), run, (api, cli, [service = null]) => {
+    const flags = command.opts<StatsFlags>();
+    return showStats(cli, flags, {
+      columns: COLUMNS,
+      sample: () => api.call('task.stats', { service }),
+      rowsOf: (before, now) => statsRows(before, now, flags.trunc === false),
+    });
   });
 }
 
-function sample(api: ApiConnection, service: string | null): Promise<TaskStatsView> {
-  return api.call('task.stats', { service });
+export function withStatsFlags(command: SwarmdCommand): SwarmdCommand {
+  return command
+    .flag('--no-stream', 'print one sample and exit')
+    .flag('--no-trunc', 'do not truncate ids')
+    .value('--format <format>', '"table", "json" or a template with fields such as {{.Name}}');
+}
+
+interface StatsListing {
+  readonly columns: readonly Column[];
+  /** As Docker does, it also goes on without a terminal, or with a format. */
+  readonly alwaysStreams?: true;
+  sample(): Promise<TaskStatsView>;
+  rowsOf(before: TaskStatsView, now: TaskStatsView): Row[];
+}
+
+export async function showStats(cli: CliEnv, flags: StatsFlags, listing: StatsListing): Promise<number> {
+  const isLive = flags.stream !== false && cli.terminal.isTty && flags.format === undefined;
+  const streams = isLive || (flags.stream !== false && listing.alwaysStreams === true);
+  const signal = streams && !isLive ? whileRead(cli) : cli.interrupt;
+  let before = await listing.sample();
+  try {
+    for (;;) {
+      await sleep(cli.clock, STATS_INTERVAL_MS, signal);
+      const now = await listing.sample();
+      if (isLive) printRaw(cli, HOME);
+      printList(cli, listing.rowsOf(before, now), listing.columns, flags);
+      if (isLive) printRaw(cli, CLEAR_REST);
+      for (const { hostname, reason } of now.missing) printError(cli, `warning: node ${hostname}: ${reason}`);
+      if (!streams) return now.missing.length === 0 ? 0 : 1;
+      before = now;
+    }
+  } catch (error) {
+    // Ctrl-C is the normal way to stop.
+    if (!signal.aborted) throw error;
+    return 0;
+  }
 }
 
 /** One row per task; CPU usage is the difference between the two samples. */

@@ -40,6 +40,13 @@ export function printRaw(cli: CliEnv, text: string, stream: 'stdout' | 'stderr' 
   cli.terminal[stream].write(Buffer.from(text));
 }
 
+/** Aborts at an interrupt, or once the reader of standard output has gone, as `head` does. */
+export function whileRead(cli: CliEnv, output = cli.openStdio().output): AbortSignal {
+  const closed = new AbortController();
+  output.once('error', () => closed.abort());
+  return AbortSignal.any([cli.interrupt, closed.signal]);
+}
+
 export function printLine(cli: CliEnv, line: string): void {
   cli.terminal.stdout.write(`${line}\n`);
 }

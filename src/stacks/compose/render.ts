@@ -3,7 +3,7 @@ import * as yaml from 'js-yaml';
 import { readCollectingErrors } from './collect-errors.ts';
 import { readTree, type LoadStackInput, type StackTree } from './load-stack.ts';
 import { activeProfiles } from './profiles.ts';
-import type { Warnings } from './yaml/reader.ts';
+import { bool, member, type Warnings } from './yaml/reader.ts';
 import type { YamlNode } from './yaml/tree.ts';
 
 /** Replaces `$` while interpolation is off. It is a private-use character, assumed not to occur in files. */
@@ -34,6 +34,15 @@ export function projectDocument(input: LoadStackInput, keys: readonly string[]):
   const { name: _written, services, ...rest } = plain(root) as Record<string, object | undefined>;
   const selected = Object.entries(services ?? {}).filter(([key]) => keys.includes(key));
   return { name: stack, services: Object.fromEntries(selected), ...rest };
+}
+
+/** Those of the services `keys` that have `attach: false`. */
+export function unattachedServices(input: LoadStackInput, keys: readonly string[]): string[] {
+  const services = member(treeOf(input).root, 'services');
+  return keys.filter((key) => {
+    const attach = member(member(services, key), 'attach');
+    return attach !== undefined && !bool(attach, `services.${key}.attach`);
+  });
 }
 
 export function declaredProfiles(input: LoadStackInput): string[] {

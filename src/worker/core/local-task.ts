@@ -57,6 +57,8 @@ export interface Observation {
   readonly portFaults?: readonly PortFault[];
   /** A sidecar has exited, and the main container still runs. */
   readonly hasLostSidecar?: true;
+  /** It has exited soon after a signal of `task.control`. */
+  readonly wasSignalled?: true;
   /** Tells its runs apart. */
   readonly startedAtMs?: number;
   readonly finishedAtMs?: number;

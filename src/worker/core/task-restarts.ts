@@ -39,6 +39,9 @@ import { awaitedProvider, hasProviderDown, namespaceSharers } from './sharing.ts
  */
 const QUICK_RETRY_MS = 3_000;
 
+/** The least delay after a user's signal, in which `compose kill` stops the service. */
+const SIGNALLED_DELAY_MS = 10_000;
+
 const NEVER_RESTARTED: MemberStatus = { name: '', state: 'running', isReady: false, restarts: 0 };
 
 /** Whether the node may restart the task. A sharer that cannot follow needs a new task of its provider. */
@@ -108,7 +111,10 @@ function afterExit(
   const isQuickRetry =
     streak === 1 && lastMs + ranMs < QUICK_RETRY_MS && delayInPlaceMs(policy, 1, lastMs, ranMs) > lastMs;
   const exitsInRow = isQuickRetry ? 1 : streak + 1;
-  const delayMs = delayInPlaceMs(policy, exitsInRow, lastMs, ranMs);
+  const delayMs = Math.max(
+    delayInPlaceMs(policy, exitsInRow, lastMs, ranMs),
+    seen.wasSignalled ? SIGNALLED_DELAY_MS : 0,
+  );
   const cause = seen.reason ?? exitText('the container', exit.code, exit.reason);
   const next = { ...member, state: 'backoff', exitsInRow, delayMs, attempts: attempts + 1 } as const;
   return down(local, next, seen, context, restartText(restarts + 1, delayMs, cause));

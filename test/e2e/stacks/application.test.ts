@@ -292,6 +292,38 @@ test('compose stop and start keep the containers, with their files and logs', as
   await expectNotes('milk\nbread\n');
 });
 
+test('pause, top, port and kill reach containers on all nodes', async () => {
+  const states = (): Promise<string> =>
+    succeeds('compose', 'ps', '-a', '--format', '{{.State}} {{.ExitCode}}', 'web');
+  await succeeds('compose', 'pause', 'web');
+  assert.equal(await states(), 'paused 0\n'.repeat(3));
+  assert.match(await succeeds('audit'), /task\.control.*teamnotes_web.*pause/);
+  assert.match(await succeeds('compose', 'ls'), /teamnotes +paused\(3\), running\(1\)/);
+  assert.match(await succeeds('compose', 'top', 'web'), /^web +3 .*httpd/m);
+  assert.equal(await succeeds('compose', 'port', 'web', '80'), '0.0.0.0:8080\n');
+  await succeeds('compose', 'scale', '--no-deps', 'web=2');
+  assert.equal(await states(), 'paused 0\n'.repeat(2));
+  await succeeds('compose', 'kill', 'web');
+  assert.equal(await states(), 'exited 137\n'.repeat(2));
+  assert.equal((await swarmd('compose', 'wait', 'web')).code, 137);
+});
+
+test('an attached up gives the exit code of a short test, and the output of this run once', async () => {
+  write('check.yaml', `services: {check: {image: "${POSTGRES}", command: [sh, -c, "seq 2; exit 3"]}}`);
+  for (const run of ['first', 'second']) {
+    const { code, stdout, stderr } = await swarmd(
+      'up',
+      '-q',
+      '-f',
+      'check.yaml',
+      '--exit-code-from',
+      'check',
+    );
+    const expected = 'Attaching to check-1\ncheck-1  | 1\ncheck-1  | 2\ncheck-1 exited with code 3\n';
+    assert.deepEqual([code, stdout], [3, expected], `${run}: ${stdout}${stderr}`);
+  }
+});
+
 test('down removes the stack, and the next up finds its data', async () => {
   await succeeds('down');
   assert.deepEqual(await manager.call('task.list', { service: null, node: null, stack: null }), []);

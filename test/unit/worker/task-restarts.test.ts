@@ -113,6 +113,17 @@ test('the back-off doubles up to the default delay, and quick retries are no cra
   assert.equal(node.status(task).error, 'restart 9 in 0.1 s after the container exited with code 3');
 });
 
+test('a container that a signal has ended waits until "kill" has stopped its service', () => {
+  const task = kept();
+  const node = new Node(task);
+  node.containers.set(task.id, { ...(node.containers.get(task.id) as Observation), wasSignalled: true });
+  node.exit(task, 137);
+  node.pass(9_999);
+  assert.equal(node.starts.length, 1);
+  node.pass(1);
+  assert.equal(node.starts.length, 2);
+});
+
 test('a delay in the policy applies as it is', () => {
   const task = kept({ delayMs: 90_000 });
   const node = new Node(task);

@@ -12,7 +12,7 @@ import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { parseFilters } from '../../flags/filters.ts';
 import { coverageWarnings, eventText, outputText } from '../../output/events.ts';
-import { printError, printRaw } from '../../output/format.ts';
+import { printError, printRaw, whileRead } from '../../output/format.ts';
 import { type RangeFlags, rangeOf, withRangeFlags } from './range.ts';
 
 interface Flags extends RangeFlags {
@@ -64,46 +64,53 @@ function filterOf(command: SwarmdCommand, values: readonly string[]): EventFilte
   return { ...Object.fromEntries(given), ...(filters.has('alert') && { alertsOnly: true }) };
 }
 
-async function events(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+async function events(cli: CliEnv, command: SwarmdCommand): Promise<void> {
   const flags = command.opts<Flags>();
   const query = { ...rangeOf(command, cli), ...filterOf(command, flags.filter) };
-  const isPast = query.sinceMs !== undefined || (query.untilMs ?? Infinity) <= cli.clock.nowMs();
-  const after = flags.after ?? (isPast ? undefined : LATEST);
   const hasLogs = flags.logs === true && flags.format !== 'json';
   const textOf = (event: HistoryEvent): string =>
     `${eventText(cli, event, flags.format)}\n${hasLogs ? outputText(event.output) : ''}`;
+  const after = flags.after !== undefined && { after: flags.after };
+  await withApi(command, cli, (api) =>
+    followEvents(cli, api, { ...query, ...after }, (page) => page.map(textOf)),
+  );
+}
+
+/** Prints the texts of the events until their range ends. Without a start, it begins with the next event. */
+export async function followEvents(
+  cli: CliEnv,
+  api: ApiConnection,
+  query: EventListParams,
+  textsOf: (events: readonly HistoryEvent[]) => string[] | Promise<string[]>,
+): Promise<void> {
+  const isPast = query.sinceMs !== undefined || (query.untilMs ?? Infinity) <= cli.clock.nowMs();
+  const after = query.after ?? (isPast ? undefined : LATEST);
   const { output } = cli.openStdio();
-  const closed = new AbortController();
-  // `swarmd events | head` ends here.
-  output.once('error', () => closed.abort());
-  const signal = AbortSignal.any([cli.interrupt, closed.signal]);
-  return await withApi(command, cli, async (api) => {
-    let warnedUpToMs: number | null = null;
-    try {
-      for await (const page of pages(cli, api, { ...query, ...(after !== undefined && { after }) }, signal)) {
-        // The history's start moves on, and a gap grows while the manager cannot record: each is reported once.
-        const gaps = page.gaps.filter(({ fromMs }) => fromMs > (warnedUpToMs ?? -Infinity));
-        const beginsAtMs = warnedUpToMs === null ? page.beginsAtMs : null;
-        for (const warning of coverageWarnings({ beginsAtMs, gaps }, query)) printError(cli, warning);
-        warnedUpToMs = gaps.at(-1)?.fromMs ?? warnedUpToMs ?? -Infinity;
-        if (page.events.length === 0) continue;
-        printRaw(cli, page.events.map(textOf).join(''));
-        // The next page is requested once the reader has taken this one, so a slow one costs one page of memory.
-        await new Promise<void>((resolve) => {
-          const done = (): void => {
-            signal.removeEventListener('abort', done);
-            resolve();
-          };
-          signal.addEventListener('abort', done);
-          output.write('', done);
-        });
-      }
-    } catch (error) {
-      // Ctrl-C is the normal way to stop following.
-      if (!signal.aborted) throw error;
+  const signal = whileRead(cli, output);
+  let warnedUpToMs: number | null = null;
+  try {
+    for await (const page of pages(cli, api, { ...query, ...(after !== undefined && { after }) }, signal)) {
+      // The history's start moves on, and a gap grows while the manager cannot record: each is reported once.
+      const gaps = page.gaps.filter(({ fromMs }) => fromMs > (warnedUpToMs ?? -Infinity));
+      const beginsAtMs = warnedUpToMs === null ? page.beginsAtMs : null;
+      for (const warning of coverageWarnings({ beginsAtMs, gaps }, query)) printError(cli, warning);
+      warnedUpToMs = gaps.at(-1)?.fromMs ?? warnedUpToMs ?? -Infinity;
+      if (page.events.length === 0) continue;
+      printRaw(cli, (await textsOf(page.events)).join(''));
+      // The next page is requested once the reader has taken this one, so a slow one costs one page of memory.
+      await new Promise<void>((resolve) => {
+        const done = (): void => {
+          signal.removeEventListener('abort', done);
+          resolve();
+        };
+        signal.addEventListener('abort', done);
+        output.write('', done);
+      });
     }
-    return 0;
-  });
+  } catch (error) {
+    // Ctrl-C is the normal way to stop following.
+    if (!signal.aborted) throw error;
+  }
 }
 
 /** Yields pages until the range ends. After the first, a failed call is repeated with its cursor, so nothing is lost. */

@@ -13,8 +13,13 @@ import { registerLifecycle } from './lifecycle.ts';
 import { registerProjectLogs } from './logs.ts';
 import { registerProjectPs } from './ps.ts';
 import { registerProjectRun } from './run.ts';
-import { registerCreate, registerUp } from './up.ts';
+import { registerCreate, registerScale, registerUp } from './up.ts';
 import { withOtherFlags } from './other-flags.ts';
+import { registerDetails } from './details.ts';
+import { registerProjectEvents } from './events.ts';
+import { registerProjectList, registerProjectVersion } from './list.ts';
+import { registerSignals } from './signals.ts';
+import { registerProjectWait } from './wait.ts';
 
 export function registerCompose(program: SwarmdCommand, run: Run): void {
   const compose = program.sub('compose', 'operate the Compose project of this directory');
@@ -45,6 +50,13 @@ export function registerCompose(program: SwarmdCommand, run: Run): void {
   registerProjectPull(compose, run);
   registerProjectConfig(compose, run);
   registerProjectCopy(compose, run);
+  registerScale(compose, run);
+  registerSignals(compose, run);
+  registerProjectWait(compose, run);
+  registerDetails(compose, run);
+  registerProjectEvents(compose, run);
+  registerProjectList(compose, run);
+  registerProjectVersion(compose, run);
   // `up` and `down`, which are also shortcuts, have them already.
   for (const verb of compose.commands as SwarmdCommand[]) if (verb.refused.size === 0) withOtherFlags(verb);
 }

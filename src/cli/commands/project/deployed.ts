@@ -44,23 +44,34 @@ export async function findDeployed(
   keys: readonly string[],
 ): Promise<DeployedProject> {
   const stack = await projectName(cli, command.opts<ProjectFlags>());
+  const project = await readDeployed(api, stack);
+  const names = project.all.map(({ spec }) => spec.name);
+  const wanted = keys.length === 0 ? names : keys.map((key) => nameOf(stack, names, key));
+  return narrowed(project, ({ spec }) => wanted.includes(spec.name));
+}
+
+/** The whole project, with the tasks of services that have just been removed. */
+export async function readDeployed(api: ApiConnection, stack: string): Promise<DeployedProject> {
   const [all, tasks] = await Promise.all([
     api.call('service.list', { stack }),
     api.call('task.list', { service: null, node: null, stack }),
   ]);
-  const names = all.map(({ spec }) => spec.name);
-  const wanted = keys.length === 0 ? names : keys.map((key) => nameOf(stack, names, key));
-  const services = all
-    .filter(({ spec }) => wanted.includes(spec.name))
-    .sort((a, b) => naturalCompare(a.spec.name, b.spec.name));
-  const ids = new Set(services.map(({ id }) => id));
-  const own = tasks.filter(({ serviceId }) => ids.has(serviceId));
   return {
     stack,
     all,
-    services,
-    tasks: own.sort((a, b) => a.slot - b.slot || b.meta.createdAt - a.meta.createdAt),
+    services: all.toSorted((a, b) => naturalCompare(a.spec.name, b.spec.name)),
+    tasks: tasks.toSorted((a, b) => a.slot - b.slot || b.meta.createdAt - a.meta.createdAt),
   };
+}
+
+/** The project with only some of its selected services. */
+export function narrowed(
+  project: DeployedProject,
+  keeps: (service: ServiceView) => boolean,
+): DeployedProject {
+  const services = project.services.filter(keeps);
+  const ids = new Set(services.map(({ id }) => id));
+  return { ...project, services, tasks: project.tasks.filter(({ serviceId }) => ids.has(serviceId)) };
 }
 
 /** Whether the service was stopped or has ended. */

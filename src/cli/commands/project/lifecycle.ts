@@ -119,7 +119,7 @@ export async function stop(
   cli: CliEnv,
   api: ApiConnection,
   project: DeployedProject,
-  { force = false, timeout }: Flags,
+  { force = false, timeout, kill }: Flags & { readonly kill?: () => Promise<unknown> },
 ): Promise<number> {
   const isOver = ({ id, spec }: ServiceView): boolean =>
     isJob(spec) && !spec.schedule && project.tasks.every((task) => task.serviceId !== id || hasEnded(task));
@@ -133,11 +133,14 @@ export async function stop(
     (service) => (isOneOff(service.spec) ? 'oneOffs' : canStop(service) ? 'plain' : 'left'),
   );
   await requireLastingVolumes(api, { ...project, services: plain }, { force, stops: true });
+  await kill?.();
   for (const service of oneOffs) {
     await removeOneOff(cli, api, service);
     printLine(cli, `Removed ${service.spec.name}`);
   }
-  await stopInOrder(cli, api, { ...project, services: plain }, { labels });
+  // Services that have been killed need no order, and must be stopped before they restart.
+  const groups = kill === undefined ? [plain] : plain.map((service) => [service]);
+  await Promise.all(groups.map((services) => stopInOrder(cli, api, { ...project, services }, { labels })));
   const exitCode = await reportStopHooks(cli, api, project);
   if (left.length === 0) return exitCode;
   throw failedPrecondition(

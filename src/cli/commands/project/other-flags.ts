@@ -4,7 +4,7 @@ import type { SwarmdCommand } from '../../command.ts';
 
 const IGNORED: Readonly<Record<string, readonly string[]>> = {
   compose: ['--all-resources', '--parallel <number>', '--no-ansi', '--verbose'],
-  up: ['--no-color', '--no-log-prefix', '--timestamps', '--no-attach <service>', '-y, --yes'],
+  up: ['--no-color', '-y, --yes'],
   create: ['--quiet-pull', '-y, --yes'],
   build: ['--parallel', '--compress', '--force-rm', '--progress <type>'],
   pull: ['--parallel', '--no-parallel'],
@@ -17,14 +17,7 @@ function each(flags: readonly string[], reason: string): Record<string, string> 
 
 const REFUSED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   up: {
-    ...each(
-      ['--abort-on-container-exit', '--abort-on-container-failure', '--exit-code-from <service>'],
-      'use "swarmd compose run SERVICE"',
-    ),
-    ...each(
-      ['--attach <service>', '--attach-dependencies', '--menu'],
-      'use "swarmd compose logs -f" afterwards',
-    ),
+    '--menu': 'Ctrl-C is the only key of an attached "up"',
     '--always-recreate-deps': 'name the services, with --force-recreate',
     '-w, --watch': 'run "swarmd up" after an edit',
   },

@@ -138,7 +138,7 @@ function onHost(task: Task): string {
   return taskPorts({ ...task, status: { ...task.status, ports } });
 }
 
-function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {
+export function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {
   const { status, spec } = task;
   const age = humanDuration(nowMs - status.at);
   const reason = status.error === '' ? '' : `: ${status.error}`;

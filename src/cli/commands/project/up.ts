@@ -26,6 +26,8 @@ import { loadSelection, partOf, type ProjectPlan } from './selection.ts';
 import { keepWithData, type PlacedPlan } from './this-machine.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { withMonitor } from './monitor.ts';
+import { attaches, attachmentOf, withAttachFlags, withSingleRun } from './attached/flags.ts';
+import { awaitScaleDown } from './replicas.ts';
 
 interface UpFlags extends ProjectFlags {
   readonly build: boolean;
@@ -41,6 +43,11 @@ interface UpFlags extends ProjectFlags {
   readonly forceRecreate?: boolean;
   readonly removeOrphans?: boolean;
 }
+
+const MONITOR_FLAG = [
+  '--monitor <duration>',
+  'how long new tasks are watched for a crash (default: update_config.monitor, or 5s)',
+] as const;
 
 export function registerUp(program: SwarmdCommand, run: Run): void {
   const command = program.sub(
@@ -60,20 +67,17 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     .flag('--atomic', 'roll the whole stack back if a service fails or is not up in time')
     .flag('--dry-run', 'show the difference; nothing is built or deployed')
     .flag('--wait', 'wait for all services (default; --no-wait returns once the stack is applied)', true)
-    .flag('-d, --detach', 'has no effect: the command never attaches to the logs')
+    .flag('-d, --detach', 'do not attach to the output (default)')
     .value('--timeout <duration>', 'how long to wait; a number without a unit means -t', TIMEOUT)
     .on('option:timeout', (value: string) => {
       if (/^[1-9]\d*$/.test(value)) command.setOptionValue('t', value).setOptionValue('timeout', TIMEOUT);
     })
     .value('--wait-timeout <seconds>', 'how long to wait, in seconds')
     .on('option:wait-timeout', (seconds) => command.setOptionValue('timeout', `${seconds}s`))
-    .value(
-      '--monitor <duration>',
-      'how long new tasks are watched for a crash (default: update_config.monitor, or 5s)',
-    )
+    .value(...MONITOR_FLAG)
     .flag('-q, --quiet', 'suppress progress output')
     .flag('--strict', 'treat warnings about the files, and a rollback while waiting, as errors');
-  withConnectionFlags(withResolveFlag(command)).run(run, async (keys, self) => {
+  withConnectionFlags(withAttachFlags(withResolveFlag(command))).run(run, async (keys, self) => {
     const exitCode = await up(run.cli, self, keys);
     // The shortcut keeps the exit code of its first release.
     return run.cli.interrupt.aborted && program.name() === 'compose' ? INTERRUPTED : exitCode;
@@ -86,6 +90,24 @@ export function registerCreate(compose: SwarmdCommand, run: Run): void {
   withConnectionFlags(withCreationFlags(command)).run(run, (keys, self) =>
     up(run.cli, self.setOptionValue('start', false).setOptionValue('deps', true), keys),
   );
+}
+
+/** `up --scale --no-build` of the named services. */
+export function registerScale(compose: SwarmdCommand, run: Run): void {
+  const command = compose
+    .sub('scale', 'deploy services with these numbers of replicas, until the next "up"')
+    .argument('<service=number...>', 'names in the compose file, each with its number')
+    .value(...MONITOR_FLAG)
+    .flag('--no-deps', 'without the services that they depend on')
+    .flag(...REGISTRY_AUTH);
+  withConnectionFlags(command).run(run, (pairs) => {
+    command.setOptionValue('scale', pairs).setOptionValue('recreate', true).setOptionValue('wait', true);
+    return up(
+      run.cli,
+      command,
+      pairs.map((pair) => pair.replace(/=.*/, '')),
+    );
+  });
 }
 
 function withCreationFlags(command: SwarmdCommand): SwarmdCommand {
@@ -104,13 +126,14 @@ function withCreationFlags(command: SwarmdCommand): SwarmdCommand {
 
 async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]): Promise<number> {
   const flags = command.opts<UpFlags>();
-  const { plan: written, names, input } = await loadSelection(cli, command, keys, true);
+  const selection = await loadSelection(cli, command, keys, true);
+  const { plan: written, names, input } = selection;
   const ignoresOrphans = isOn(input.environment('COMPOSE_IGNORE_ORPHANS'));
   const prune = flags.removeOrphans ?? (!ignoresOrphans && isOn(input.environment('COMPOSE_REMOVE_ORPHANS')));
   const options = {
     ...projectOptionsOf(cli, command),
     prune,
-    detach: !flags.wait,
+    detach: !flags.wait || attaches(command),
     showDiff: true,
     retry: true,
   };
@@ -130,6 +153,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       cli,
       'warning: a node still pulls an image that it lacks, unless the service has "pull_policy: never"',
     );
+  const attachment = attaches(command) ? await attachmentOf(command, selection) : null;
   const loaded = flags.scale.reduce((plan, text) => scaled(command, plan, text), written);
   reportWarnings(cli, loaded, options.strict);
   hintAtTraefikLabels(cli, loaded, flags);
@@ -145,12 +169,13 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       ? partOf(whole, withPrerequisites(whole.services, names))
       : await withoutAbsentDependencies(api, partOf(whole, names));
     await warnOfUnshared(cli, api, whole, placed);
-    const plan = flags.build
+    const built = flags.build
       ? await buildImages(cli, command, api, placed, {
           ...options,
           quiet: options.quiet || flags.quietBuild === true,
         })
       : await keepBuiltImages(api, placed);
+    const plan = await withSingleRun(api, built, attachment);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
     const isForced = flags.forceRecreate === true || flags.renewAnonVolumes === true;
     const recreated = plan.services
@@ -161,11 +186,20 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       return await createContainers(cli, api, plan, flags.recreate ? recreated : null, renewed);
     const ordered = { ...renewed, ...(await skippingOthers(api, plan.services)) };
     const monitored = withMonitor(plan, ordered, recreated);
-    if (!flags.recreate) return await deployMissing(cli, api, plan, monitored);
-    const timed = withTimeout(plan, monitored, timeout);
-    return recreated.length > 0
-      ? await recreate(cli, api, plan, { names: recreated, timeout }, timed)
-      : await deployStack(cli, api, plan, timed);
+    const deploy = async (): Promise<number> => {
+      if (!flags.recreate) return await deployMissing(cli, api, plan, monitored);
+      const timed = withTimeout(plan, monitored, timeout);
+      return recreated.length > 0
+        ? await recreate(cli, api, plan, { names: recreated, timeout }, timed)
+        : await deployStack(cli, api, plan, timed);
+    };
+    if (options.dryRun) return await deploy();
+    if (attachment !== null)
+      return await (await import('./attached/session.ts')).attachedUp(cli, api, attachment, deploy);
+    const exitCode = await deploy();
+    if (exitCode === 0 && !options.detach && flags.scale.length > 0)
+      await awaitScaleDown(cli, api, plan.name);
+    return exitCode;
   });
 }
 

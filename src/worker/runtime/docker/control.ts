@@ -7,6 +7,7 @@ import type { ContainerAction, TaskImage, TaskProcesses } from '../../../model/t
 import type { ContainerDetails, RuntimeTaskState } from '../../types.ts';
 import type { DockerEngine } from './engine.ts';
 import { withoutDeadlock } from '../../volumes/stores/freezer.ts';
+import { signalEffectMs } from '../../../model/status/exits.ts';
 
 type Inspect = (taskId: TaskId, signal: AbortSignal) => Promise<Dockerode.ContainerInspectInfo>;
 
@@ -19,6 +20,8 @@ export class DockerControl implements ContainerDetails {
    * those pauses would cost two writes and reset the time for which the task has been healthy.
    */
   readonly #isPausedByUser = new Map<TaskId, boolean | 'pausing'>();
+  /** The run that has last got a signal, and the time until which its exit counts as the signal's effect. */
+  readonly #signalled = new Map<TaskId, { readonly startedAt: string; readonly untilMs: number }>();
 
   constructor(engine: DockerEngine, clock: Clock, inspect: Inspect) {
     this.#engine = engine;
@@ -27,14 +30,21 @@ export class DockerControl implements ContainerDetails {
   }
 
   async control(taskId: TaskId, action: ContainerAction, signal: AbortSignal): Promise<void> {
-    const { Id, State } = await this.#inspect(taskId, signal);
+    const { Id, State, Config } = await this.#inspect(taskId, signal);
     const refusal = (state: string): Error =>
       failedPrecondition(`the container of task ${taskId} is ${state}`);
     const post = (path: string): Promise<unknown> =>
       this.#engine.json('POST', `/containers/${Id}/${path}`, signal);
     if (!State.Running) throw refusal('not running');
-    if (action.kind === 'signal')
+    if (action.kind === 'signal') {
+      const { StopSignal: stopSignal = '', StopTimeout = 10 } = Config as {
+        StopSignal?: string;
+        StopTimeout?: number;
+      };
+      const effectMs = signalEffectMs(action.signal, { stopSignal, stopGraceMs: StopTimeout * 1_000 });
+      this.#signalled.set(taskId, { startedAt: State.StartedAt, untilMs: this.#clock.nowMs() + effectMs });
       return void (await post(`kill?signal=${encodeURIComponent(action.signal)}`));
+    }
     const pauses = action.kind === 'pause';
     if (State.Paused === pauses) throw refusal(pauses ? 'already paused' : 'not paused');
     if (pauses) this.#isPausedByUser.set(taskId, 'pausing');
@@ -45,16 +55,23 @@ export class DockerControl implements ContainerDetails {
     );
   }
 
-  /** Adds a user's pause to the state. A pause from before this daemon's start counts as a user's. */
-  withPause(state: RuntimeTaskState, isPaused: boolean): RuntimeTaskState {
+  /** Adds a user's signal or pause to the state. A pause from before this daemon's start counts as a user's. */
+  withActions(state: RuntimeTaskState, { State }: Dockerode.ContainerInspectInfo): RuntimeTaskState {
     const known = this.#isPausedByUser.get(state.taskId);
-    const isShown = isPaused && known !== false;
+    const isShown = State.Paused && known !== false;
     if (known !== 'pausing') this.#isPausedByUser.set(state.taskId, isShown);
+    const sent = this.#signalled.get(state.taskId);
+    const atMs = state.finishedAtMs ?? this.#clock.nowMs();
+    const isEffect = sent !== undefined && sent.startedAt === State.StartedAt && atMs <= sent.untilMs;
+    if (isEffect && state.phase === 'exited') return { ...state, wasSignalled: true };
+    // A check fails while its container ends, and that must not have the container replaced.
+    if (isEffect && state.health === 'unhealthy') return { ...state, health: 'unready' };
     return isShown ? { ...state, container: { ...state.container, paused: true } } : state;
   }
 
   forget(taskId: TaskId): void {
     this.#isPausedByUser.delete(taskId);
+    this.#signalled.delete(taskId);
   }
 
   async processes(taskId: TaskId, signal: AbortSignal): Promise<TaskProcesses> {

@@ -592,13 +592,15 @@ export class DockerRuntime implements Runtime {
     if (awaitsClient(info)) this.#gates.add(taskId);
     const stored = info.Config.Labels?.[NOTE_LABEL]?.slice(0, NOTE_LENGTH_MAX) ?? [];
     const note = [...(this.#notes.get(taskId) ?? []), stored].flat().join('; ');
-    const state = {
-      ...this.#earlyChecks.apply(taskState(taskId, info, this.wasPaused(taskId, 0)), info),
-      ...(note === '' ? {} : { note }),
-      ...(isInherited(found) && { isInherited: true as const }),
-    };
-    if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined)
-      return this.details.withPause(state, info.State.Paused);
+    const state = this.details.withActions(
+      {
+        ...this.#earlyChecks.apply(taskState(taskId, info, this.wasPaused(taskId, 0)), info),
+        ...(note === '' ? {} : { note }),
+        ...(isInherited(found) && { isInherited: true as const }),
+      },
+      info,
+    );
+    if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
     const error =
       this.#apiMounts?.stopReason(info.Id, state.finishedAtMs) ??
       (await this.#exits.interruption(taskId, info, signal));

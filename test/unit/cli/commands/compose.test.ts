@@ -71,7 +71,14 @@ test('bad input changes nothing', async (t) => {
   assert.match(await compose('up -V --no-recreate', 125), /cannot be combined/);
   assert.match(await compose('down --dry-run', 125), /--dry-run is refused/);
   assert.match(await compose('down wbe', 1), /no such service/);
-  assert.match(await compose('kill', 1), /compose stop -t 0/);
+  assert.match(await compose('push', 1), /compose build/);
+  assert.match(await compose('scale web', 125), /SERVICE=NUMBER/);
+  assert.match(await compose('up -d --exit-code-from web', 1), /--detach cannot be combined/);
+  assert.match(await compose('up --attach cache web', 1), /cannot attach to cache/);
+  assert.match(await compose('wait web', 1), /no containers/);
+  for (const verb of ['kill', 'pause', 'events', 'top', 'up --exit-code-from'])
+    assert.match(await compose(`${verb} nope`, 1), /no such service: nope/);
+  assert.equal(await compose('pause web'), '');
   assert.match(await compose('run --name tool web', 1), /has a service tool/);
   assert.match(await compose('run --env-from-file absent web', 1), /cannot read absent/);
   assert.match(await compose('start', 1), /not deployed/);

@@ -8,6 +8,7 @@ import {
   crashingMember,
   lastExitOf,
   newlyExited,
+  wholeMember,
 } from '../../../../model/status/restarts.ts';
 import {
   exitIn,
@@ -47,6 +48,9 @@ export function taskEvents(entry: Entry, before: Task | null, after: Task | null
   if (before === null) return;
   const { name } = subject;
   const { state } = after.status;
+  const [was, is] = [before, after].map(({ spec, status }) => wholeMember(spec, status));
+  if (is?.state === 'running' && is.run?.startedAt !== was?.run?.startedAt)
+    emit(entry, subject, 'restarted', `${name} restarted on ${subject.nodeName}`);
   if (after.status.container?.paused !== before.status.container?.paused && !isTerminalState(state)) {
     const action = after.status.container?.paused ? 'paused' : 'unpaused';
     emit(entry, subject, action, `${name} ${action}`);
