@@ -10,6 +10,7 @@ import { isStarting, wholeMember } from '../../../model/status/restarts.ts';
 import { hasRun, isLive } from '../../../model/task-state.ts';
 import { keepsItsContainer } from '../../../model/workload/in-place.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
+import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { skippingOthers } from './no-deps.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -166,7 +167,8 @@ async function restartTask(
     const member = wholeMember(spec, status);
     const hasBegun = member?.state !== 'waiting' && member?.run?.startedAt !== lastStart;
     const isLate = clock.monotonicMs() >= deadlineMs;
-    const isAwaited = untilUp && isStarting(spec, status) && status.error === '' && !isLate;
+    const isInTrouble = isLate || member?.exitsInRow !== undefined || isOverdue(task);
+    const isAwaited = untilUp && isStarting(spec, status) && !isInTrouble;
     if (!isLive(task) || (hasBegun && !isAwaited)) return;
     if (isLate)
       throw new SwarmdError(
