@@ -76,7 +76,7 @@ export function restartStep(
 
 /** As in Docker, a user's restart gives the restart policy its attempts back. */
 function asked(
-  { isRestartAsked: _, ...local }: LocalTask,
+  { isRestartAsked: _asked, ...local }: LocalTask,
   { restarts }: MemberStatus,
   seen: Observation,
   context: StepContext,

@@ -137,6 +137,19 @@ function ownVerdict(builder: PlanBuilder, view: StateView, task: Task): Verdict 
   }
   if (isOutdated(view, service, task, standIns) || !hasItsPlace(view, service, node, task, standIns))
     return 'give-up';
+  return returnVerdict(builder, node, task, standIns, mayRunTwice);
+}
+
+/** For a task that could go on, on a node that is back: when its stand-ins give way. */
+function returnVerdict(
+  builder: PlanBuilder,
+  node: ClusterNode,
+  task: Task,
+  standIns: readonly Task[],
+  mayRunTwice: boolean,
+): Verdict {
+  const { context } = builder;
+  const sinceMs = stateSince(node);
   // A link that flaps would otherwise cost requests and a new stand-in each time.
   const { flappedAt = -Infinity } = node;
   const hasStandIn = mayRunTwice && standIns.some((one) => isDesired(one) && holdsPlace(one));
