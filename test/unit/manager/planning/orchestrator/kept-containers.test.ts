@@ -22,8 +22,9 @@ const replicas = (count: number) => ({ kind: 'replicated', replicas: count }) as
 
 /** Its workers take containers over. Without a history, only the mark keeps a task. */
 class Project extends FakeCluster {
-  constructor(spec: Partial<ServiceSpec> = {}, level = LEVEL_0_4) {
-    super({ cluster: { taskHistoryLimit: 0 } });
+  constructor(spec: Partial<ServiceSpec> = {}, level = LEVEL_0_4, taskHistoryLimit = 0) {
+    super({ nodes: 0, cluster: { taskHistoryLimit } });
+    for (const id of ['n1', 'n2', 'n3']) this.addNode(id, { description: { featureLevel: level } });
     this.apply([{ kind: 'raise-level', level }]);
     this.create({ labels, task: TASK, mode: replicas(1), ...spec });
     this.advance(60_000);
@@ -156,7 +157,7 @@ test('after a stop, a dependant waits for the next run of a migration', () => {
 });
 
 test('a service keeps its container while the one whose network it shares is stopped', () => {
-  const project = new Project();
+  const project = new Project({}, LEVEL_0_4, 2);
   const shares = [{ kind: 'network', service: project.service().spec.name }] as const;
   project.create({ labels, task: { ...TASK, shares }, mode: replicas(1) }, 'side');
   project.advance(60_000);
