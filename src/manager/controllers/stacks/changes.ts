@@ -46,7 +46,10 @@ export function describeChanges(
     const own = again && { restarts: restartsOf(view, change.existing, again) };
     const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, mayRun) } : own;
     if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [], ...all };
-    const fields = serviceFields(namedSpec(view, spec), withNamesOf(named.get(name), change.spec));
+    const [was, is] = [namedSpec(view, spec), withNamesOf(named.get(name), change.spec)];
+    // The plan may keep the stored container although the files have further keys (ignored-keys.ts).
+    const { container } = (change.spec.task.container === spec.task.container ? was : is).task;
+    const fields = serviceFields(was, { ...is, task: { ...is.task, container } });
     const restarts = all?.restarts ?? restartsOf(view, change.existing, nextOf(name));
     const rewritten = taskNames(view, change.existing, (task) => getsNewFiles(view, nextOf(name), task));
     const rewrites = [...new Set(rewritten).difference(new Set(restarts))];
