@@ -17,7 +17,12 @@ before(async () => {
   const archive = await programsArchive();
   bed = await makeTestBed({ hosts: 2 });
   nodes = await startEngineCluster(bed.hosts, [{ role: 'manager' }, { role: 'worker' }]);
-  await Promise.all(nodes.map((node) => node.docker('import', archive, 'programs:1')));
+  const imports = nodes.map(({ host, engine }) =>
+    host.run(['docker', '-H', `unix://${engine.socketPath}`, 'import', archive, 'programs:1'], {
+      timeoutMs: 1_200_000,
+    }),
+  );
+  await Promise.all(imports);
 });
 after(() => bed.remove());
 
