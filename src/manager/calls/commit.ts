@@ -47,12 +47,14 @@ export async function commit(
 /** Attempts of a read-modify-write that keeps conflicting with other writers. */
 const ATTEMPTS_MAX = 20;
 
-/** Commits the actions that `build` derives from the current state, retrying on version conflicts. */
+/** Commits the actions that `build` derives from the current state, again if another writer was faster. */
 export async function commitLatest(
   context: ApiContext,
   build: () => readonly Action[],
   signal: AbortSignal,
 ): Promise<void> {
+  const isCreated = (action: Action): boolean =>
+    action.kind === 'create' && context.view.get(action.table, action.object.id) !== undefined;
   for (let attempt = 1; ; attempt++) {
     const actions = build();
     if (actions.length === 0) return;
@@ -60,7 +62,8 @@ export async function commitLatest(
       await commit(context, actions, signal);
       return;
     } catch (error) {
-      const raced = hasCode(error, 'CONFLICT');
+      const raced =
+        hasCode(error, 'CONFLICT') || (hasCode(error, 'ALREADY_EXISTS') && actions.some(isCreated));
       if (!raced || attempt === ATTEMPTS_MAX) throw error;
     }
   }

@@ -15,7 +15,7 @@ import {
   untagging,
 } from '../../../src/manager/controllers/images/records.ts';
 import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
-import type { Store } from '../../../src/manager/state/store.ts';
+import { Store } from '../../../src/manager/state/store.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { imageReferenceProblem } from '../../../src/model/image-reference.ts';
 import { clusterDigest, clusterReference, engineImage } from '../../../src/model/images/reference.ts';
@@ -33,6 +33,7 @@ import {
   planContext,
   type World,
 } from '../../support/fixtures/planner.ts';
+import { commitLatest } from '../../../src/manager/calls/commit.ts';
 
 const ONE = `sha256:${'1'.repeat(64)}`;
 const TWO = `sha256:${'2'.repeat(64)}`;
@@ -269,4 +270,23 @@ describe('references', () => {
       /too old to fetch images from other nodes on 1 node/,
     );
   });
+});
+
+it('two registrations of one new image at the same time both succeed', async () => {
+  const store = new Store();
+  const propose = async (actions) => {
+    await Promise.resolve();
+    const [{ kind, object }] = actions;
+    if (kind === 'create' && store.count('image') > 0)
+      return { kind: 'refused', refusal: { kind: 'exists', table: 'image', id: object.id } };
+    applyAll(store, actions);
+    return { kind: 'applied', index: store.index };
+  };
+  const image = { digest: 'sha256:1', platform: { os: 'linux', architecture: 'amd64' }, sizeBytes: 1 };
+  const register = (name) =>
+    commitLatest({ view: store, proposer: { propose } }, () =>
+      registration(store, 'n1', { ...image, name }, NOW_MS),
+    );
+  await Promise.all(['a:1', 'b:1'].map(register));
+  assert.deepEqual(store.get('image', image.digest).names, ['a:1', 'b:1']);
 });
