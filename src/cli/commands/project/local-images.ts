@@ -17,20 +17,19 @@ import {
   keepsName,
   knownImage,
   mayBeLocal,
+  rebuiltElsewhere,
   sourceOf,
+  yieldsToRebuild,
 } from '../../../stacks/plan/project/local-images.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 
-/** The inventory, with the registries' word on the images whose engines do not know where they came from. */
-export async function withOrigins(
-  cli: CliEnv,
-  endpoint: Endpoint,
-  facts: ImageFacts,
-  withRegistryAuth: boolean,
-): Promise<StackInventory> {
-  const isInRegistry = async (image: string): Promise<boolean> => {
+type RegistryCheck = (image: string) => Promise<boolean>;
+
+/** Asks only the registry, whatever the engines hold. */
+export function registryCheck(cli: CliEnv, endpoint: Endpoint, withRegistryAuth: boolean): RegistryCheck {
+  return async (image: string): Promise<boolean> => {
     const auth = withRegistryAuth ? registryAuthFor(cli, image).registryAuth : undefined;
     const headers = auth === undefined ? {} : { 'X-Registry-Auth': auth };
     using limit = timeLimit(cli.clock, RESOLVE_TIMEOUT_MS, undefined, cli.interrupt);
@@ -39,6 +38,10 @@ export async function withOrigins(
       .catch(() => cli.interrupt.throwIfAborted());
     return response?.status === 200;
   };
+}
+
+/** The inventory, with the registries' word on the images whose engines do not know where they came from. */
+export async function withOrigins(facts: ImageFacts, isInRegistry: RegistryCheck): Promise<StackInventory> {
   const answers = new Map<string, Promise<boolean>>();
   const decided = async (one: HeldImage): Promise<HeldImage> =>
     one.isOriginUnknown === true && mayBeLocal(facts, one)
@@ -68,12 +71,12 @@ export async function shareImages(
   api: ApiConnection,
   services: readonly ServiceSpec[],
   facts: ImageFacts,
-  isDryRun: boolean,
+  { isDryRun, isInRegistry }: { readonly isDryRun: boolean; readonly isInRegistry: RegistryCheck },
 ): Promise<SharedImages> {
   const names: string[] = [];
   const byService = new Map<string, NamedImage[]>();
   for (const name of new Set(copiesIn(facts.inventory).map((copy) => copy.name))) {
-    const source = sourceOf(facts, name);
+    const source = await chooseSource(cli, api, facts, name, isInRegistry);
     if (source === undefined) continue;
     const users = services.filter(
       (spec) => imagesUsedBy(spec).includes(name) && !keepsName(facts, spec, source),
@@ -87,6 +90,29 @@ export async function shareImages(
     names.push(name);
   }
   return { names, byService };
+}
+
+async function resolves(api: ApiConnection, name: string): Promise<boolean> {
+  return (await api.call('image.lookup', { image: name })).image !== name;
+}
+
+/** Prefers another node's later build, or warns that it is not used. */
+async function chooseSource(
+  cli: CliEnv,
+  api: ApiConnection,
+  facts: ImageFacts,
+  name: string,
+  isInRegistry: RegistryCheck,
+): Promise<Copy | undefined> {
+  const [source, rebuilt] = [sourceOf(facts, name), rebuiltElsewhere(facts, name)];
+  if (rebuilt === undefined) return source;
+  const yields = source !== undefined && yieldsToRebuild(facts, source);
+  if (yields && !(await isInRegistry(name)) && !(await resolves(api, name))) return rebuilt;
+  const reason = yields ? 'a registry has that name' : 'this node has its own';
+  printWarnings(cli, [
+    `${name} on ${rebuilt.hostname} is newer, but is not shared because ${reason}; to run it, load it on this node`,
+  ]);
+  return source;
 }
 
 /** Undefined if the copy stays on its node. A dry run gets a placeholder for a new image. */
@@ -109,8 +135,7 @@ async function share(
     }
   }
   // Another node must not pass off its own image as a registry's.
-  if (nodeId !== facts.here && (await api.call('image.lookup', { image: name })).image !== name)
-    return undefined;
+  if (nodeId !== facts.here && (await resolves(api, name))) return undefined;
   printError(cli, `note: ${isDryRun ? 'would share' : 'sharing'} the image ${name} of node ${hostname}`);
   if (isDryRun) return { id: `sha256:${'0'.repeat(64)}`, platform: { os: 'linux', architecture } };
   try {

@@ -25,6 +25,7 @@ import { INTERRUPTED } from './one-off.ts';
 import { loadSelection, partOf, type ProjectPlan } from './selection.ts';
 import { keepWithData, type PlacedPlan } from './this-machine.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
+import { withRecreationNotes } from './outdated.ts';
 import { withMonitor } from './monitor.ts';
 import { attaches, attachmentOf, withAttachFlags, withSingleRun } from './attached/flags.ts';
 import { awaitScaleDown } from './replicas.ts';
@@ -178,9 +179,10 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     const plan = await withSingleRun(api, built, attachment);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
     const isForced = flags.forceRecreate === true || flags.renewAnonVolumes === true;
-    const recreated = plan.services
+    const due = plan.services
       .map(({ name }) => name)
       .filter((name) => (isForced && names.includes(name)) || whole.outdated?.has(name));
+    const recreated = options.atomic ? [] : due;
     const renewed = flags.renewAnonVolumes === true ? withNewVolumes(cli, plan, names, options) : options;
     if (flags.start === false)
       return await createContainers(cli, api, plan, flags.recreate ? recreated : null, renewed);
@@ -188,7 +190,7 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     const monitored = withMonitor(plan, ordered, recreated);
     const deploy = async (): Promise<number> => {
       if (!flags.recreate) return await deployMissing(cli, api, plan, monitored);
-      const timed = withTimeout(plan, monitored, timeout);
+      const timed = withRecreationNotes(cli, plan, due, withTimeout(plan, monitored, timeout));
       return recreated.length > 0
         ? await recreate(cli, api, plan, { names: recreated, timeout }, timed)
         : await deployStack(cli, api, plan, timed);

@@ -100,6 +100,27 @@ export function sourceOf(facts: ImageFacts, name: string): Copy | undefined {
     : undefined;
 }
 
+/** Another node's build that got the name after this node's copy did, and after the stack's image was stored. */
+export function rebuiltElsewhere(facts: ImageFacts, name: string): Copy | undefined {
+  const copies = copiesOf(facts, name);
+  const own = copies.find(({ nodeId }) => nodeId === facts.here);
+  if (own === undefined) return undefined;
+  const known = knownImage(facts, name);
+  const sinceMs = Math.max(own.changedAt, known?.meta.createdAt ?? 0);
+  return copies
+    .filter((one) => one.isLocal && one.architecture === own.architecture && one.content !== own.content)
+    .filter((one) => one.changedAt > sinceMs && (known === undefined || !isCopyOf(known, one)))
+    .toSorted((a, b) => b.changedAt - a.changedAt)[0];
+}
+
+/**
+ * Whether this node's copy gives way to a later build of another node. A copy that was never shared may have
+ * just been loaded, whatever its date. A name that was pushed is not for another node to change.
+ */
+export function yieldsToRebuild({ pushed }: ImageFacts, { name, clusterTags }: Copy): boolean {
+  return clusterTags.length > 0 && imageNamed(pushed, name) === undefined;
+}
+
 /** The names of the services that have a replica whose image has lost its name to another image. */
 export function outdatedServices({ inventory, tasks }: Pick<ImageFacts, 'inventory' | 'tasks'>): Set<string> {
   const outdated = new Set(inventory.nodes.flatMap(({ outdatedContainers = [] }) => outdatedContainers));

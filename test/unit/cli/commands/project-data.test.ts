@@ -383,6 +383,31 @@ test("this node's image runs whatever its date, unless another node has given th
   assert.equal(running(), 'b');
 });
 
+test("another node's later build replaces this node's, unless a registry has the name", async (t) => {
+  const { cli, store, vm, far, write, up } = await site(t);
+  const running = () => store.byName('service', 'shop_a')?.spec.task.container.image.at(-1);
+  const markShared = ({ images }: typeof vm, digit: string) =>
+    images.set('x', { ...images.get('x'), RepoTags: [`swarmd.internal/x:${digit.repeat(64)}`] });
+  vm.build('x', 'a', 0);
+  far.build('x', 'f', 1);
+  write({ a: {} });
+  assert.match(await up(), /x on far is newer, .* this node has its own/);
+  markShared(vm, 'a');
+  assert.doesNotMatch(await up(), /newer|^[~+-] /m);
+  far.build('x', 'b', ++cli.node.log.nowMs);
+  cli.askEngine = () => ({ status: 200, body: {} });
+  assert.match(await up(), /x on far is newer, .* a registry has that name/);
+  assert.equal(running(), 'a');
+  cli.askEngine = () => ({ status: 404, body: {} });
+  for (const digit of ['b', 'c']) {
+    far.build('x', digit, ++cli.node.log.nowMs);
+    assert.match(await up(), /sharing the image x of node far/);
+    markShared(far, digit);
+    assert.doesNotMatch(await up(), /^[~+-] /m);
+    assert.equal(running(), digit);
+  }
+});
+
 for (const role of ['admin', 'deployer'] as const)
   test(`a service that runs a bare name is replaced by the ${role}'s up only once the name has moved`, async (t) => {
     const { cli, store, vm, far, write, up, start } = await site(t);
@@ -407,6 +432,12 @@ for (const role of ['admin', 'deployer'] as const)
     assert.deepEqual(deployed(), before);
     const Labels = { ...OWN, [TASK_LABEL]: id, [NODE_LABEL]: nodeId };
     vm.containers.push({ Id: 'c', Labels, Mounts: [], Image: 'old', ImageID: 'old', Config: { Image: 'x' } });
+    if (role !== 'admin') {
+      const flags = ['up', '--no-wait', '--resolve-image', 'never'];
+      assert.match((await cli.run(...flags, '--dry-run')).stderr, /would replace the containers of shop_a/);
+      assert.match((await cli.run(...flags, '--atomic')).stderr, /shop_a keeps its former image/);
+      assert.deepEqual(deployed(), before);
+    }
     await up();
     assert.deepEqual(
       [deployed()?.container.image.at(-1), deployed()?.forceUpdate],
