@@ -3,7 +3,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { type DeployedProject, findDeployed, nameOf } from './deployed.ts';
+import { type DeployedProject, findDeployed, nameOf, narrowed } from './deployed.ts';
 import { findProject, type Project, type ProjectFlags } from './find-project.ts';
 
 /** Null if the files are missing or do not load, which must not prevent a stop or a removal. */
@@ -42,7 +42,5 @@ export async function findDeclared(
   const declared = declaredNames(plan);
   const wanted =
     keys.length === 0 ? declared : keys.map((key) => nameOf(stack, [...deployed, ...declared], key));
-  const services = whole.services.filter(({ spec }) => wanted.includes(spec.name));
-  const tasks = whole.tasks.filter(({ serviceId }) => services.some(({ id }) => id === serviceId));
-  return { ...whole, services, tasks };
+  return narrowed(whole, ({ spec }) => wanted.includes(spec.name));
 }

@@ -11,8 +11,9 @@ import { fullName, type Run, type SwarmdCommand, UsageError } from '../../comman
 import { runWithApi } from '../../connection/run.ts';
 import { columnsOf, formatTable, type ListOptions, printLine } from '../../output/format.ts';
 import { showStats, statsRows, withStatsFlags } from '../stats.ts';
-import { containerName, findContainers, forContainers, imageOf, runningContainers } from './replicas.ts';
+import { containerName, forContainers, imageOf, runningContainers } from './replicas.ts';
 import { type DeployedProject, INDEX_FLAG, keyOf, runningTasks, SERVICES_ARGUMENT } from './deployed.ts';
+import { findDeclared } from './declared.ts';
 
 export function registerDetails(compose: SwarmdCommand, run: Run): void {
   for (const register of [registerPort, registerTop, registerImages, registerStats]) register(compose, run);
@@ -54,7 +55,7 @@ function isContainer({ spec, status }: Task): boolean {
 function registerTop(compose: SwarmdCommand, run: Run): void {
   const command = compose.sub('top', 'list the processes of services').argument(...SERVICES_ARGUMENT);
   runWithApi(command, run, async (api, cli, keys) => {
-    const project = await findContainers(cli, api, command, keys);
+    const project = await findDeclared(cli, api, command, keys);
     const { results, exitCode } = await forContainers(
       cli,
       project,
@@ -103,7 +104,7 @@ function registerImages(compose: SwarmdCommand, run: Run): void {
     .flag('-q, --quiet', 'ids only');
   runWithApi(command, run, async (api, cli, keys) => {
     const { quiet, format } = command.opts<ListOptions>();
-    const project = await findContainers(cli, api, command, keys);
+    const project = await findDeclared(cli, api, command, keys);
     const tasks = currentTasks(project.tasks).filter(isContainer);
     const { results, exitCode } = await forContainers(cli, project, tasks, async (task) =>
       imageRow(containerName(project, task), imageOf(task), await api.call('task.image', { ref: task.id })),
@@ -148,7 +149,7 @@ function registerStats(compose: SwarmdCommand, run: Run): void {
       columns: STATS_COLUMNS,
       alwaysStreams: true,
       sample: async () => {
-        project = await findContainers(cli, api, command, keys);
+        project = await findDeclared(cli, api, command, keys);
         const samples = await Promise.all(
           project.services.map(({ id }) => api.call('task.stats', { service: id })),
         );

@@ -9,8 +9,9 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import { followEvents } from '../history/events.ts';
 import { rangeOf, withRangeFlags } from '../history/range.ts';
-import { containerName, findContainers, imageOf, pollTasks } from './replicas.ts';
+import { containerName, imageOf, pollTasks } from './replicas.ts';
 import { type DeployedProject, keyOf, SERVICES_ARGUMENT } from './deployed.ts';
+import { findDeclared } from './declared.ts';
 
 const ACTIONS: Readonly<Record<string, readonly string[]>> = {
   running: ['start'],
@@ -30,7 +31,7 @@ export function registerProjectEvents(compose: SwarmdCommand, run: Run): void {
     .flag('--json', 'one object per line');
   runWithApi(command, run, async (api, cli, keys) => {
     const range = rangeOf(command, cli);
-    const project = await findContainers(cli, api, command, keys);
+    const project = await findDeclared(cli, api, command, keys);
     const { stack } = project;
     const query = { ...range, kinds: ['task'], actions: Object.keys(ACTIONS), stacks: [stack] };
     const isJson = command.opts<{ json?: boolean }>().json === true;

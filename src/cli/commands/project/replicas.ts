@@ -4,12 +4,10 @@ import { Semaphore } from '../../../base/semaphore.ts';
 import type { Task } from '../../../model/objects.ts';
 import { composeName } from '../../../model/stack/compose-names.ts';
 import { isBetweenRuns } from '../../../model/status/restarts.ts';
-import type { SwarmdCommand } from '../../command.ts';
 import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
-import { type DeployedProject, findDeployed, hasStarted, keyOf, nameOf, narrowed } from './deployed.ts';
-import { loadSelection } from './selection.ts';
+import { type DeployedProject, hasStarted } from './deployed.ts';
 import { clusterDigest, shownName } from '../../../model/images/reference.ts';
 import { familiarImage } from '../../../model/summary/texts.ts';
 import { sleep } from '../../../base/clock.ts';
@@ -18,25 +16,6 @@ import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { POLL_MS } from '../../wait.ts';
 
 const CALLS_MAX = 8;
-
-/** Like {@link findDeployed}, but a service of the files that is not deployed merely has no containers. */
-export async function findContainers(
-  cli: CliEnv,
-  api: ApiConnection,
-  command: SwarmdCommand,
-  keys: readonly string[],
-): Promise<DeployedProject> {
-  const project = await findDeployed(cli, api, command, []);
-  if (keys.length === 0) return project;
-  const { stack, all } = project;
-  const known = all.map(({ spec }) => spec.name);
-  if (keys.some((key) => !known.some((name) => keyOf(stack, name) === key))) {
-    const files = await loadSelection(cli, command, []).catch(() => null);
-    known.push(...(files?.names ?? []), ...(files?.plan.disabledServices ?? []));
-  }
-  const names = keys.map((key) => nameOf(stack, known, key));
-  return narrowed(project, ({ spec }) => names.includes(spec.name));
-}
 
 export function containerName({ all }: DeployedProject, task: Task): string {
   return composeName(task, all.find(({ id }) => id === task.serviceId)?.spec);

@@ -9,9 +9,10 @@ import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
-import { containerName, findContainers, forContainers, pollTasks, runningContainers } from './replicas.ts';
-import { type DeployedProject, narrowed, SERVICES_ARGUMENT } from './deployed.ts';
-import { stop as stopServices } from './lifecycle.ts';
+import { containerName, forContainers, pollTasks, runningContainers } from './replicas.ts';
+import { type DeployedProject, findDeployed, narrowed, SERVICES_ARGUMENT } from './deployed.ts';
+import { canStop, stop as stopServices } from './lifecycle.ts';
+import { findDeclared } from './declared.ts';
 
 const KILL = /^(?:(?:SIG)?KILL|9)$/i;
 /** How long a node gets to report a pause. */
@@ -23,10 +24,19 @@ export function registerSignals(compose: SwarmdCommand, run: Run): void {
     .argument(...SERVICES_ARGUMENT)
     .value('-s, --signal <signal>', 'name or number', 'SIGKILL')
     .flag('--force', 'go on even if anonymous volumes may be lost')
-    .flag('--remove-orphans', 'has no effect: services that are no longer in the file get the signal too');
+    .flag('--remove-orphans', 'with -f, also signal the services that are not in those files');
   runWithApi(kill, run, async (api, cli, keys) => {
-    const { signal, force = false } = kill.opts<{ signal: string; force?: boolean }>();
-    const project = await findContainers(cli, api, kill, keys);
+    const {
+      signal,
+      force = false,
+      removeOrphans,
+    } = kill.opts<{ signal: string; force?: boolean; removeOrphans?: boolean }>();
+    const project = await (removeOrphans && keys.length === 0 ? findDeployed : findDeclared)(
+      cli,
+      api,
+      kill,
+      keys,
+    );
     if (project.tasks.every(isStopped)) return printError(cli, 'No container to kill');
     return await (KILL.test(signal)
       ? killServices(cli, api, project, force)
@@ -38,7 +48,7 @@ export function registerSignals(compose: SwarmdCommand, run: Run): void {
   ] as const) {
     const command = compose.sub(kind, description).argument(...SERVICES_ARGUMENT);
     runWithApi(command, run, async (api, cli, keys) => {
-      const found = await findContainers(cli, api, command, keys);
+      const found = await findDeclared(cli, api, command, keys);
       return await setPaused(
         cli,
         api,
@@ -65,8 +75,10 @@ export async function killServices(
     project,
     ({ id, launch }) => !launch && tasks.some(({ serviceId }) => serviceId === id),
   );
+  // What cannot be stopped would only start again.
+  const doomed = narrowed({ ...active, tasks }, (one) => canStop(one) || isOneOff(one.spec)).tasks;
   // Where the signal fails, as on an older node, the stop ends the container.
-  const kill = (): Promise<unknown> => Promise.allSettled(tasks.map((task) => send(api, task, 'SIGKILL')));
+  const kill = (): Promise<unknown> => Promise.allSettled(doomed.map((task) => send(api, task, 'SIGKILL')));
   return await stopServices(cli, api, active, { timeout: '0', force, kill });
 }
 

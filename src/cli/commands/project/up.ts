@@ -93,16 +93,16 @@ export function registerCreate(compose: SwarmdCommand, run: Run): void {
   );
 }
 
-/** `up --scale --no-build` of the named services. */
+/** `up --scale --no-build --no-recreate` of the named services: more replicas must not undo a rollback. */
 export function registerScale(compose: SwarmdCommand, run: Run): void {
   const command = compose
-    .sub('scale', 'deploy services with these numbers of replicas, until the next "up"')
+    .sub('scale', 'run services with these numbers of replicas, until the next "up"')
     .argument('<service=number...>', 'names in the compose file, each with its number')
     .value(...MONITOR_FLAG)
     .flag('--no-deps', 'without the services that they depend on')
     .flag(...REGISTRY_AUTH);
   withConnectionFlags(command).run(run, (pairs) => {
-    command.setOptionValue('scale', pairs).setOptionValue('recreate', true).setOptionValue('wait', true);
+    command.setOptionValue('scale', pairs).setOptionValue('recreate', false).setOptionValue('wait', true);
     return up(
       run.cli,
       command,

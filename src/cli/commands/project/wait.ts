@@ -11,8 +11,9 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { removeExisting } from '../stack/remove.ts';
-import { findContainers, pollTasks } from './replicas.ts';
+import { pollTasks } from './replicas.ts';
 import type { DeployedProject } from './deployed.ts';
+import { findDeclared } from './declared.ts';
 
 export function registerProjectWait(compose: SwarmdCommand, run: Run): void {
   const command = compose
@@ -20,7 +21,7 @@ export function registerProjectWait(compose: SwarmdCommand, run: Run): void {
     .argument('<service...>', 'names in the compose file')
     .flag('--down-project', 'then remove the project, as "down" does');
   runWithApi(command, run, async (api, cli, keys) => {
-    const project = await findContainers(cli, api, command, keys);
+    const project = await findDeclared(cli, api, command, keys);
     if (project.tasks.length === 0) throw failedPrecondition(`no containers for project "${project.stack}"`);
     const exitCode = await awaitExits(cli, api, project);
     if (command.opts<{ downProject?: boolean }>().downProject !== true) return exitCode;

@@ -1,7 +1,7 @@
 /** The flags that make `up` stay attached, and the services that they select. */
 import { Option } from 'commander';
 import { withPrerequisites } from '../../../../model/stack/dependencies.ts';
-import { hasDefaultRestart } from '../../../../model/workload/one-shot.ts';
+import { hasDefaultRestart, mayBeOneShot } from '../../../../model/workload/one-shot.ts';
 import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../../command.ts';
 import { keyOf, nameOf } from '../deployed.ts';
@@ -134,7 +134,7 @@ export async function withSingleRun(
   const deployed = await api.call('service.list', { stack: plan.name });
   if (deployed.some(({ spec }) => spec.name === name && hasDefaultRestart(spec))) return plan;
   const services = plan.services.map((spec) =>
-    spec.name === name && hasDefaultRestart(spec)
+    spec.name === name && hasDefaultRestart(spec) && !mayBeOneShot(spec)
       ? { ...spec, task: { ...spec.task, restart: { ...spec.task.restart, condition: 'none' as const } } }
       : spec,
   );
