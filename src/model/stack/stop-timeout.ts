@@ -2,7 +2,7 @@
 import type { Labels } from '../meta.ts';
 import type { Task } from '../objects.ts';
 
-const STOP_TIMEOUT_LABEL = 'swarmd.stop-timeout';
+export const STOP_TIMEOUT_LABEL = 'swarmd.stop-timeout';
 
 /** Replaces the grace period of the tasks that existed at the command, so a label that stays affects no later one. */
 export interface StopTimeout {

@@ -1,11 +1,15 @@
 /** A project's service that is deployed but does not run: after `compose stop`, or `up --no-start`. */
 import type { ServiceSpec } from '../spec.ts';
+import { STOP_TIMEOUT_LABEL } from './stop-timeout.ts';
 
 /** On a service that `stop` has stopped: its number of replicas, or `global`. */
 export const STOPPED_LABEL = 'swarmd.stopped';
 
 /** On a service whose new tasks get their containers, but do not start. */
 export const NO_START_LABEL = 'swarmd.no-start';
+
+/** The labels that commands set, and no file. */
+export const STOP_LABELS: readonly string[] = [STOPPED_LABEL, NO_START_LABEL, STOP_TIMEOUT_LABEL];
 
 /** No node meets it, which stops a global service. */
 const NOWHERE = `node.labels.${STOPPED_LABEL}==true`;
@@ -40,6 +44,14 @@ export function started(spec: ServiceSpec): ServiceSpec {
   return mode.kind === 'replicated' && isStoppedService(spec)
     ? { ...spec, labels, mode: { ...mode, replicas: Number(count) } }
     : { ...constrained(spec, []), labels };
+}
+
+/** The spec without any trace of `stop`, `kill`, `--no-start` or `--timeout`. */
+export function withoutStop(current: ServiceSpec): ServiceSpec {
+  if (!STOP_LABELS.some((label) => label in current.labels)) return current;
+  const spec = started(current);
+  const { [STOP_TIMEOUT_LABEL]: _timeout, ...labels } = spec.labels;
+  return { ...spec, labels };
 }
 
 function constrained(spec: ServiceSpec, added: readonly string[]): ServiceSpec {

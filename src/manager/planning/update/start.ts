@@ -1,7 +1,8 @@
 /**
  * The changes to a service object that start an update or a rollback. `planUpdates` does the rest.
  * Invariants: a spec version is never reused, so equal versions mean equal specs, except for an autoscaled replica
- * count, which survives updates and rollbacks. Only one previous spec is kept.
+ * count, which survives updates and rollbacks. Only one previous spec is kept, in the form in which it runs:
+ * stopping or starting a project's service is nothing to roll back.
  */
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
@@ -13,6 +14,7 @@ import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { isJob, isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { keepInProject } from '../../../model/stack/project.ts';
+import { withoutStop } from '../../../model/stack/stopped.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
@@ -53,7 +55,7 @@ function withSpec(service: Service, spec: ServiceSpec, nowMs: number): Service {
     spec,
     ...joinTimes(service, spec, nowMs),
     specVersion: service.specVersion + 1,
-    previousSpec: service.spec,
+    previousSpec: withoutStop(service.spec),
     previousSpecVersion: service.specVersion,
   };
 }
@@ -85,7 +87,10 @@ function withOpenTarget(service: Service, changed: Service): Service {
       ? isScaling(spec, changed.spec)
       : resumesFailure(service, changed.spec);
   if (!continues || previousSpec === undefined || isRestart(service)) return changed;
-  return withFormerOf({ ...service, previousSpec: { ...previousSpec, mode: changed.spec.mode } }, changed);
+  return withFormerOf(
+    { ...service, previousSpec: { ...previousSpec, mode: withoutStop(changed.spec).mode } },
+    changed,
+  );
 }
 
 /** A restart after an updated dependency changed no spec, so the previous one is not what ran before it. */
@@ -105,10 +110,13 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, 
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
   if (!deepEqual(service.spec, spec)) {
     const changed = holdChange(service, withSpec(service, spec, nowMs), 'update');
-    const isScaled = deepEqual(service.spec, keepScaledReplicas(spec, service.spec));
+    const keepsTarget = deepEqual(
+      withoutStop(service.spec),
+      withoutStop(keepScaledReplicas(spec, service.spec)),
+    );
     const next = withCanaries(
       service,
-      isScaled ? withFormerOf(service, changed) : withOpenTarget(service, changed),
+      keepsTarget ? withFormerOf(service, changed) : withOpenTarget(service, changed),
       nowMs,
       isReturn,
     );

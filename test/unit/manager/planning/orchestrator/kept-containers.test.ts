@@ -8,6 +8,7 @@ import type { Task } from '../../../../../src/model/objects.ts';
 import { containerIdOf, isKept } from '../../../../../src/model/slots/kept-container.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { stopTimeoutLabels } from '../../../../../src/model/stack/stop-timeout.ts';
 import { NO_START_LABEL, started, stopped } from '../../../../../src/model/stack/stopped.ts';
 import { hasRun, type TaskState } from '../../../../../src/model/task-state.ts';
 import { KEEP_CONTAINER_LABEL } from '../../../../../src/model/workload/traits.ts';
@@ -166,3 +167,37 @@ test('a service keeps its container while the one whose network it shares is sto
   project.change(started);
   assert.deepEqual([project.containers(project.up('side')), before.length], [before, 1]);
 });
+
+for (const mode of [replicas(3), { kind: 'global' } as const])
+  test(`a rollback of a ${mode.kind} service runs the former version, whatever stopped it in between`, () => {
+    const labelled = (spec: ServiceSpec, added: ServiceSpec['labels']): ServiceSpec => ({
+      ...spec,
+      labels: { ...spec.labels, ...added },
+    });
+    const killed = (spec: ServiceSpec): ServiceSpec => labelled(stopped(spec), stopTimeoutLabels(0, []));
+    const held = (spec: ServiceSpec): ServiceSpec => labelled(started(spec), { [NO_START_LABEL]: 'true' });
+    const edited = (spec: ServiceSpec): ServiceSpec => ({
+      ...spec,
+      labels,
+      mode,
+      task: { ...TASK, container: { ...TASK.container, image: 'edited' } },
+    });
+    for (const steps of [
+      [edited, stopped, started],
+      [edited, stopped],
+      [edited, killed, started, edited],
+      [edited, stopped, held, stopped, started],
+      [killed, edited],
+    ]) {
+      const project = new Project({ mode });
+      const first = project.service().spec;
+      for (const step of steps) project.change(step);
+      project.rollback();
+      project.advance(120_000);
+      assert.deepEqual(project.service().spec, first);
+      assert.deepEqual(
+        project.up().map(({ spec }) => spec.container.image),
+        [1, 2, 3].map(() => TASK.container.image),
+      );
+    }
+  });
