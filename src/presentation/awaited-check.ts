@@ -1,5 +1,6 @@
 /** Names the check that keeps a started task from being ready. */
 import type { Task } from '../model/objects.ts';
+import { wholeMember } from '../model/status/restarts.ts';
 import { isLive } from '../model/task-state.ts';
 import { START_HOOK_RUNS } from '../model/workload/hook-commands.ts';
 
@@ -20,6 +21,9 @@ export function awaitedCheck(task: Task): string {
     probes !== undefined && 'its probes',
     command.length > 0 && `its health check: ${command.join(' ').replace(/\s+/g, ' ').trim()}`,
   ].filter((text) => text !== false);
+  // After a restart in place, a container without any check is also not ready at once.
+  if (awaited.length === 0 && state === 'running' && wholeMember(task.spec, task.status) !== undefined)
+    return 'waiting for its restarted container to be ready';
   const other = (task.spec.sidecars ?? []).length > 0 ? "its containers' checks" : "its image's health check";
   return `waiting for ${awaited.join(' and ') || other}`;
 }

@@ -11,6 +11,7 @@ import { formatBytes, formatDuration } from '../model/quantities.ts';
 import type { RouteConfig } from '../model/routes/route.ts';
 import type { Mount, NetworkAttachmentConfig, PortConfig } from '../model/spec.ts';
 import type { FieldChange, ObjectChange, StackChanges } from '../model/stack/api.ts';
+import { STOP_LABELS, STOPPED_LABEL } from '../model/stack/stopped.ts';
 
 /** Tasks named for one service; the rest are counted. */
 const RESTARTS_SHOWN_MAX = 8;
@@ -175,7 +176,22 @@ export function keyText(kind: string, { path }: FieldChange): string {
   return kind === 'service' ? composePath(path) : path.join('.');
 }
 
-export function restartsText({ name, action, restarts = [], rewrites }: ObjectChange): string {
+/** The change without the labels that `stop` has left, unless nothing else differs. */
+export function withoutStopLabels(change: ObjectChange): ObjectChange {
+  const fields = change.fields.filter(
+    ({ path }) => path[0] !== 'labels' || !STOP_LABELS.includes(path[1] ?? ''),
+  );
+  return fields.length === 0 ? change : { ...change, fields };
+}
+
+function endsStop(fields: readonly FieldChange[]): boolean {
+  const oldAt = (key: string): unknown => fields.find(({ path }) => path.join('.') === key)?.old;
+  const count = oldAt(`labels.${STOPPED_LABEL}`);
+  return count === 'global' || (count !== undefined && oldAt('mode.replicas') === 0);
+}
+
+export function restartsText({ name, action, fields, restarts = [], rewrites }: ObjectChange): string {
+  if (restarts.length === 0 && endsStop(fields)) return 'starts again';
   const verb = action === 'remove' ? 'stops' : 'restarts';
   const none = action === 'update' ? 'no task restarts' : '';
   const text = restarts.length === 0 ? none : `${verb} ${listedTasks(restarts)}`;

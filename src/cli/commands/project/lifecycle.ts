@@ -14,6 +14,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { noteSharers, warnOfCopiedFiles, warnOfNewContainers } from './lifecycle-notes.ts';
 import { findDeclared } from './declared.ts';
 import { reportStopHooks } from './stop-hooks.ts';
 import { clusterLevel } from '../stack/managers.ts';
@@ -133,6 +134,8 @@ export async function stop(
     (service) => (isOneOff(service.spec) ? 'oneOffs' : canStop(service) ? 'plain' : 'left'),
   );
   await requireLastingVolumes(api, { ...project, services: plain }, { force, stops: true });
+  await warnOfNewContainers(cli, api, { ...project, services: plain });
+  noteSharers(cli, { ...project, services: plain });
   await kill?.();
   for (const service of oneOffs) {
     await removeOneOff(cli, api, service);
@@ -228,6 +231,8 @@ async function start(
   const services = inStartOrder(project).filter(
     (service) => isStartable(service, tasks) || (startsSlots && hasFinishedSlot(service, tasks)),
   );
+  await warnOfNewContainers(cli, api, { services, tasks });
+  warnOfCopiedFiles(cli, services);
   for (const { id } of services) await startService(cli, api, id);
   return await awaitServices(cli, api, stack, services, wait);
 }

@@ -11,11 +11,11 @@ import { printLine } from '../../output/format.ts';
 import { ProgressDeadline } from '../../progress-deadline.ts';
 import { POLL_MS } from '../../wait.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
-import { applyStack } from '../stack/deployment.ts';
+import { applyStack, plannedChanges } from '../stack/deployment.ts';
 import { clusterLevel } from '../stack/managers.ts';
 import { withLabels } from './change.ts';
 import { canStop, stopInOrder } from './lifecycle.ts';
-import { discardContainers, replacedServices } from './recreate.ts';
+import { discardContainers, replacedBy } from './recreate.ts';
 import { partOf } from './selection.ts';
 
 /** @param recreated the services that get new containers in any case; null if none may. */
@@ -37,24 +37,28 @@ export async function createContainers(
   const plan = recreated === null ? partOf(whole, missing) : whole;
   const withImages: DeployOptions['withImages'] = async (...args) => {
     const specs = await options.withImages(...args);
-    const outdated = [
-      ...(recreated ?? []),
-      ...(await replacedServices(api, { ...plan, services: specs }, options)),
-    ];
+    const resolved = { ...plan, services: specs };
+    const changes = await plannedChanges(api, resolved, options);
+    const outdated = [...(recreated ?? []), ...replacedBy(changes)];
     const present = await api.call('service.list', { stack });
     const live = (await api.call('task.list', { service: null, node: null, stack })).filter(isLive);
     const runsOn = ({ id, spec }: ServiceView): boolean =>
       !outdated.includes(spec.name) && !startsNoTask(spec) && live.some(({ serviceId }) => serviceId === id);
-    const { replaced = [], running = [] } = Object.groupBy(
+    // A job or an autoscaled service may be in use without a live task.
+    const isIdle = (service: ServiceView): boolean =>
+      !canStop(service) &&
+      recreated?.includes(service.spec.name) !== true &&
+      changes.some(({ id, action }) => id === service.id && action === 'keep');
+    const { replaced = [], spared = [] } = Object.groupBy(
       present.filter(({ spec }) => specs.some(({ name }) => name === spec.name)),
-      (service) => (runsOn(service) ? 'running' : 'replaced'),
+      (service) => (runsOn(service) || isIdle(service) ? 'spared' : 'replaced'),
     );
     if (!options.dryRun) {
       await stopInOrder(cli, api, { all: present, services: replaced.filter(canStop) }, { isQuiet: true });
-      await discardContainers(api, stack, recreated ?? []);
+      await discardContainers(api, resolved, recreated ?? [], options);
     }
     return specs.map((spec) =>
-      spec.selector || running.some((one) => one.spec.name === spec.name)
+      spec.selector || spared.some((one) => one.spec.name === spec.name)
         ? spec
         : withLabels(spec, { [NO_START_LABEL]: 'true' }),
     );

@@ -1,6 +1,7 @@
 /** How `up` treats containers that exist: `--force-recreate`, `--no-recreate`, `-V` and `-t`. */
 import type { ServiceView } from '../../../model/api.ts';
 import type { Labels } from '../../../model/meta.ts';
+import type { ObjectChange } from '../../../model/stack/api.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
@@ -36,7 +37,10 @@ export async function replacedServices(
   plan: StackPlan,
   options: DeployOptions,
 ): Promise<string[]> {
-  const changes = await plannedChanges(api, plan, options);
+  return replacedBy(await plannedChanges(api, plan, options));
+}
+
+export function replacedBy(changes: readonly ObjectChange[]): string[] {
   return changes.filter(({ restarts = [] }) => restarts.length > 0).map(({ name }) => name);
 }
 
@@ -77,10 +81,16 @@ export async function recreate(
   options: DeployOptions,
 ): Promise<number> {
   const untouched = new Set(withPrerequisites(plan.services, names).filter((name) => names.includes(name)));
-  if (!options.dryRun)
-    for (const name of await discardContainers(api, plan.name, names)) untouched.delete(name);
+  const withImages: DeployOptions['withImages'] = async (...args) => {
+    const services = await options.withImages(...args);
+    if (options.dryRun) return services;
+    for (const name of await discardContainers(api, { ...plan, services }, names, options))
+      untouched.delete(name);
+    return services;
+  };
   const deployed = await applyStack(cli, api, plan, {
     ...options,
+    withImages,
     check: ({ changes }) => {
       for (const { kind, name, action, restarts = [] } of changes)
         if (kind === 'service' && (action === 'create' || restarts.length > 0)) untouched.delete(name);
@@ -92,15 +102,21 @@ export async function recreate(
   return await waitForStack(cli, api, { ...deployed, changed: untouched.union(deployed.changed) }, options);
 }
 
-/** Keeps the stopped containers of `names` from starting again. Resolves to those that `stop` has stopped. */
+/**
+ * Keeps the stopped containers of `names` from starting again. Resolves to those that `stop` has stopped.
+ * Throws first if the managers would refuse the plan, whose images must be resolved.
+ */
 export async function discardContainers(
   api: ApiConnection,
-  stack: string,
+  plan: StackPlan,
   names: readonly string[],
+  options: DeployOptions,
 ): Promise<string[]> {
-  for (const task of await api.call('task.list', { service: null, node: null, stack }))
-    if (isKept(task) && names.includes(task.serviceAnnotations.name))
-      await api.call('task.remove', { ref: task.id });
+  const stack = plan.name;
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  const kept = tasks.filter((task) => isKept(task) && names.includes(task.serviceAnnotations.name));
+  if (kept.length > 0) await plannedChanges(api, plan, options);
+  for (const { id } of kept) await api.call('task.remove', { ref: id });
   const specs = (await api.call('service.list', { stack })).map(({ spec }) => spec);
   return specs.flatMap((spec) => (isStoppedService(spec) && names.includes(spec.name) ? spec.name : []));
 }

@@ -2,6 +2,7 @@
 import type { ServiceView } from '../../../model/api.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
+import { hasRun, isLive } from '../../../model/task-state.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -48,9 +49,10 @@ export function registerProjectRemove(compose: SwarmdCommand, run: Run): void {
 }
 
 function removable(cli: CliEnv, { all, services, tasks }: DeployedProject, stops: boolean): ServiceView[] {
-  const chosen = services.filter(
-    (one) => !isOneOff(one.spec) && !one.launch && (stops || isStartable(one, tasks)),
-  );
+  const isDown = (service: ServiceView): boolean =>
+    isStartable(service, tasks) &&
+    !tasks.some((task) => task.serviceId === service.id && isLive(task) && hasRun(task));
+  const chosen = services.filter((one) => !isOneOff(one.spec) && !one.launch && (stops || isDown(one)));
   return chosen.filter(({ spec: { name } }) => {
     const sharer = all.find((one) => !chosen.includes(one) && providerNames(one.spec.task).includes(name));
     if (sharer !== undefined) printLine(cli, `Keeping ${name}: ${sharer.spec.name} shares its container`);

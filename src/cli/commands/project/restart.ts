@@ -20,6 +20,7 @@ import { clusterLevel } from '../stack/managers.ts';
 import { changeService, restarted, startService } from './change.ts';
 import { type DeployedProject, hasFinishedSlot, isStartable } from './deployed.ts';
 import { awaitServices, type Flags, inStartOrder, registerVerb, requireLastingVolumes } from './lifecycle.ts';
+import { warnOfCopiedFiles, warnOfNewContainers } from './lifecycle-notes.ts';
 import { timeoutLabels } from './stop-timeout.ts';
 
 /** How long a node may take to restart a container, beyond the container's time to stop. */
@@ -55,6 +56,8 @@ async function restart(
     (one) => chosen.includes(one) && !unasked.includes(one),
   );
   await requireLastingVolumes(api, { ...project, services: replaced, tasks }, { force, stops: false });
+  await warnOfNewContainers(cli, api, { services: chosen, tasks });
+  warnOfCopiedFiles(cli, services);
   const canConverge = (one: ServiceView): boolean =>
     !isInPlace(one) || isStartable(one, tasks) || !isHeld(one);
   for (let rest = services; rest.length > 0; ) {

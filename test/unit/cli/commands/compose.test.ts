@@ -179,6 +179,72 @@ test('rm takes what is stopped, and down SERVICE also takes the dependants', asy
   assert.equal(await services(), 'cache=1');
 });
 
+test('create holds a job only if it is new or changed, and rm spares a held service that runs', async (t) => {
+  const { cli, compose } = await project(
+    t,
+    `services: {a: {image: "\${IMAGE:-a}", deploy: {mode: replicated-job}}}`,
+  );
+  await compose('up --no-wait');
+  const before = await specOf(cli, 'a');
+  editList<Task>(cli, 'task.list', () => []);
+  await compose('create');
+  assert.deepEqual(await specOf(cli, 'a'), before);
+  cli.env['IMAGE'] = 'b';
+  for (let round = 0; round < 2; round++) assert.equal(await compose('create'), 'Created app_a\n');
+  editList<Task>(cli, 'task.list', (tasks) =>
+    tasks.map((task) => ({ ...task, desiredState: 'running', status: { ...task.status, state: 'running' } })),
+  );
+  assert.equal(await compose('rm -f'), '');
+});
+
+test('a recreation that is refused discards no stopped container', async (t) => {
+  const { cli, compose } = await project(t);
+  await compose('up --no-wait db');
+  editList<Task>(cli, 'task.list', (tasks) =>
+    tasks.map((task) => ({ ...task, kept: true, desiredState: 'shutdown' })),
+  );
+  cli.interceptors.set('task.remove', () => Promise.resolve({}));
+  cli.interceptors.set('stack.plan', () =>
+    Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'port in use')),
+  );
+  assert.match(await compose('up --no-wait --force-recreate db', 1), /port in use/);
+  assert.ok(cli.interceptors.has('task.remove'));
+  await compose('up --no-wait --force-recreate db');
+  assert.ok(!cli.interceptors.has('task.remove'));
+});
+
+test('stop, start and restart warn of copied files, and of managers that keep no container', async (t) => {
+  const { cli, compose } = await project(t);
+  await compose('up --no-wait');
+  const warningsOf = (line: string): Promise<string> => {
+    cli.interceptors.set('service.update', () =>
+      Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'no')),
+    );
+    return compose(line, 1);
+  };
+  editList<ClusterNode>(cli, 'node.list', () => []);
+  assert.doesNotMatch(await warningsOf('stop web'), /warning/);
+  cli.hidesLevel = true;
+  assert.match(await warningsOf('stop web'), /app_web will start in new containers/);
+  assert.match(await warningsOf('restart web'), /new containers.*\n.*app_web will keep the secrets/);
+  cli.hidesLevel = false;
+  editList<Task>(cli, 'task.list', () => []);
+  await compose('stop web');
+  assert.match(await warningsOf('start web'), /app_web will keep the secrets/);
+});
+
+test('stop names the sharers that go down too, and the next up shows a start', async (t) => {
+  const { cli, compose } = await project(
+    t,
+    'services: {a: {image: a}, b: {image: b, network_mode: "service:a"}}',
+  );
+  await compose('up --no-wait');
+  editList<Task>(cli, 'task.list', () => []);
+  const { stderr } = await cli.run('compose', '-f', 'app.yml', '-p', 'app', 'stop', 'a');
+  assert.match(stderr, /app_b shares a namespace of app_a/);
+  assert.match(await compose('up --no-wait'), /app_a\n +deploy.replicas: 0 -> 1\n +starts again\n/);
+});
+
 test('up --no-recreate adds and scales, and applies no edit', async (t) => {
   const { cli, compose, services } = await project(t);
   await compose('up --no-wait web');

@@ -1,0 +1,60 @@
+/** What `stop`, `start` and `restart` say where they differ from Compose. */
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import { needsRunning } from '../../../model/placement/sharing.ts';
+import { containersOf } from '../../../model/pod.ts';
+import { isStoppedService } from '../../../model/stack/stopped.ts';
+import { isLive } from '../../../model/task-state.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+import { clusterLevel } from '../stack/managers.ts';
+import type { DeployedProject } from './deployed.ts';
+
+function warn(cli: CliEnv, services: readonly ServiceView[], text: string): void {
+  const names = services.map(({ spec }) => spec.name).join(', ');
+  if (names !== '') printError(cli, `warning: unlike under Compose, ${names} ${text}`);
+}
+
+/** Managers and nodes of earlier releases keep no container. */
+export async function warnOfNewContainers(
+  cli: CliEnv,
+  api: ApiConnection,
+  { services, tasks }: Pick<DeployedProject, 'services' | 'tasks'>,
+): Promise<void> {
+  const isOldCluster = (await clusterLevel(api)) < LEVEL_0_4;
+  const nodes = await api.call('node.list', {});
+  const older = nodes.filter(({ description }) => (description.featureLevel ?? 0) < LEVEL_0_4);
+  const affected = services.filter((service) => {
+    const own = tasks.filter(({ serviceId, spec }) => serviceId === service.id && spec.runtime === 'docker');
+    const current = own.some(isLive) ? own.filter(isLive) : own;
+    return current.some(({ nodeId }) => isOldCluster || older.some(({ id }) => id === nodeId));
+  });
+  warn(
+    cli,
+    affected,
+    'will start in new containers until all nodes are upgraded: files outside volumes and binds are not kept',
+  );
+}
+
+export function warnOfCopiedFiles(cli: CliEnv, services: readonly ServiceView[]): void {
+  const affected = services.filter(({ spec }) =>
+    containersOf(spec.task).some(({ secrets, configs }) => secrets.length + configs.length > 0),
+  );
+  warn(
+    cli,
+    affected,
+    'will keep the secrets, configs and sent files of the last "up"; after an edit, run "swarmd compose up"',
+  );
+}
+
+/** Names the other services that cannot run while `services` are stopped. */
+export function noteSharers(cli: CliEnv, { all, services }: Pick<DeployedProject, 'all' | 'services'>): void {
+  for (const { spec } of all.filter((one) => !services.includes(one) && !isStoppedService(one.spec))) {
+    const provider = services.find((one) => needsRunning(spec.task, one.spec.name))?.spec.name;
+    if (provider !== undefined)
+      printError(
+        cli,
+        `note: ${spec.name} shares a namespace of ${provider}, so it is down until that starts`,
+      );
+  }
+}
