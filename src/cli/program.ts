@@ -41,6 +41,7 @@ const commands: readonly CommandEntry[] = [
   [['secret'], async () => (await import('./commands/secret-config.ts')).registerSecret],
   [['config'], async () => (await import('./commands/secret-config.ts')).registerConfig],
   [['exec'], async () => (await import('./commands/exec.ts')).registerExec],
+  [['logs'], async () => (await import('./commands/service/logs.ts')).registerServiceLogs],
   [['attach'], async () => (await import('./commands/exec.ts')).registerAttach],
   [['cp'], async () => (await import('./commands/copy.ts')).registerCopy],
   [['stats', 'top'], async () => (await import('./commands/stats.ts')).registerStats],

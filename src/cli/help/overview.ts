@@ -7,7 +7,7 @@ const DAILY = ['up', 'down', 'service', 'stack', 'node', 'route', 'secret', 'exe
 const commandGroups: Readonly<Record<string, readonly string[]>> = {
   Applications: ['up', 'down', 'compose', 'service', 'stack', 'package', 'image', 'framework'],
   Resources: ['route', 'network', 'volume', 'backup-target', 'secret', 'config'],
-  Tasks: ['exec', 'attach', 'cp', 'stats', 'port-forward', 'task'],
+  Tasks: ['exec', 'logs', 'attach', 'cp', 'stats', 'port-forward', 'task'],
   Cluster: ['node', 'dashboard', 'doctor', 'info', 'swarm', 'join-token', 'whatif', 'snapshot', 'log'],
   Access: [
     'context',

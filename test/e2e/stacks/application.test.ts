@@ -218,6 +218,7 @@ test("a container on another node is found by Compose's name, its labels and its
   const id = (await succeeds('compose', 'ps', '-q', 'db')).trim();
   assert.equal(await succeeds('exec', id, 'echo', 'found'), 'found\n');
   assert.match(await succeeds('compose', 'logs', 'teamnotes-db-1'), /^db-1 {2}\| /);
+  assert.match(await succeeds('logs', 'teamnotes-db-1'), /^teamnotes_db\.1\./);
   const filters = encodeURIComponent('{"label":["com.docker.compose.service=db"]}');
   const listed = await send(manager.socketPath, 'GET', `/containers/json?filters=${filters}`);
   assert.partialDeepStrictEqual(listed.body, [{ Id: id, Names: ['/teamnotes-db-1'] }]);

@@ -16,6 +16,7 @@ import { composeName, currentTasks, hasComposeNames } from '../../../model/stack
 import { clusterLevel } from '../stack/managers.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { isBetweenRuns, isStarting, lastExitOf, wholeMember } from '../../../model/status/restarts.ts';
+import { findDeclared } from './declared.ts';
 
 interface PsFlags extends ListOptions {
   readonly all?: boolean;
@@ -43,7 +44,9 @@ export function registerProjectPs(compose: SwarmdCommand, run: Run): void {
     const flags = command.opts<PsFlags>();
     const terms = [...flags.filter, ...flags.status.map((state) => `status=${state}`)];
     const filters = parseFilters(terms, ['status']);
-    const { stack, services, tasks } = await findDeployed(cli, api, command, keys);
+    // Without names, it also lists the services that the files lack.
+    const find = keys.length === 0 ? findDeployed : findDeclared;
+    const { stack, services, tasks } = await find(cli, api, command, keys);
     const listing = {
       stack,
       tasks,

@@ -27,7 +27,7 @@ export interface LogFlags {
 export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
   const command = parent
     .sub('logs', 'show the output of a service or task')
-    .argument('<service|task>', 'name or id')
+    .argument('<service|task>', "name or id, also of a project's container")
     .flag('-f, --follow', 'keep showing new lines')
     .value('-n, --tail <lines>', 'last lines of each task only', 'all')
     .flag('-t, --timestamps', 'with the time of each line')

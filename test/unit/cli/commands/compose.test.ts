@@ -415,6 +415,7 @@ test('a command for some services names the others that keep a copy of what they
 
 test("ps and exec use Compose's names once all managers know them", async (t) => {
   const { cli, compose } = await project(t, 'services: {a: {image: a, container_name: sql}, b: {image: b}}');
+  assert.equal(await compose('ps -q b'), '');
   await compose('up --no-wait');
   editList<Task>(cli, 'task.list', (tasks) =>
     tasks.map((task) => {
