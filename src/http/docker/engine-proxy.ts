@@ -208,7 +208,10 @@ export class EngineProxy {
   }
 
   async #versioned(path: string, version: number): Promise<string> {
-    if (this.#version === null) await this.ping(AbortSignal.timeout(MERGE_TIMEOUT_MS));
+    if (this.#version === null)
+      await this.ping(AbortSignal.timeout(MERGE_TIMEOUT_MS)).catch((error: unknown) => {
+        throw this.#unavailable(error);
+      });
     return `/v1.${Math.min(version, this.#version ?? VERSION_MAX)}${path}`;
   }
 
@@ -261,7 +264,9 @@ export class EngineProxy {
     if (error instanceof DockerError) return error;
     return new DockerError(
       503,
-      `the container engine at ${this.#host} does not answer (${errorMessage(error)}); is it running?`,
+      'createConnection' in this.#target
+        ? `cannot reach the engine on ${this.#host}: ${errorMessage(error)}`
+        : `the container engine at ${this.#host} does not answer (${errorMessage(error)}); is it running?`,
       { cause: error },
     );
   }

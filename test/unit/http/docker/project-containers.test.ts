@@ -151,7 +151,7 @@ test("a request goes to the container's engine, and a name of this engine keeps 
 
 test('a lost node is named as the reason, and only admins get through', async (t) => {
   const { node, read, upgrade } = await start(t);
-  assert.match(await read('/containers/shop-web-3/json'), /node of shop-web-3 .*is not connected/);
+  assert.match(await read('/containers/shop-web-3/json'), /node of shop-web-3: the node is not connected/);
   assert.equal(await upgrade('/containers/shop-web-3/attach'), '');
   node.caller = { ...LOCAL_ADMIN, role: 'operator' };
   assert.equal((await node.send('POST', '/containers/db/exec', '{}')).status, 403);
