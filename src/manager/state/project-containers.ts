@@ -3,5 +3,5 @@ import { type ProjectContainer, projectContainers } from '../../model/stack/comp
 import type { StateView } from './view.ts';
 
 export function containersIn(view: StateView): ProjectContainer[] {
-  return projectContainers(view.all('task'), ({ serviceId }) => view.get('service', serviceId)?.spec);
+  return projectContainers(view.all('task'), ({ serviceId }) => view.get('service', serviceId));
 }

@@ -6,9 +6,9 @@
  */
 import { SwarmdError } from '../../base/errors.ts';
 import type { Labels } from '../meta.ts';
-import { STACK_LABEL, type Task } from '../objects.ts';
+import { type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { byCreation } from '../slots/slot.ts';
-import type { Annotations } from '../spec.ts';
+import type { Annotations, PortConfig } from '../spec.ts';
 import { hasEnded, isLive } from '../task-state.ts';
 import { traitsOf } from '../workload/traits.ts';
 import { isOneOff, originOf } from './one-off.ts';
@@ -94,14 +94,16 @@ export interface ProjectContainer {
   readonly id: string;
   /** Whether the name leads to it. During an update, two containers have one name. */
   readonly isCurrent: boolean;
+  /** The service's, whose numbers can change while the task stays. */
+  readonly ports: readonly PortConfig[];
 }
 
 /** The containers that Compose would have. Those of replaced tasks, which stay for their logs, are omitted. */
 export function projectContainers(
   tasks: Iterable<Task>,
-  specOf: (task: Task) => Annotations | undefined,
+  findService: (task: Task) => Pick<Service, 'spec' | 'endpoint'> | undefined,
 ): ProjectContainer[] {
-  const serviceOf = (task: Task): Annotations => specOf(task) ?? task.serviceAnnotations;
+  const serviceOf = (task: Task): Annotations => findService(task)?.spec ?? task.serviceAnnotations;
   const idOf = ({ status }: Task): string => status.container?.containerId ?? '';
   const own = [...tasks].filter((task) => hasComposeNames(serviceOf(task)));
   const current = new Set(currentTasks(own.filter((task) => idOf(task) !== '')));
@@ -115,6 +117,7 @@ export function projectContainers(
         name: composeName(task, service),
         id: idOf(task),
         isCurrent: current.has(task),
+        ports: findService(task)?.endpoint.ports ?? task.endpointPorts,
       };
     });
 }

@@ -17,9 +17,9 @@ import {
 /** The task of the container that `ref` names, unless a service has that name. */
 export function containerTask({ stack, all, tasks }: DeployedProject, ref: string): Task | undefined {
   if (all.some(({ spec }) => keyOf(stack, spec.name) === ref)) return undefined;
-  const specs = new Map(all.map(({ id, spec }) => [id, spec]));
+  const services = new Map(all.map((one) => [one.id, one]));
   return findContainer(
-    projectContainers(tasks, ({ serviceId }) => specs.get(serviceId)),
+    projectContainers(tasks, ({ serviceId }) => services.get(serviceId)),
     ref,
   )?.task;
 }

@@ -6,12 +6,13 @@ import {
   type ProjectContainer,
 } from '../../../model/stack/compose-names.ts';
 import { type Filters, matchesLabels, matchesPrefix } from '../filters.ts';
+import { type PortFields, withPublishedPorts } from './ports.ts';
 
 /** On a task's main container, the id of the task that created it. */
 const TASK_LABEL = 'swarmd.task';
 
 /** A container as the engine lists it, or as it inspects it. */
-export interface Description {
+export interface Description extends PortFields {
   readonly Id: string;
   readonly Created?: number | string;
   readonly Names?: readonly string[];
@@ -32,9 +33,10 @@ export function withComposeNames(
     const container = byId.get(one.Id) ?? byId.get(labels?.[TASK_LABEL] ?? '');
     if (container === undefined) return one;
     const [Name, Labels] = [`/${container.name}`, { ...labels, ...composeLabels(container) }];
+    const shown = withPublishedPorts(one, container.ports);
     return one.Config === undefined
-      ? { ...one, Names: [Name], Labels }
-      : { ...one, Name, Config: { ...one.Config, Labels } };
+      ? { ...shown, Names: [Name], Labels }
+      : { ...shown, Name, Config: { ...one.Config, Labels } };
   });
 }
 

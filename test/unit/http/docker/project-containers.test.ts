@@ -11,6 +11,7 @@ import { projectContainers } from '../../../../src/model/stack/compose-names.ts'
 import { dial } from '../../../../src/worker/tasks/streams.ts';
 import { startApiNode } from '../../../support/api-node.ts';
 import { projectTask } from '../../../support/fixtures/project-tasks.ts';
+import { withPublishedPorts } from '../../../../src/http/docker/projects/ports.ts';
 
 const idOf = (hex: string): string => ''.padEnd(64, hex);
 const LARGE = '9223372036854775807';
@@ -156,4 +157,22 @@ test('a lost node is named as the reason, and only admins get through', async (t
   node.caller = { ...LOCAL_ADMIN, role: 'operator' };
   assert.equal((await node.send('POST', '/containers/db/exec', '{}')).status, 403);
   assert.match(await upgrade('/containers/db/attach'), /^HTTP\/1.1 403/);
+});
+
+test('a container that runs has the ports that swarmd publishes', () => {
+  const ports = [{ publishMode: 'ingress', protocol: 'tcp', targetPort: 80, publishedPort: 8080 }] as const;
+  const [http, https] = [
+    { PrivatePort: 80, Type: 'tcp' },
+    { PrivatePort: 443, Type: 'tcp' },
+  ];
+  assert.deepEqual(withPublishedPorts({ State: 'running', Ports: [http, https] }, ports).Ports, [
+    { ...http, IP: '0.0.0.0', PublicPort: 8080 },
+    https,
+  ]);
+  const inspected = { State: { Running: true }, NetworkSettings: { Ports: { '80/tcp': null } } };
+  assert.deepEqual(withPublishedPorts(inspected, ports).NetworkSettings.Ports, {
+    '80/tcp': [{ HostIp: '0.0.0.0', HostPort: '8080' }],
+  });
+  for (const State of ['exited', { Running: false }])
+    assert.deepEqual(withPublishedPorts({ State }, ports), { State });
 });
