@@ -9,9 +9,10 @@ import type { Labels } from '../meta.ts';
 import { type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { byCreation } from '../slots/slot.ts';
 import type { Annotations, PortConfig } from '../spec.ts';
-import { hasEnded, isLive } from '../task-state.ts';
+import { hasEnded, isLive, isServing } from '../task-state.ts';
 import { traitsOf } from '../workload/traits.ts';
 import { isOneOff, originOf } from './one-off.ts';
+import { containerIdOf } from '../slots/kept-container.ts';
 
 /** A service's `container_name`. It is a label of the service, so adding it replaces no task. */
 export const CONTAINER_NAME_LABEL = 'swarmd.container-name';
@@ -77,12 +78,21 @@ export function composeLabels({ task, service }: ProjectContainer): Labels {
   };
 }
 
-/** The task that stands for each replica: the newest that has started, else that will, else the last. */
+/**
+ * The task that stands for each replica. In a start-first update that is the old task, as long as it serves.
+ * Otherwise it is the newest that has started, or that will start, or else the last.
+ */
 export function currentTasks<T extends Task>(tasks: readonly T[]): T[] {
   const slots = Map.groupBy(tasks, ({ serviceId, slot, nodeId }) => `${serviceId}/${slot || nodeId}`);
   return [...slots.values()].flatMap((history) => {
     history.sort(byCreation);
-    return history.findLast(hasStarted) ?? history.findLast(isLive) ?? history.at(-1) ?? [];
+    return (
+      history.find(isServing) ??
+      history.findLast(hasStarted) ??
+      history.findLast(isLive) ??
+      history.at(-1) ??
+      []
+    );
   });
 }
 
@@ -104,9 +114,8 @@ export function projectContainers(
   findService: (task: Task) => Pick<Service, 'spec' | 'endpoint'> | undefined,
 ): ProjectContainer[] {
   const serviceOf = (task: Task): Annotations => findService(task)?.spec ?? task.serviceAnnotations;
-  const idOf = ({ status }: Task): string => status.container?.containerId ?? '';
   const own = [...tasks].filter((task) => hasComposeNames(serviceOf(task)));
-  const current = new Set(currentTasks(own.filter((task) => idOf(task) !== '')));
+  const current = new Set(currentTasks(own.filter((task) => containerIdOf(task) !== '')));
   return own
     .filter((task) => current.has(task) || !hasEnded(task))
     .map((task) => {
@@ -115,7 +124,7 @@ export function projectContainers(
         task,
         service,
         name: composeName(task, service),
-        id: idOf(task),
+        id: containerIdOf(task),
         isCurrent: current.has(task),
         ports: findService(task)?.endpoint.ports ?? task.endpointPorts,
       };

@@ -1,6 +1,6 @@
 /** Lets `exec` and `logs` take a container's name or id where they take a service. */
 import type { Task } from '../../../model/objects.ts';
-import { findContainer, projectContainers } from '../../../model/stack/compose-names.ts';
+import { currentTasks, findContainer, projectContainers } from '../../../model/stack/compose-names.ts';
 import { originOf } from '../../../model/stack/one-off.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -36,7 +36,7 @@ export async function taskToEnter(
   const { stack, all, tasks } = project;
   const container = containerTask(project, ref);
   const ofService = (name: string): Task[] => [
-    ...tasks.filter(({ serviceAnnotations }) => serviceAnnotations.name === name),
+    ...currentTasks(tasks.filter(({ serviceAnnotations }) => serviceAnnotations.name === name)),
     ...tasks.filter(({ serviceAnnotations }) => originOf(serviceAnnotations) === name),
   ];
   const names = all.flatMap(({ spec }) => [spec.name, originOf(spec) ?? spec.name]);

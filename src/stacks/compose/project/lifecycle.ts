@@ -3,11 +3,12 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { DEFAULT_RESTART_LABEL } from '../../../model/workload/one-shot.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { SLOW_START_LABEL } from '../../../model/workload/slow-start.ts';
-import { get } from '../yaml/reader.ts';
+import { get, optional, text } from '../yaml/reader.ts';
 import type { MappingNode } from '../yaml/tree.ts';
 import { VIRTUAL_IP_LABEL } from '../../../model/network/lasting-addresses.ts';
 import { SAFE_UPDATE_LABEL } from '../../../model/workload/safe-update.ts';
 import { hasRoutes } from '../../../model/routes/task-ports.ts';
+import { CONTAINER_NAME_LABEL } from '../../../model/stack/compose-names.ts';
 
 /** The spec with a project's defaults. Compose's `no` would also leave a server down after a drain or a reboot. */
 export function withProjectLifecycle(
@@ -17,6 +18,8 @@ export function withProjectLifecycle(
 ): ServiceSpec {
   if (isJob(spec) || spec.selector !== undefined) return spec;
   const { labels, task } = spec;
+  // A job gets no such label, because a new label would run a deployed job again.
+  const containerName = optional(service, spec.name, 'container_name', text);
   const hasPolicy = (get(service, 'restart') ?? get(deploy, 'restart_policy')) !== undefined;
   return {
     ...spec,
@@ -26,6 +29,7 @@ export function withProjectLifecycle(
       ...(!hasPolicy && { [DEFAULT_RESTART_LABEL]: 'true' }),
       ...(get(deploy, 'endpoint_mode') && spec.endpoint.mode === 'vip' && { [VIRTUAL_IP_LABEL]: 'true' }),
       ...(hasRoutes(spec) && { [SAFE_UPDATE_LABEL]: asksToStopFirst(spec, deploy) ? 'false' : 'auto' }),
+      ...(containerName ? { [CONTAINER_NAME_LABEL]: containerName } : {}),
       ...labels,
     },
     task: hasPolicy ? task : { ...task, restart: { ...task.restart, condition: 'on-failure' } },

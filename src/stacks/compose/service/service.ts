@@ -48,7 +48,6 @@ import { compact } from '../../../base/compact.ts';
 import { noteTemplates } from '../project/differences.ts';
 import { withProjectLifecycle } from '../project/lifecycle.ts';
 import { isLoopback } from '../../../model/network/ip-address.ts';
-import { CONTAINER_NAME_LABEL } from '../../../model/stack/compose-names.ts';
 import { readDomainname } from '../project/networks.ts';
 
 export function readService(
@@ -101,14 +100,12 @@ export function readService(
     }),
   };
   const preemption = optional(deploy, `${path}.deploy`, 'x-preemption', choice(['lower', 'never']));
-  const containerName = context.isProject === true && optional(service, path, 'container_name', text);
   const spec: ServiceSpec = {
     ...plain,
     name: `${context.stack}_${name}`,
     labels: {
       ...(optional(deploy, `${path}.deploy`, 'labels', textMap) ?? {}),
       ...(image === undefined ? {} : { [STACK_IMAGE_LABEL]: image }),
-      ...(containerName ? { [CONTAINER_NAME_LABEL]: containerName } : {}),
       [STACK_LABEL]: context.stack,
     },
     task,

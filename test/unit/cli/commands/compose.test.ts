@@ -447,6 +447,13 @@ test('ps tells a container that is paused, or waits for its restart, from one th
   }
 });
 
+test("a job's container_name adds no label, which would run a deployed job again", async (t) => {
+  const file = 'services: {a: {image: a, container_name: seed, deploy: {mode: replicated-job}}}';
+  const { cli, compose } = await project(t, file);
+  await compose('up --no-wait');
+  assert.ok(!Object.values((await specOf(cli, 'a')).labels).includes('seed'));
+});
+
 test('ps shows ports in host mode too', async (t) => {
   const { cli, compose } = await project(
     t,

@@ -53,6 +53,12 @@ test('each name and id leads to the task that has the container', () => {
   }
 });
 
+test('in a start-first update the name stays with the container that serves', () => {
+  const old = projectTask('shop_web.1', '1');
+  const { store } = stateOf(old, projectTask('shop_web.1', '2'));
+  assert.equal(findReachableTask(store, 'shop-web-1').id, old.id);
+});
+
 test("a task from before the upgrade gets its service's container_name", () => {
   const task = projectTask('shop_sql.1', '1');
   const log = stateOf(task);
