@@ -13,6 +13,7 @@ import {
   nameOf,
   notRunning,
 } from './deployed.ts';
+import { isBetweenRuns } from '../../../model/status/restarts.ts';
 
 /** The task of the container that `ref` names, unless a service has that name. */
 export function containerTask({ stack, all, tasks }: DeployedProject, ref: string): Task | undefined {
@@ -41,7 +42,10 @@ export async function taskToEnter(
   ];
   const names = all.flatMap(({ spec }) => [spec.name, originOf(spec) ?? spec.name]);
   const candidates = container === undefined ? ofService(nameOf(stack, names, ref)) : [container];
-  const found = candidates.find((task) => hasStarted(task) && (index === null || task.slot === index));
+  const found = candidates.find(
+    (task) =>
+      hasStarted(task) && !isBetweenRuns(task.spec, task.status) && (index === null || task.slot === index),
+  );
   if (found !== undefined) return found;
   throw notRunning(container === undefined ? 'service' : 'container', ref, index);
 }

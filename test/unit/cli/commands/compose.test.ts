@@ -445,6 +445,7 @@ test('ps tells a container that is paused, or waits for its restart, from one th
     );
     assert.equal(await compose('ps --format {{.State}}={{.ExitCode}}'), expected);
   }
+  assert.match(await compose('exec a sh', 1), /service "a" is not running/);
 });
 
 test("a job's container_name adds no label, which would run a deployed job again", async (t) => {
