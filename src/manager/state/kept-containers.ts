@@ -1,8 +1,14 @@
 /** Finds the container that a slot has kept for its next task. */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { LEVEL_0_4 } from '../../base/feature-level.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { containerIdOf, isKept, type TaskWithContainer } from '../../model/slots/kept-container.ts';
-import { runSameTasks } from '../../model/task-currency.ts';
+import {
+  canPassOnContainer,
+  containerIdOf,
+  isKept,
+  type TaskWithContainer,
+} from '../../model/slots/kept-container.ts';
+import { predatesRestart, runSameTasks } from '../../model/task-currency.ts';
 import { isLive } from '../../model/task-state.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
@@ -32,6 +38,13 @@ export function hasKeptContainers(view: StateView, { id }: Service): boolean {
 /** Whether the task's container is what the service would create now. */
 export function fitsService({ spec }: Service, task: Task): boolean {
   return runSameTasks({ task: task.spec, endpoint: task.endpointSpec ?? spec.endpoint }, spec);
+}
+
+/** Whether only a dependency's update has outdated the task, and its successor can have its container. */
+export function needsOnlyRestart(view: StateView, service: Service, task: Task): boolean {
+  if (!predatesRestart(service, task) || !keepsContainers(view, service)) return false;
+  const staysPlaced = deepEqual(task.spec.placement.constraints, service.spec.task.placement.constraints);
+  return staysPlaced && canPassOnContainer(task) && fitsService(service, task);
 }
 
 /** The earlier task whose container `task` is to take over. */

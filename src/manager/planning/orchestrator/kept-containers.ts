@@ -5,6 +5,7 @@
  * - A slot has at most one marked task, and no later task of the slot has run.
  * - A container gets its mark only while the slot has no active task, or waits for a provider that has none.
  *   So a task that is replaced at once, as after a failed health check, passes nothing on.
+ *   The exception is a restart after a dependency's update, for which the updater sets the mark.
  */
 import type { Service, Task } from '../../../model/objects.ts';
 import { canPassOnContainer, containerIdOf, isKept } from '../../../model/slots/kept-container.ts';

@@ -31,7 +31,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 
 /** What a stopped task records about its cause. */
-export type StopMarks = Pick<TaskPatch, 'finished' | 'preemptedBy' | 'eviction'>;
+export type StopMarks = Pick<TaskPatch, 'finished' | 'preemptedBy' | 'eviction' | 'kept'>;
 
 /** Asks the task to stop, without a successor. Returns false if a disruption budget holds it. */
 export function stopTask(

@@ -14,9 +14,12 @@ import { advanceHandover, type HandoverOrder } from '../orchestrator/handover.ts
 import { slotFacts } from '../orchestrator/slot-facts.ts';
 import type { Slot } from '../../../model/slots/slot.ts';
 import { awaitsTurn, mayServe } from '../orchestrator/slots.ts';
-import { needsPlace, requestPrepull } from '../orchestrator/stop-first.ts';
+import { needsPlace, reasonToKeep, requestPrepull } from '../orchestrator/stop-first.ts';
 import { isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { mayOverlap, replaceTasks, startsAfter, stopTask } from '../replacement/replace.ts';
+import { updatesSafely } from '../../../model/workload/safe-update.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
+import { needsOnlyRestart } from '../../state/kept-containers.ts';
 import type { StateView } from '../../state/view.ts';
 
 /** Creates the new task for a slot that has none yet. */
@@ -31,15 +34,34 @@ export function replaceSlot(
   const old = slot.finished === null ? slot.active : [slot.finished];
   const isBeside = order === 'start-first' && old.every((task) => mayOverlap(view, service, task, 'update'));
   const isKept = !isBeside && old.some((task) => mayServe(view, task));
+  // A safe update guards against a bad version, and a restart brings none.
+  const mayStopFirst = !isBeside || updatesSafely(service.spec);
+  const passesOn = mayStopFirst && passesOnContainer(builder, view, service, slot);
   // The slot may have a successor already, for a move from a lost engine. Two would wait for each other.
   if (old.some((task) => servesWithoutRuntime(view.get('node', task.nodeId), task)))
     for (const task of old.filter(isHeldBack)) stopTask(builder, view, task, 'surplus');
   replaceTasks(builder, view, service, old, {
     cause: 'update',
     order: isKept ? 'place-first' : order,
+    ...(passesOn && ({ order: 'stop-first', marks: { kept: true } } as const)),
     // A task that waits for its turn has no deadline, so the update does not watch it.
     ...(!old.some(awaitsTurn) && { successor: { update: { startedAt } } }),
   });
+}
+
+/** Whether the slot restarts in its container. The old task then stops at once: nothing is left to prepare. */
+function passesOnContainer(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  { active }: Slot,
+): boolean {
+  const [task] = active;
+  if (task === undefined || active.length > 1 || !needsOnlyRestart(view, service, task)) return false;
+  if (servesWithoutRuntime(view.get('node', task.nodeId), task)) return false;
+  // Limits on availability decide in a later step when an old task stops.
+  if (updatePolicy(service).pacing === 'availability') return false;
+  return reasonToKeep(builder, view, service, task) !== 'blocked';
 }
 
 /** The slot's older task that has to stop before `task` can start. */

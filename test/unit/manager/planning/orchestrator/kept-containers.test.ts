@@ -11,6 +11,7 @@ import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { stopTimeoutLabels } from '../../../../../src/model/stack/stop-timeout.ts';
 import { NO_START_LABEL, started, stopped } from '../../../../../src/model/stack/stopped.ts';
 import { hasRun, type TaskState } from '../../../../../src/model/task-state.ts';
+import { SAFE_UPDATE_LABEL } from '../../../../../src/model/workload/safe-update.ts';
 import { KEEP_CONTAINER_LABEL } from '../../../../../src/model/workload/traits.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
@@ -199,5 +200,29 @@ for (const mode of [replicas(3), { kind: 'global' } as const])
         project.up().map(({ spec }) => spec.container.image),
         [1, 2, 3].map(() => TASK.container.image),
       );
+    }
+  });
+
+for (const [kind, mode, order, own, keeps] of [
+  ['replicated', replicas(2), 'stop-first', labels, true],
+  ['global', { kind: 'global' }, 'stop-first', labels, true],
+  ['safely updated', replicas(1), 'start-first', { ...labels, [SAFE_UPDATE_LABEL]: 'true' }, true],
+  ['start-first', replicas(1), 'start-first', labels, false],
+  ["stack's", replicas(1), 'stop-first', {}, false],
+] as const)
+  test(`a ${kind} dependant restarts in ${keeps ? 'its own' : 'new'} containers`, () => {
+    const project = new Project();
+    const { name, update } = project.service().spec;
+    const dependsOn = [{ service: name, condition: 'started', required: true, restart: true }] as const;
+    project.create({ labels: own, task: TASK, mode, dependsOn, update: { ...update, order } }, 'web');
+    project.advance(60_000);
+    for (const forceUpdate of [1, 2]) {
+      const before = project.up('web');
+      project.change((spec) => ({ ...spec, task: { ...spec.task, forceUpdate } }));
+      project.advance(60_000);
+      const after = project.up('web').filter(({ id }) => before.every((old) => old.id !== id));
+      assert.equal(after.length, before.length);
+      assert.equal(project.containers(after).join() === project.containers(before).join(), keeps);
+      assert.equal(project.service('web').updateStatus?.state, 'completed');
     }
   });
