@@ -495,6 +495,8 @@ export interface VolumeLocation {
     readonly createdAt: number;
     readonly constraints: readonly string[];
   };
+  /** The entry of `formerHostnames` that the slot had when its service was removed. */
+  readonly formerHostname?: string;
   /** No task has started on the volume yet, so it has no data. */
   readonly unused?: true;
   /** The last task that was placed away from its data. */

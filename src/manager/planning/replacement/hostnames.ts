@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { earlyHostname, HOSTNAME_LENGTH } from '../../../model/network/endpoint-names.ts';
 import { usesNodeKernel } from '../../../model/network/engine-runtimes.ts';
-import type { Service, Task } from '../../../model/objects.ts';
+import type { Service, Task, VolumeLocation } from '../../../model/objects.ts';
 import { networkProvider } from '../../../model/placement/sharing.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
@@ -17,7 +17,14 @@ import { traitsOf } from '../../../model/workload/traits.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
-import { eachService, finishPlan, newPlanBuilder, updateService } from '../orchestrator/plan-builder.ts';
+import {
+  eachService,
+  finishPlan,
+  newPlanBuilder,
+  type PlanBuilder,
+  updateService,
+} from '../orchestrator/plan-builder.ts';
+import { reverseIndex } from '../../state/reverse-index.ts';
 
 type Place = Pick<Task, 'slot' | 'nodeId'>;
 
@@ -79,7 +86,11 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
   const builder = newPlanBuilder(context);
   for (const service of eachService(builder, view)) {
     if (!keepsHostnames(view, service)) continue;
-    const found: Record<string, string> = {};
+    if (service.pendingDelete) {
+      leaveWithVolumes(builder, view, service);
+      continue;
+    }
+    const found = namesFromVolumes(view, service);
     const started = [...view.tasksOfService(service.id)].filter(hasRun).sort(byCreation);
     for (const [key, tasks] of Map.groupBy(started, keyOf)) {
       const task = tasks.find(keepsRunning) ?? (tasks.at(-1) as Task);
@@ -95,4 +106,38 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
       updateService(builder, { ...service, formerHostnames: { ...service.formerHostnames, ...found } });
   }
   return finishPlan(builder);
+}
+
+const recordsByUser = reverseIndex('volume', ({ user }) => (user === undefined ? [] : [user.service]));
+
+/** The records of the volumes that services of this name have used, each with the key of its slot. */
+function recordsOf(view: StateView, { spec }: Service): (readonly [string, VolumeLocation])[] {
+  return [...view.derived(recordsByUser).ids.get(spec.name)]
+    .sort()
+    .flatMap((id) => view.get('volume', id) ?? [])
+    .map((record) => [keyOf({ slot: record.user?.slot ?? 0, nodeId: record.nodeId }), record]);
+}
+
+/** The data outlasts `down`, and so must the name under which it was written. */
+function leaveWithVolumes({ actions }: PlanBuilder, view: StateView, service: Service): void {
+  for (const [key, record] of recordsOf(view, service)) {
+    const formerHostname = service.formerHostnames?.[key];
+    if (formerHostname === undefined || record.formerHostname !== undefined) continue;
+    actions.push({
+      kind: 'update',
+      table: 'volume',
+      object: { ...record, formerHostname },
+      expect: record.meta.version,
+    });
+  }
+}
+
+/** The names that a removed service has left for a new one. */
+function namesFromVolumes(view: StateView, service: Service): Record<string, string> {
+  const names: Record<string, string> = {};
+  const [task] = view.tasksOfService(service.id);
+  if (task !== undefined || service.formerHostnames !== undefined) return names;
+  for (const [key, { formerHostname }] of recordsOf(view, service))
+    if (formerHostname !== undefined) names[key] = formerHostname;
+  return names;
 }

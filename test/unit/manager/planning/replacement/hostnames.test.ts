@@ -70,3 +70,21 @@ test("a stack, a stated name, the engine's socket and the host's network keep th
   ])
     assert.deepEqual(namesIn(cluster), [undefined]);
 });
+
+test('a name from before the upgrade outlasts the service, with its volume', () => {
+  const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly: false }];
+  const task = makeTaskSpec({ container: { mounts }, placement: { volumeAffinity: 'required' } });
+  const cluster = deploy(currentCluster(), { task, labels: {} });
+  const [{ id, nodeId, status }] = cluster.up();
+  const container = { containerId: '0123456789abcdef', pid: 7 };
+  cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, container } }]);
+  cluster.update((spec) => ({ ...spec, labels: { [PROJECT_LABEL]: 'true' } }));
+  cluster.settle();
+  const { spec } = cluster.service();
+  for (let round = 0; round < 2; round++) {
+    cluster.remove();
+    cluster.advance(60_000);
+    cluster.create(spec);
+    assert.deepEqual(namesIn(cluster), ['0123456789ab']);
+  }
+});
