@@ -27,6 +27,7 @@ import { containerCreateOptions } from '../../../src/worker/runtime/docker/conta
 import { features } from '../../../src/manager/state/features.ts';
 import { bridgeConflict } from '../../../src/network/plan/subnet.ts';
 import { hasOneAddress } from '../../../src/model/network/lasting-addresses.ts';
+import { fitEarlierVersions } from '../../../src/stacks/plan/project/earlier-versions.ts';
 
 const labels = { [PROJECT_LABEL]: 'true', [STACK_LABEL]: 'shop' };
 
@@ -285,4 +286,13 @@ test('endpoint_mode: vip asks for the virtual IP', () => {
     services.map((spec) => hasOneAddress({ ...spec, labels: { ...spec.labels, ...labels } })),
     [true, false],
   );
+});
+
+test('an older leader gets no new domainname for a deployed service', () => {
+  const plan = toDefinition(load('services: {a: {image: a, domainname: a.test}}'));
+  const deployed = load('services: {a: {image: a}}').services.map((spec) => ({ spec }));
+  const facts = { deployed, nodes: [], tasks: [], networks: [], inventory: { nodes: [] } };
+  const domainAt = (level: number): unknown =>
+    fitEarlierVersions(plan, { ...facts, level } as never).plan.services[0]?.task.container.domainname;
+  assert.deepEqual([LEVEL_0_3, LEVEL_0_4].map(domainAt), [undefined, 'a.test']);
 });

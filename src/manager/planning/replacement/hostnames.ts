@@ -28,7 +28,8 @@ import { reverseIndex } from '../../state/reverse-index.ts';
 
 type Place = Pick<Task, 'slot' | 'nodeId'>;
 
-const ENGINE_SOCKET = /docker[^/]*\.sock$/;
+/** Narrower than in `earlyHostname`, which 0.3.0 has fixed: a database's socket must not cost the name. */
+const ENGINE_SOCKET = /(?:docker|podman)[^/]*\.sock$/;
 
 function keyOf({ slot, nodeId }: Place): string {
   return slot === 0 ? nodeId : String(slot);

@@ -25,7 +25,10 @@ export function fitEarlierVersions<T extends Pick<StackDefinition, 'services' | 
   plan: T,
   facts: VersionFacts,
 ): { readonly plan: T; readonly warnings: readonly string[] } {
-  const { services, warnings } = fitHookCommands(plan.services, facts);
+  const { services, warnings } = fitHookCommands(
+    plan.services.map((spec) => fitDomainname(spec, facts)),
+    facts,
+  );
   const rest = fitBeforeProjects({ ...plan, services }, facts);
   return { plan: rest.plan, warnings: [...rest.warnings, ...warnings] };
 }
@@ -136,4 +139,13 @@ function fitHookCommands(
       ({ name }) => `until all nodes are upgraded, ${name} runs no post_start or pre_stop`,
     ),
   };
+}
+
+/** An older leader would replace the tasks for a domain name, before their host names are recorded. */
+function fitDomainname(spec: ServiceSpec, { level, deployed }: VersionFacts): ServiceSpec {
+  const { domainname, ...container } = spec.task.container;
+  if (level >= LEVEL_0_4 || domainname === undefined) return spec;
+  const before = deployed.find((one) => one.spec.name === spec.name)?.spec.task.container;
+  if (before === undefined || before.domainname !== undefined) return spec;
+  return { ...spec, task: { ...spec.task, container } };
 }
