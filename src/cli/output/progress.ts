@@ -21,7 +21,7 @@ import { isUpToDate } from '../../model/task-currency.ts';
 import { hasEnded, isActive, isTerminalState, isUnreachable, taskStateRank } from '../../model/task-state.ts';
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
 import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
-import { taskWarnings } from './rows.ts';
+import { lastingWarnings } from './rows.ts';
 import { awaitsPromotion, canaryCount } from '../../model/canary/status.ts';
 import { isJob } from '../../model/workload/service-mode.ts';
 
@@ -222,7 +222,7 @@ function slotLine(slot: SlotView, label: string): string {
   }
   // The view has one line for what the whole service waits for.
   const isHeld = findCondition(task, 'Waiting')?.reason === 'AwaitingDependency';
-  const waiting = (isHeld ? '' : waitingFor(task)) || taskWarnings(task).join('; ') || awaitedCheck(task);
+  const waiting = (isHeld ? '' : waitingFor(task)) || lastingWarnings(task).join('; ') || awaitedCheck(task);
   return `${label}: ${task.status.state.padEnd(9)} ${bar(task.status.state)}${waiting === '' ? '' : ` ${waiting}`}`;
 }
 
@@ -235,7 +235,7 @@ function slotErrors(service: ServiceView, { current, lastFailed }: SlotView): Pr
   if (blocked?.reason === 'Unschedulable') errors.push(taskProblem(current, blocked.message));
   // An error that is retried, such as a failed pull, explains why nothing happens meanwhile.
   else if (!isTerminalState(state) && error !== '' && error !== message) errors.push(errorOf(current));
-  return [...errors, ...taskWarnings(current).map((warning) => ({ message: `warning: ${warning}` }))];
+  return [...errors, ...lastingWarnings(current).map((warning) => ({ message: `warning: ${warning}` }))];
 }
 
 /** A resumed update has the same spec version as the attempt that failed. */

@@ -1,4 +1,5 @@
 /** Converts objects to the rows of listings. */
+import { NEW_CONTAINER } from '../../model/slots/kept-container.ts';
 import { isBackingOff } from '../../model/status/restarts.ts';
 import { humanDuration, naturalCompare, shortId, capitalized } from '../../presentation/format.ts';
 import { replicasText } from '../../presentation/replicas.ts';
@@ -119,6 +120,11 @@ export function taskRows(
 /** The messages of a task's warnings. */
 export function taskWarnings(task: TaskView): string[] {
   return conditionsOf(task).flatMap(({ type, message }) => (type === 'Warning' ? message : []));
+}
+
+/** Without the loss of a stopped container, which only the command that starts the task reports. */
+export function lastingWarnings(task: TaskView): string[] {
+  return taskWarnings(task).filter((text) => !text.includes(NEW_CONTAINER));
 }
 
 function taskError(task: Task, full: boolean): string {

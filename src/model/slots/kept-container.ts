@@ -10,6 +10,9 @@ export type TaskWithContainer = Task & {
   readonly inherits?: { readonly containerId: string; readonly otherNode?: string };
 };
 
+/** Ends the warning of a task that could not take the container over. */
+export const NEW_CONTAINER = 'so it has a new one without the files outside its volumes';
+
 /** '' if the task has had no container. */
 export function containerIdOf({ status }: Pick<Task, 'status'>): string {
   return status.container?.containerId ?? '';

@@ -234,7 +234,7 @@ async function start(
   await warnOfNewContainers(cli, api, { services, tasks });
   warnOfCopiedFiles(cli, services);
   for (const { id } of services) await startService(cli, api, id);
-  return await awaitServices(cli, api, stack, services, wait);
+  return await awaitServices(cli, api, stack, services, { ...wait, earlierTasks: tasks });
 }
 
 /** Waits as `up` does, and resolves to the exit code. */
@@ -246,7 +246,12 @@ export async function awaitServices(
   {
     waitMs,
     changed = services,
-  }: { readonly waitMs?: number; readonly changed?: readonly ServiceView[] } = {},
+    earlierTasks = [],
+  }: {
+    readonly waitMs?: number;
+    readonly changed?: readonly ServiceView[];
+    readonly earlierTasks?: readonly Task[];
+  } = {},
 ): Promise<number> {
   if (services.length === 0) return 0;
   const names = namesOf(services);
@@ -257,6 +262,7 @@ export async function awaitServices(
     restartsAll: true,
     changed: new Set(namesOf(changed)),
     before,
+    earlierTasks,
     revision: null,
   };
   const exitCode = await waitForStack(cli, api, deployed, {

@@ -76,10 +76,16 @@ async function restart(
     await Promise.all(wave.filter(isInPlace).map((one) => restartReplicas(cli, api, one, tasks, timeout)));
     rest = rest.filter((one) => !wave.includes(one));
     const needed = wave.filter((one) => rest.some((next) => isInPlace(next) && awaits(next, one)));
-    const exitCode = await awaitServices(cli, api, stack, needed.filter(canConverge), { changed: [] });
+    const exitCode = await awaitServices(cli, api, stack, needed.filter(canConverge), {
+      changed: [],
+      earlierTasks: tasks,
+    });
     if (exitCode !== 0) return exitCode;
   }
-  return await awaitServices(cli, api, stack, services.filter(canConverge), { changed: replaced });
+  return await awaitServices(cli, api, stack, services.filter(canConverge), {
+    changed: replaced,
+    earlierTasks: tasks,
+  });
 }
 
 /** Whether its update is paused or waits for a dependency, which a restart in place does not change. */

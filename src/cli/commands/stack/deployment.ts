@@ -147,6 +147,10 @@ export async function applyTarget(
     );
     return null;
   }
+  const earlierTasks =
+    options.retry === true && !options.detach && existing.length > 0
+      ? await api.call('task.list', { service: null, node: null, stack: target.stack })
+      : [];
   const { plan, revision, changes } = await planAndApply(cli, api, target, services, options);
   if (!options.quiet && !showsDiff) print([...manifestLines(plan, false), ...appliedLines(changes)]);
   const changed = changes.filter(({ kind, action }) => kind === 'service' && action !== 'keep');
@@ -157,6 +161,7 @@ export async function applyTarget(
     services: [...new Set([...services, ...reached].map(({ name }) => name))],
     changed: new Set(changed.map(({ name }) => name)),
     before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
+    earlierTasks,
     revision: revision === plan.revision ? null : revision,
     hasSharedBundles: [...services, ...existing.map(({ spec }) => spec)].some(
       ({ task }) => sharedBundles(task).size > 0,

@@ -1,15 +1,23 @@
 /** What only the nodes can tell of a stack, such as files that they did not update and ports that they cannot open. */
+import type { Task } from '../../../model/objects.ts';
+import { hasRun } from '../../../model/task-state.ts';
 import { onUndoneFiles, sharedBundles } from '../../../model/stack/sent-files.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
-import { taskWarnings } from '../../output/rows.ts';
+import { lastingWarnings, taskWarnings } from '../../output/rows.ts';
+
+interface Reported {
+  readonly stack: string;
+  readonly services: readonly string[];
+  readonly earlierTasks?: readonly Task[];
+}
 
 /** `pending`: those of `services` that have changed, and that the command has not waited for. */
 export async function reportTaskWarnings(
   cli: CliEnv,
   api: ApiConnection,
-  { stack, services }: { readonly stack: string; readonly services: readonly string[] },
+  { stack, services, earlierTasks = [] }: Reported,
   pending: ReadonlySet<string> = new Set(),
 ): Promise<void> {
   if (cli.interrupt.aborted) return;
@@ -21,7 +29,15 @@ export async function reportTaskWarnings(
   );
   const latest = new Map(tasks.map((task) => [`${task.serviceId}/${task.slot || task.nodeId}`, task]));
   const running = tasks.filter((task) => task.desiredState === 'running' && task.status.state === 'running');
-  printWarnings(cli, new Set([...latest.values(), ...running].flatMap(taskWarnings)));
+  const known = new Set(earlierTasks.filter(hasRun).map(({ id }) => id));
+  printWarnings(
+    cli,
+    new Set(
+      [...latest.values(), ...running].flatMap((task) =>
+        known.has(task.id) ? lastingWarnings(task) : taskWarnings(task),
+      ),
+    ),
+  );
   const deployed = (await api.call('service.list', { stack })).filter(({ pendingDelete }) => !pendingDelete);
   const blocked = deployed
     .filter(({ spec }) => services.includes(spec.name))

@@ -2,7 +2,7 @@
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import type { UpdateStatus } from '../../../model/objects.ts';
+import type { Task, UpdateStatus } from '../../../model/objects.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
@@ -34,6 +34,8 @@ export interface Deployed {
   readonly changed: ReadonlySet<string>;
   /** Each service's update status before this deployment, by name. */
   readonly before: ReadonlyMap<string, UpdateStatus | undefined>;
+  /** A project's tasks before the command. */
+  readonly earlierTasks?: readonly Task[];
   /** The revision that the deployment made; null if it made none. */
   readonly revision: number | null;
   /** Whether a service of the stack has a route. */

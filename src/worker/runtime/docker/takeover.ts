@@ -1,7 +1,7 @@
 /** Decides whether a task can run in the container that its slot has kept, and says why not (ADR 140). */
 import type Dockerode from 'dockerode';
 import { deepEqual } from '../../../base/deep-equal.ts';
-import type { TaskWithContainer } from '../../../model/slots/kept-container.ts';
+import { NEW_CONTAINER, type TaskWithContainer } from '../../../model/slots/kept-container.ts';
 
 /**
  * What the container has that the node would now set differently; null if nothing. The managers have compared
@@ -47,5 +47,5 @@ export function newContainerText(
     inherits?.otherNode === undefined
       ? 'was removed'
       : `is on node ${inherits.otherNode}, which cannot run it`;
-  return `the stopped container of ${serviceAnnotations.name} ${misfit ?? absence}, so it has a new one without the files outside its volumes`;
+  return `the stopped container of ${serviceAnnotations.name} ${misfit ?? absence}, ${NEW_CONTAINER}`;
 }

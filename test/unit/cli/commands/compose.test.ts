@@ -11,6 +11,7 @@ import { projectVariables } from '../../../../src/cli/commands/project/find-proj
 import { type RunFlags, variablesOf } from '../../../../src/cli/commands/project/run-flags.ts';
 import type { CliEnv } from '../../../../src/cli/context.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
+import { NEW_CONTAINER } from '../../../../src/model/slots/kept-container.ts';
 import { stopTimeoutMs, stopTimeoutOf } from '../../../../src/model/stack/stop-timeout.ts';
 import { makeNode, makeService, makeTask } from '../../../support/fixtures/planner.ts';
 import { publishedPortName } from '../../../../src/model/validation/names.ts';
@@ -469,6 +470,28 @@ test('ps shows ports in host mode too', async (t) => {
     tasks.map((task) => ({ ...task, status: { ...task.status, state: 'running', ports } })),
   );
   assert.equal(await compose('ps --format {{.Ports}}'), '*:81->81/tcp, *:8096->80/tcp\n');
+});
+
+test('only the up that starts a task warns of its new container', async (t) => {
+  const { cli, compose } = await project(t, 'services: {a: {image: a, scale: 0}}');
+  await compose('up --no-wait');
+  const task = {
+    ...makeTask('t', { status: { state: 'running' } }),
+    serviceAnnotations: { name: 'app_a', labels: {} },
+    conditions: [NEW_CONTAINER, 'other'].map((message) => ({
+      type: 'Warning',
+      reason: 'TaskWarning',
+      message,
+    })),
+  };
+  cli.interceptors.set('stack.apply', (call) => {
+    editList<unknown>(cli, 'task.list', () => [task]);
+    return call();
+  });
+  for (const isFirst of [true, false]) {
+    const { stderr } = await cli.run('up', '-f', 'app.yml', '-p', 'app');
+    assert.deepEqual([stderr.includes(NEW_CONTAINER), stderr.includes('warning: other')], [isFirst, true]);
+  }
 });
 
 test('up warns of a port that a node cannot open, even with --quiet', async (t) => {

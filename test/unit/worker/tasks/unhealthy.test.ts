@@ -55,3 +55,10 @@ test('a wait names the health check', () => {
   assert.equal(textOf(['CMD', 'pg_isready', '-q']), 'waiting for its health check: pg_isready -q');
   assert.equal(textOf([]), "waiting for its image's health check");
 });
+
+test('a wait after a restart in place assumes no health check', () => {
+  const task = makeTask({});
+  const members = [{ name: '', state: 'running', isReady: false, restarts: 1 }] as const;
+  const status = { ...task.status, state: 'running', healthy: false, members } as const;
+  assert.equal(awaitedCheck({ ...task, status }), 'waiting for its restarted container to be ready');
+});
