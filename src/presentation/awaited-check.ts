@@ -2,7 +2,7 @@
 import type { Task } from '../model/objects.ts';
 import { wholeMember } from '../model/status/restarts.ts';
 import { isLive } from '../model/task-state.ts';
-import { START_HOOK_RUNS } from '../model/workload/hook-commands.ts';
+import { START_HOOK_RUNS } from '../model/status/texts.ts';
 
 /** '' unless the task's program runs, and only its start hook, health check or probes have yet to pass. */
 export function awaitedCheck(task: Task): string {

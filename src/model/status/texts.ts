@@ -394,6 +394,17 @@ export function isUnhealthyError(error: string): boolean {
   return error.startsWith(UNHEALTHY_ERROR);
 }
 
+/** The error of a task while its `post_start` runs. */
+export const START_HOOK_RUNS = 'waiting for its post_start hook';
+
+/** How the error of a task starts that keeps running after its `post_start` has failed. */
+export const START_HOOK_FAILED = 'post_start hook failed';
+
+export function startHookIn({ error }: Pick<TaskStatus, 'error'>): 'running' | 'failed' | null {
+  if (error === START_HOOK_RUNS) return 'running';
+  return error.startsWith(START_HOOK_FAILED) ? 'failed' : null;
+}
+
 const CHECK_OUTPUT = new RegExp(
   `(?:${UNHEALTHY_ERROR}|probe failed|hook failed|not ready)[^:]{0,64}: (.+)`,
   's',

@@ -1,16 +1,11 @@
 /** Compose's `post_start` and `pre_stop`, and what a task's status says about them. */
 import type { Task } from '../objects.ts';
 import type { ContainerSpec } from '../spec.ts';
+import { startHookIn } from '../status/texts.ts';
 import { isLive } from '../task-state.ts';
 
-/** The error of a task while its `post_start` runs. */
-export const START_HOOK_RUNS = 'waiting for its post_start hook';
-
-/** How the error of a task starts that keeps running after its `post_start` has failed. */
-export const START_HOOK_FAILED = 'post_start hook failed';
-
 export function hasFailedStartHook(task: Task): boolean {
-  return isLive(task) && task.status.error.startsWith(START_HOOK_FAILED);
+  return isLive(task) && startHookIn(task.status) === 'failed';
 }
 
 /** How the warning of a task starts whose `pre_stop` has failed. */

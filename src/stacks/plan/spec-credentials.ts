@@ -1,7 +1,7 @@
 /** Finds the credentials that are written in a task's spec, to mask them in its output. */
 import { indexValues, type ValueIndex } from '../../model/access/value-search.ts';
 import { containersOf } from '../../model/pod.ts';
-import type { ContainerSpec, TaskSpec } from '../../model/spec.ts';
+import type { ContainerSpec, HookAction, TaskSpec } from '../../model/spec.ts';
 import { holdsCredential } from './fields.ts';
 import { urlPasswords } from './file-credentials.ts';
 
@@ -11,7 +11,14 @@ export function specCredentials(spec: TaskSpec): ValueIndex {
 
 /** The values that a diff hides too, and the passwords in URLs. */
 function credentialsOf(container: ContainerSpec): string[] {
-  const words = [...(container.command ?? []), ...(container.args ?? [])];
+  const hooks = Object.values<HookAction>({ ...container.hooks }).flatMap((one) =>
+    one.kind === 'commands' ? one.commands : [],
+  );
+  const words = [
+    ...(container.command ?? []),
+    ...(container.args ?? []),
+    ...hooks.flatMap(({ command, env = [] }) => [...command, ...env]),
+  ];
   const flagged = words.filter(
     (_, i) => /^--[\w-]+$/.test(words[i - 1] ?? '') && holdsCredential(words[i - 1]),
   );

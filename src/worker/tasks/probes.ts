@@ -8,12 +8,11 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import type { MemberStatus } from '../../model/pod.ts';
-import { UNHEALTHY_ERROR } from '../../model/status/texts.ts';
+import { UNHEALTHY_ERROR, START_HOOK_FAILED, START_HOOK_RUNS } from '../../model/status/texts.ts';
 import type { HookAction, Probes, TaskSpec } from '../../model/spec.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 import type { Observation } from '../core/local-task.ts';
 import { hasData } from '../../model/workload/unhealthy.ts';
-import { START_HOOK_FAILED, START_HOOK_RUNS } from '../../model/workload/hook-commands.ts';
 import type { ServiceRecord } from '../../model/session/messages.ts';
 import { isSettled } from '../core/pod.ts';
 import {

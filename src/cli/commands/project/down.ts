@@ -7,10 +7,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources } from '../stack/compose-files.ts';
 import { declaredNames, planIfLoadable } from './declared.ts';
-import { removeServices } from './remove.ts';
-import { canStop, stopInOrder } from './lifecycle.ts';
-import type { ServiceView } from '../../../model/api.ts';
-import { hasStopHooks, reportStopHooks } from './stop-hooks.ts';
+import { removeServices, passStopHooks } from './remove.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { nameOf } from './deployed.ts';
 import { removeExisting } from '../stack/remove.ts';
@@ -110,26 +107,6 @@ async function downServices(
   if (!(await passStopHooks(cli, api, stack, services))) return 1;
   await removeServices(cli, api, { stack, all, services });
   return (await deleteVolumes(cli, api, stack, volumes)) ? 0 : 1;
-}
-
-/**
- * Stops the services first if one has a `pre_stop`. If that fails, nothing is removed: it may have been meant to
- * save the data.
- */
-async function passStopHooks(
-  cli: CliEnv,
-  api: ApiConnection,
-  stack: string,
-  chosen?: readonly ServiceView[],
-): Promise<boolean> {
-  const all = await api.call('service.list', { stack });
-  const services = (chosen ?? all).filter((one) => canStop(one) && !one.pendingDelete && !one.launch);
-  if (!hasStopHooks({ services })) return true;
-  const tasks = await api.call('task.list', { service: null, node: null, stack });
-  await stopInOrder(cli, api, { all, services }, { isQuiet: true });
-  if ((await reportStopHooks(cli, api, { stack, all, services, tasks })) === 0) return true;
-  printError(cli, 'The services have stopped. To remove them, repeat the command.');
-  return false;
 }
 
 async function removeProject(

@@ -54,7 +54,7 @@ export async function findProject(cli: CliEnv, flags: ProjectFlags): Promise<Pro
     profile: flags.profile ?? [],
     traefikLabels: flags.traefikLabels === true,
   };
-  const input = await readSources(withPwd(cli), null, files);
+  const input = await readSources(cli, null, files);
   const stack = flags.projectName ?? (input.environment('COMPOSE_PROJECT_NAME') || null);
   return {
     input: {
@@ -79,19 +79,13 @@ async function locate(cli: CliEnv, flags: ProjectFlags): Promise<Location> {
   const composeFile = flags.file.length > 0 ? flags.file : await defaultFiles(cli, flags);
   const first = composeFile.find((file) => file !== '-');
   const directory = resolve(cli.cwd, flags.projectDirectory ?? dirname(first ?? '.'));
-  // The .env of the working directory counts only if no file or directory is named, and then takes precedence.
-  const isNamed = flags.file.length > 0 || flags.projectDirectory !== undefined;
-  const envFile = variableFiles(cli, flags, isNamed ? [directory] : [directory, cli.cwd]);
+  // The .env of the working directory counts only if no file is named, and then takes precedence.
+  const envFile = variableFiles(cli, flags, flags.file.length > 0 ? [directory] : [directory, cli.cwd]);
   return { composeFile, directory, envFile };
 }
 
-/** Files use `${PWD}`, which `sudo` and cron do not set. */
-function withPwd(cli: CliEnv): CliEnv {
-  return { ...cli, env: { PWD: cli.cwd, ...cli.env } };
-}
-
 async function variablesIn(cli: CliEnv, envFile: readonly string[]): Promise<Lookup> {
-  return (await readSources(withPwd(cli), null, { composeFile: [], envFile })).environment;
+  return (await readSources(cli, null, { composeFile: [], envFile })).environment;
 }
 
 /** The shell's variables, and below them those of the project's `.env`. It needs no compose file. */
@@ -124,7 +118,7 @@ export async function projectName(
 /** The files that COMPOSE_FILE lists, or else the nearest compose file and its override. */
 async function defaultFiles(cli: CliEnv, flags: ProjectFlags): Promise<readonly string[]> {
   const start = resolve(cli.cwd, flags.projectDirectory ?? '.');
-  const environment = await variablesIn(cli, variableFiles(cli, flags, [start]));
+  const environment = await variablesIn(cli, variableFiles(cli, flags, [cli.cwd]));
   const listed = environment('COMPOSE_FILE') ?? '';
   if (listed !== '') return listed.split(environment('COMPOSE_PATH_SEPARATOR') || ':');
   for (let directory = start; ; directory = dirname(directory)) {

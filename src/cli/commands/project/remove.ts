@@ -7,11 +7,12 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { findDeclared } from './declared.ts';
+import { hasStopHooks, reportStopHooks } from './stop-hooks.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { waitUntilStopped } from '../stack/remove.ts';
 import { announceVolumes, deleteVolumes } from './delete-volumes.ts';
 import { type DeployedProject, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
-import { inStopOrder } from './lifecycle.ts';
+import { inStopOrder, canStop, stopInOrder } from './lifecycle.ts';
 
 interface RemoveFlags {
   readonly force?: boolean;
@@ -43,6 +44,7 @@ export function registerProjectRemove(compose: SwarmdCommand, run: Run): void {
       printError(cli, `Remove ${services.map(({ spec }) => spec.name).join(', ')}? [y/N]`);
       if (!/^y(es)?$/i.test((await cli.readLine()).trim())) return 0;
     }
+    if (!(await passStopHooks(cli, api, stack, services))) return 1;
     await removeServices(cli, api, { ...project, services });
     return (await deleteVolumes(cli, api, stack, volumes)) ? 0 : 1;
   });
@@ -73,4 +75,24 @@ export async function removeServices(
     );
     for (const { spec } of wave) printLine(cli, `Removed ${spec.name}`);
   }
+}
+
+/**
+ * Stops the services first if one has a `pre_stop`. If that fails, nothing is removed: it may have been meant to
+ * save the data.
+ */
+export async function passStopHooks(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  chosen?: readonly ServiceView[],
+): Promise<boolean> {
+  const all = await api.call('service.list', { stack });
+  const services = (chosen ?? all).filter((one) => canStop(one) && !one.pendingDelete && !one.launch);
+  if (!hasStopHooks({ services })) return true;
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  await stopInOrder(cli, api, { all, services }, { isQuiet: true });
+  if ((await reportStopHooks(cli, api, { stack, all, services, tasks })) === 0) return true;
+  printError(cli, 'The services have stopped. To remove them, repeat the command.');
+  return false;
 }

@@ -130,7 +130,9 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
   const selection = await loadSelection(cli, command, keys, true);
   const { plan: written, names, input } = selection;
   const ignoresOrphans = isOn(input.environment('COMPOSE_IGNORE_ORPHANS'));
-  const prune = flags.removeOrphans ?? (!ignoresOrphans && isOn(input.environment('COMPOSE_REMOVE_ORPHANS')));
+  const prune =
+    flags.removeOrphans ??
+    (command.name() === 'up' && !ignoresOrphans && isOn(input.environment('COMPOSE_REMOVE_ORPHANS')));
   const options = {
     ...projectOptionsOf(cli, command),
     prune,

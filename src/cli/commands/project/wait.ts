@@ -7,6 +7,7 @@ import { exitCodeOf, exitsBetween, isSameReplica } from '../../../model/status/e
 import { isStopped } from '../../../model/task-state.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
+import { passStopHooks } from './remove.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
@@ -25,6 +26,7 @@ export function registerProjectWait(compose: SwarmdCommand, run: Run): void {
     if (project.tasks.length === 0) throw failedPrecondition(`no containers for project "${project.stack}"`);
     const exitCode = await awaitExits(cli, api, project);
     if (command.opts<{ downProject?: boolean }>().downProject !== true) return exitCode;
+    if (!(await passStopHooks(cli, api, project.stack))) return exitCode || 1;
     return (await removeExisting(cli, api, project.stack, false, true)) ? exitCode : exitCode || 1;
   });
 }

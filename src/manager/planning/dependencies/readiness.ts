@@ -6,13 +6,13 @@ import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
-import { awaitsDependency, waitIn } from '../../../model/status/texts.ts';
+import { awaitsDependency, waitIn, startHookIn } from '../../../model/status/texts.ts';
 import { awaitsNode, isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isOfEarlierRun } from '../../../model/slots/kept-container.ts';
+import { policyFor } from '../../../model/workload/update-policy.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
-import { START_HOOK_RUNS } from '../../../model/workload/hook-commands.ts';
 import { isKeptUnhealthy } from '../../../model/workload/unhealthy.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
@@ -68,7 +68,7 @@ export function readinessOf(
 
 /** An update that may still be undone keeps the dependants on their old version too. */
 function releasesEarly({ spec, updateStatus }: Service): boolean {
-  const mayBeUndone = spec.update.failureAction === 'rollback' || isRollback(updateStatus);
+  const mayBeUndone = policyFor(spec, 'update').failureAction === 'rollback' || isRollback(updateStatus);
   return traitsOf(spec).releasesDependantsEarly && !mayBeUndone;
 }
 
@@ -167,7 +167,7 @@ function hasStarted({ status, serviceAnnotations }: Task): boolean {
   const { state, healthy } = status;
   if (state !== 'starting') return state === 'running' || state === 'failed';
   if (traitsOf(serviceAnnotations).releasesDependantsEarly && waitIn(status) === 'port') return true;
-  return healthy === false && status.error !== START_HOOK_RUNS;
+  return healthy === false && startHookIn(status) !== 'running';
 }
 
 export function isHealthy(view: StateView, task: Task): boolean {

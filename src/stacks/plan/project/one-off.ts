@@ -20,6 +20,8 @@ export function oneOffSpec(spec: ServiceSpec, options: OneOffOptions): ServiceSp
   const { name, task, networkPolicy, dependsOn = [] } = spec;
   const { [PROJECT_LABEL]: _project, ...labels } = spec.labels;
   const { probes: _probes, moreProbes: _more, ...container } = { ...task.container, ...options.container };
+  // Compose's `pre_stop` is meant for the server, which may be running on the same volumes.
+  const { preStop, ...hooks } = container.hooks ?? {};
   const { affinities = [], ...placement } = task.placement;
   // A rule that keeps replicas apart would keep the job from their data.
   const kept = affinities.filter(({ kind }) => kind === 'affinity');
@@ -34,7 +36,11 @@ export function oneOffSpec(spec: ServiceSpec, options: OneOffOptions): ServiceSp
     ...(dependsOn.length > 0 && { dependsOn: dependsOn.map((one) => ({ ...one, restart: false })) }),
     task: {
       ...task,
-      container: { ...container, healthCheck: { test: ['NONE'] } },
+      container: {
+        ...container,
+        ...(preStop?.kind === 'commands' && { hooks }),
+        healthCheck: { test: ['NONE'] },
+      },
       restart: { condition: 'none', delayMs: 0, maxAttempts: 0, windowMs: 0 },
       placement: {
         ...placement,
