@@ -137,7 +137,9 @@ function engineLossOf([old, next, third]: readonly Task[], facts: SlotFacts): Ha
 export function classifyVersions(active: readonly Task[], facts: SlotFacts): SingleTask | Handover {
   const current = active.filter((task) => !facts.isOutdated(task));
   const outdated = active.filter((task) => !current.includes(task));
-  const [next, old] = [bestOf(current), bestOf(outdated)];
+  // A task that was recreated with its old spec is younger than the failed version beside it.
+  const byVersion = outdated.toSorted((a, b) => a.specVersion - b.specVersion);
+  const [next, old] = [bestOf(current), bestOf(byVersion)];
   const surplus = [...current, ...outdated].filter((task) => task !== next && task !== old);
   if (old !== undefined && next !== undefined) return handover('update', old, next, surplus);
   const task = (next ?? old) as Task;

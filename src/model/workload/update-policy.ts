@@ -77,6 +77,8 @@ interface Scope {
   readonly stopsAllFirst: boolean;
   /** While new tasks are not ready, the old tasks are kept, and recreated with their old spec if lost. */
   readonly keepsOldTasks: boolean;
+  /** A slot's earliest version is kept apart from all later ones, even once the update pauses or ends. */
+  readonly guardsOldVersion: boolean;
   /** A slot may have an old and a new generation of tasks, but only one of them runs at a time. */
   readonly generationsTakeTurns: boolean;
 }
@@ -156,6 +158,7 @@ function resolveScope({ identity, rollout, mode }: ServiceSpec, { overlaps }: Pa
     stopsAllFirst: rollout?.strategy === 'recreate',
     // A rollout may be held for days, and the old tasks are all that is known to work.
     keepsOldTasks: isRolling,
+    guardsOldVersion: false,
     // A global service's lost task comes back with the new spec, so its slots have only one generation.
     generationsTakeTurns: isRolling && mode.kind === 'replicated' && !overlaps,
   };
@@ -165,8 +168,16 @@ function resolveScope({ identity, rollout, mode }: ServiceSpec, { overlaps }: Pa
  * The old task stays for the monitor period, so that it still serves when its successor crashes. The next
  * slot waits as long, or else every slot would have two tasks at once.
  */
-function resolveSafeUpdate({ delayMs, monitorMs }: UpdateConfig): Partial<UpdatePolicy> {
-  return { settlingMs: monitorMs, restMs: Math.max(delayMs, monitorMs), needsRoutablePorts: true };
+function resolveSafeUpdate(
+  { mode }: ServiceSpec,
+  { delayMs, monitorMs }: UpdateConfig,
+): Partial<UpdatePolicy> {
+  return {
+    settlingMs: monitorMs,
+    restMs: Math.max(delayMs, monitorMs),
+    needsRoutablePorts: true,
+    ...(mode.kind === 'replicated' && { keepsOldTasks: true, guardsOldVersion: true }),
+  };
 }
 
 function resolvePolicy(spec: ServiceSpec, config: UpdateConfig): UpdatePolicy {
@@ -177,7 +188,7 @@ function resolvePolicy(spec: ServiceSpec, config: UpdateConfig): UpdatePolicy {
     ...resolveTiming(spec, config),
     ...resolveFailures(spec, config),
     ...resolveScope(spec, pace),
-    ...(isSafe && resolveSafeUpdate(config)),
+    ...(isSafe && resolveSafeUpdate(spec, config)),
   };
 }
 

@@ -14,7 +14,7 @@ import { hasEnded, isHeldBack, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
 import type { StateView } from '../../state/view.ts';
 import { wholeMember } from '../../../model/status/restarts.ts';
-import { isWorthKeeping } from '../replacement/held-rollouts.ts';
+import { isGuardedFrom, isWorthKeeping } from '../replacement/held-rollouts.ts';
 import { startsAfter, stopTask } from '../replacement/replace.ts';
 import { handoverRules } from '../replacement/rules.ts';
 import { hasSettled } from '../replacement/settling.ts';
@@ -88,6 +88,7 @@ export function handoverOutcome(
 /** Whether the old task of an update has nothing left to give. */
 function isSpent(view: StateView, service: Service, { old, next }: Handover): boolean {
   if (hasEnded(old) && !isWorthKeeping(view, service, old)) return true;
+  if (isGuardedFrom(service, old, next)) return false;
   // After a return to an earlier spec, the "next" task is the older one. A sharing group places only a
   // slot's newest task, so it would never get a node beside the other.
   return next.nodeId === '' && !isUp(old) && byCreation(next, old) < 0;

@@ -28,6 +28,7 @@ import { dataOf, homeOf } from '../../state/task-data.ts';
 import { restartsInPlace } from '../../state/in-place.ts';
 import type { StateView } from '../../state/view.ts';
 import { rivalsOf } from '../replacement/claims.ts';
+import { isGuardedFrom } from '../replacement/held-rollouts.ts';
 import { recallTask } from '../replacement/replace.ts';
 import { addressHolders } from '../scheduler/successor-fit.ts';
 import { dirtyCheck } from '../update/dirty.ts';
@@ -91,7 +92,12 @@ function slotMates(view: StateView, service: Service, task: Task): Task[] {
     Map.groupBy(view.tasksOfService(service.id), (one) => slotKey(service, one)),
   );
   return (slots.get(slotKey(service, task)) ?? []).filter(
-    (one) => one !== task && one.desiredState !== 'remove' && one.jobIteration === task.jobIteration,
+    (one) =>
+      one !== task &&
+      one.desiredState !== 'remove' &&
+      one.jobIteration === task.jobIteration &&
+      !isGuardedFrom(service, task, one) &&
+      !isGuardedFrom(service, one, task),
   );
 }
 

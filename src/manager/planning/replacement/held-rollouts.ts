@@ -1,21 +1,24 @@
 /**
  * While a new task that is not ready holds a rollout, the old tasks are all that is known to work (ADR 120). So a slot
  * has up to two generations, as a Deployment has two ReplicaSets.
+ * The same goes for a safe update, until a new task takes over (ADR 143).
  * Invariants:
  * - Whatever an old task is replaced for, its successor is like it. Only the updater ends a slot's old generation.
  * - Without a surge, the two generations of a slot never run at once.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import type { Service, Task } from '../../../model/objects.ts';
+import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { foundNoNode, isActive, isDesired } from '../../../model/task-state.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import type { StateView } from '../../state/view.ts';
 import { awaitsTurn, mayBeRunning, mayServe, slotsOf } from '../orchestrator/slots.ts';
 
-/** Whether a rollout is in progress, or may be about to begin. A rollback holds nothing. */
+/** Whether old tasks are held: by a safe update, or a rollout that runs or may begin. Never by a rollback. */
 function isRolling(service: Service): boolean {
-  return updatePolicy(service).keepsOldTasks && (service.updateStatus?.state ?? 'updating') === 'updating';
+  const { keepsOldTasks, guardsOldVersion } = updatePolicy(service);
+  if (guardsOldVersion) return !isRollback(service.updateStatus);
+  return keepsOldTasks && (service.updateStatus?.state ?? 'updating') === 'updating';
 }
 
 /** Another placement alone makes a task old only during an update, since most such tasks may stay. */
@@ -29,6 +32,12 @@ function isOld(service: Service, task: Task): boolean {
 /** Whether the task's successor gets its spec. A global service's gets the new one, as in Kubernetes. */
 export function keepsGeneration(service: Service, task: Task): boolean {
   return isRolling(service) && service.spec.mode.kind === 'replicated' && isOld(service, task);
+}
+
+/** Whether `other` is of a later version that is on trial beside `task`, and so does not stand in for it. */
+export function isGuardedFrom(service: Service, task: Task, other: Task): boolean {
+  const isEarlier = task.specVersion < other.specVersion;
+  return isEarlier && updatePolicy(service).guardsOldVersion && keepsGeneration(service, task);
 }
 
 /** Whether the task has been ready, or may stand in for one that has. */

@@ -20,7 +20,7 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { chargedTasks, exceededBudget, spend } from './budgets.ts';
 import { isExclusive } from './claims.ts';
-import { excludeEachOther, keepsGeneration, takesTurns } from './held-rollouts.ts';
+import { excludeEachOther, isGuardedFrom, keepsGeneration, takesTurns } from './held-rollouts.ts';
 import { mayRestart } from './restart-policy.ts';
 import { rules, type StopCause } from './rules.ts';
 import { hasSettled } from './settling.ts';
@@ -110,7 +110,9 @@ export function generationsOf(
 ): readonly (readonly Task[])[] {
   // A sharing group places only a slot's newest task.
   if (active.length < 2 || active.some((task) => view.derived(sharerIndex).mayLink(task))) return [active];
-  const { old, fresh } = Object.groupBy(active, (task) => (keepsGeneration(service, task) ? 'old' : 'fresh'));
+  const isKept = (task: Task): boolean =>
+    keepsGeneration(service, task) && !active.some((one) => isGuardedFrom(service, one, task));
+  const { old, fresh } = Object.groupBy(active, (task) => (isKept(task) ? 'old' : 'fresh'));
   if (old === undefined || fresh === undefined) return [active];
   // With a surge, a task waits for its old one only if the limits have given that up.
   const takesOver = (task: Task): boolean =>

@@ -5,6 +5,7 @@ import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
 import { isLive, isUp } from '../../../model/task-state.ts';
 import { restartDelayMs } from '../../../model/workload/rollout-limits.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
 import { isDue } from '../../state/deadline.ts';
 import { isDrained, isLost } from '../orchestrator/node-fit.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
@@ -32,11 +33,13 @@ export function inheritance(
     update !== undefined &&
     (update.runningAt ?? update.failedAt) === undefined &&
     task.specVersion === releasedTemplate(service).specVersion;
+  // Otherwise a safe update would complete although its version has never come up.
+  const staysOnTrial = (cause === 'node-lost' || cause === 'drain') && updatePolicy(service).guardsOldVersion;
   return {
     slot: task.slot,
     nodeId: isGlobal(service) ? task.nodeId : '',
     ...(restarts && { restarts }),
-    ...(isAwaited && rules[cause].keepsUpdate && { update }),
+    ...(isAwaited && (rules[cause].keepsUpdate || staysOnTrial) && { update }),
     ...(passesOnTurn(task) && { awaitsTurn: true }),
     ...(reason && originOf(builder, view, service, task, reason)),
   };
