@@ -27,3 +27,19 @@ export function withTaskLevel(service: Service, before: Service | undefined, tas
   const isNew = !deepEqual(service.spec.task.container, before?.spec.task.container);
   return isNew && taskLevel >= LEVEL_0_4 && isOfProject(service.spec) ? { ...service, taskLevel } : service;
 }
+
+/** Names the services that are `planned` without such keys, although they are `written` with them. */
+export function withheldKeyWarnings(
+  written: readonly ServiceSpec[],
+  planned: readonly ServiceSpec[],
+): string[] {
+  const hasKeys = ({ task: { container } }: ServiceSpec): boolean =>
+    !deepEqual(container, withoutIgnored(container));
+  const asking = new Set(written.filter(hasKeys).map(({ name }) => name));
+  return planned
+    .filter((spec) => asking.has(spec.name) && !hasKeys(spec))
+    .map(
+      ({ name }) =>
+        `${name} is not restarted only to apply its domainname or hooks; to apply them, change another setting of its container, such as a label`,
+    );
+}

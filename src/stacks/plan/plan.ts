@@ -19,6 +19,7 @@ import type { IdsByName } from './resolve.ts';
 import { replaceBridges } from './project/bridges.ts';
 import { isSentTo } from '../../model/stack/sent-files.ts';
 import { keepUnreadPolicies } from '../../compat/stacks/volume-policies.ts';
+import { withheldKeyWarnings } from './ignored-keys.ts';
 
 export interface PlanOptions {
   /** The services whose stated replica count replaces what autoscaling has chosen. */
@@ -122,6 +123,10 @@ export function planDeployment(
       ...whole.warnings,
       ...needed.notes,
       ...kept.warnings,
+      ...withheldKeyWarnings(
+        definition.services,
+        kept.changes.map(({ spec }) => spec),
+      ),
     ],
   });
 }

@@ -275,7 +275,9 @@ test('domainname applies, but alone it restarts no service of an earlier release
   assert.deepEqual(await domainsAfter('image: a, domainname: ""'), [undefined, undefined]);
   assert.deepEqual(await domainsAfter('image: a, domainname: a.test'), [undefined, 'a.test']);
   const scaled = project(`services: {old: {image: a, domainname: a.test, scale: 2, ${MARKED}}}`);
-  const diff = JSON.stringify(await cluster.apply(scaled));
+  const { changes, warnings } = await cluster.apply(scaled);
+  assert.match(warnings.join(), /shop_old is not restarted only to apply its domainname/);
+  const diff = JSON.stringify(changes);
   assert.deepEqual([diff.includes('replicas'), diff.includes('domainname')], [true, false]);
   assert.deepEqual(await domainsAfter('image: b, domainname: a.test'), ['a.test', 'a.test']);
 });
