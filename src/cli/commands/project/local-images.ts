@@ -106,7 +106,7 @@ async function chooseSource(
 ): Promise<Copy | undefined> {
   const [source, rebuilt] = [sourceOf(facts, name), rebuiltElsewhere(facts, name)];
   if (rebuilt === undefined) return source;
-  const yields = source !== undefined && yieldsToRebuild(facts, source);
+  const yields = source !== undefined && yieldsToRebuild(facts, source, rebuilt);
   if (yields && !(await isInRegistry(name)) && !(await resolves(api, name))) return rebuilt;
   const reason = yields ? 'a registry has that name' : 'this node has its own';
   printWarnings(cli, [

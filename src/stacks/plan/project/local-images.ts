@@ -115,10 +115,16 @@ export function rebuiltElsewhere(facts: ImageFacts, name: string): Copy | undefi
 
 /**
  * Whether this node's copy gives way to a later build of another node. A copy that was never shared may have
- * just been loaded, whatever its date. A name that was pushed is not for another node to change.
+ * just been loaded, whatever its date. A name that was pushed is not for another node to change. A worker
+ * must not be able to replace the code that a manager has, and runs.
  */
-export function yieldsToRebuild({ pushed }: ImageFacts, { name, clusterTags }: Copy): boolean {
-  return clusterTags.length > 0 && imageNamed(pushed, name) === undefined;
+export function yieldsToRebuild(
+  { pushed, nodes }: ImageFacts,
+  { name, clusterTags }: Copy,
+  rebuilt: Copy,
+): boolean {
+  const isTrusted = nodes.some(({ id, spec }) => id === rebuilt.nodeId && spec.role === 'manager');
+  return isTrusted && clusterTags.length > 0 && imageNamed(pushed, name) === undefined;
 }
 
 /** The names of the services that have a replica whose image has lost its name to another image. */

@@ -383,7 +383,7 @@ test("this node's image runs whatever its date, unless another node has given th
   assert.equal(running(), 'b');
 });
 
-test("another node's later build replaces this node's, unless a registry has the name", async (t) => {
+test("another manager's later build replaces this node's, unless a registry has the name", async (t) => {
   const { cli, store, vm, far, write, up } = await site(t);
   const running = () => store.byName('service', 'shop_a')?.spec.task.container.image.at(-1);
   const markShared = ({ images }: typeof vm, digit: string) =>
@@ -395,6 +395,10 @@ test("another node's later build replaces this node's, unless a registry has the
   markShared(vm, 'a');
   assert.doesNotMatch(await up(), /newer|^[~+-] /m);
   far.build('x', 'b', ++cli.node.log.nowMs);
+  assert.match(await up(), /x on far is newer, .* this node has its own/);
+  const worker = store.get('node', 'far');
+  const object = { ...worker, spec: { ...worker.spec, role: 'manager' } };
+  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: worker.meta.version }]);
   cli.askEngine = () => ({ status: 200, body: {} });
   assert.match(await up(), /x on far is newer, .* a registry has that name/);
   assert.equal(running(), 'a');
