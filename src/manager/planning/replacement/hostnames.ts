@@ -92,14 +92,13 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
       continue;
     }
     const found = namesFromVolumes(view, service);
-    const started = [...view.tasksOfService(service.id)].filter(hasRun).sort(byCreation);
-    for (const [key, tasks] of Map.groupBy(started, keyOf)) {
-      const task = tasks.find(keepsRunning) ?? (tasks.at(-1) as Task);
-      if (!needsHostname(view, task.spec)) continue;
+    const all = [...view.tasksOfService(service.id)].sort(byCreation);
+    for (const [key, tasks] of Map.groupBy(all, keyOf)) {
+      const task = namingTask(tasks);
+      if (task === undefined || !needsHostname(view, task.spec)) continue;
       const known = slotHostname(service, task);
       // The node's description may change later, but not the name that it gave.
       if ([task.id, task.status.container?.containerId].some((id) => id?.startsWith(known))) continue;
-      // A successor that was created before its predecessor's name was known has its own by now.
       const name = task.hostname ?? nameFromNode(view, task);
       if (name && name !== known) found[key] = name;
     }
@@ -107,6 +106,14 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
       updateService(builder, { ...service, formerHostnames: { ...service.formerHostnames, ...found } });
   }
   return finishPlan(builder);
+}
+
+/** A successor that was created before its predecessor's name was known may have started with its own. */
+function namingTask(oldestFirst: readonly Task[]): Task | undefined {
+  const newest = oldestFirst.at(-1);
+  if (newest?.hostname !== undefined) return newest;
+  const started = oldestFirst.filter(hasRun);
+  return started.find(keepsRunning) ?? started.at(-1);
 }
 
 const recordsByUser = reverseIndex('volume', ({ user }) => (user === undefined ? [] : [user.service]));
