@@ -15,6 +15,9 @@ import { load } from '../../support/fixtures/stack-files.ts';
 import { allEntries } from '../../../src/model/settings/entries.ts';
 
 const full = load(readFileSync(new URL('../../support/fixtures/every-key.yml', import.meta.url), 'utf8'));
+/** Keys that earlier releases lack. Their tests read every-key.yml too. */
+const newer = load(`services: {web: {image: "app:1", x-hooks: {post_start: {commands: [
+  {command: [touch, up], user: root, working_dir: /tmp, environment: [A=1]}]}}}}`);
 const plain = load('services: {web: {image: "app:1"}}');
 const web = plain.services[0] as ServiceSpec;
 
@@ -25,6 +28,7 @@ function withContainer(spec: ServiceSpec, changes: Partial<ContainerSpec>): Serv
 const exported = (...services: ServiceSpec[]) => exportStack({ ...toDefinition(plain), services });
 
 test('a file with every key comes back as the same objects, without its secrets', () => {
+  assertRoundTrip(newer);
   const text = assertRoundTrip(full);
   assert.doesNotMatch(text, new RegExp(`sesame|${btoa('sesame')}`));
 });
@@ -57,7 +61,7 @@ test('that file sets every field of a service spec, so a new field needs an expo
       }
   };
   walkSchema(z.toJSONSchema(serviceSpecSchema, { io: 'input', unrepresentable: 'any' }), '');
-  walkValue(full.services, '');
+  walkValue([...full.services, ...newer.services], '');
   // model/settings.test.ts exports every plain scalar.
   for (const { path, key, value, irregular } of allEntries)
     if (key && value && !irregular && !['list', 'map', 'options', 'target'].includes(value.kind))
