@@ -6,7 +6,6 @@ import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { mountsOf } from './homes.ts';
 import { groupOf, providerNames, providerOf } from './groups.ts';
 import { hasPlace } from './placement.ts';
-import { NO_START_LABEL } from '../../../src/model/stack/stopped.ts';
 import {
   hasEnded,
   type Healed,
@@ -154,7 +153,7 @@ function startBlocker(state: Healed, task: Task, isStuck: (other: Task | undefin
   const service = serviceOf(state, task);
   if (service === undefined) return null;
   if (isClaimed(state, task)) return 'Claimed';
-  if (service.spec.labels[NO_START_LABEL] === 'true') return 'AwaitingDependency';
+  if (service.spec.labels['swarmd.no-start'] === 'true') return 'AwaitingDependency';
   const tasks = tasksOf(state, service.id);
   if (task.awaitsTurn && service.spec.identity?.start === 'ordered')
     if (tasks.some((lower) => lower.slot < task.slot && isStuck(lower))) return 'AwaitingTurn';
