@@ -248,7 +248,7 @@ before(async () => {
 });
 
 /** The scene has nothing that these could return. */
-const UNANSWERED = ['certificate.root', 'framework.inspect', 'image.inspect', 'oidc.begin'];
+const UNANSWERED = ['certificate.root', 'framework.inspect', 'image.inspect', 'oidc.begin', 'task.image'];
 
 for (const name of ['viewer', 'scoped-viewer'] as const) {
   test(`no read of a ${name} has a hidden value`, async () => {
