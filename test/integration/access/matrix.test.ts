@@ -115,7 +115,10 @@ for (const name of callerNames) {
       const { status, text } = await send(name, sample);
       const isAllowed = isPermitted(authorities[name], sample.operation);
       const seen = `${titleOf(sample)}: ${status} ${text.slice(0, 300)}`;
-      assert.equal(status !== 403 && status !== 401, isAllowed, seen);
+      // Like exec, these also need the grants for all that the task has.
+      const lacksGrants = name !== 'admin' && ['task.control', 'task.processes'].includes(sample.operation);
+      assert.equal(status !== 403 && status !== 401, isAllowed && !lacksGrants, seen);
+      if (isAllowed && lacksGrants) assert.match(text, /has access that is not granted/, seen);
       if (!isAllowed) assert.match(text, /may not .*: it needs /, seen);
       if (!isAllowed || !sample.operation.startsWith('engine.')) {
         if (name !== 'admin') assert.equal(engine.received.length, 0, seen);
@@ -149,7 +152,7 @@ test('no read returns a mark that its caller may not see', async () => {
       const { status, text } = await send(name, sample);
       assertUnmarked(text, marks, `${titleOf(sample)} as ${name}`);
       const needsMore =
-        /^(?:engine\.|(?:image|framework|backup-target)\.inspect|volume\.operation|certificate\.root|oidc\.|trust\.remove|\w+\.doctor)/.test(
+        /^(?:engine\.|(?:image|framework|backup-target)\.inspect|task\.(?:image|processes)|volume\.operation|certificate\.root|oidc\.|trust\.remove|\w+\.doctor)/.test(
           sample.operation,
         );
       if (isPermitted(authorities[name], sample.operation) && !needsMore)
