@@ -4,7 +4,8 @@ import type { SwarmdCommand } from '../../command.ts';
 
 const IGNORED: Readonly<Record<string, readonly string[]>> = {
   compose: ['--all-resources', '--parallel <number>', '--no-ansi', '--verbose'],
-  up: ['--no-color', '-y, --yes'],
+  // 0.3.0 accepted the negation of each flag that it refused.
+  up: ['--no-color', '-y, --yes', '--no-no-start'],
   create: ['--quiet-pull', '-y, --yes'],
   build: ['--parallel', '--compress', '--force-rm', '--progress <type>'],
   pull: ['--parallel', '--no-parallel'],
