@@ -22,3 +22,12 @@ test('rules of many services are the same whether changed incrementally or loade
   assert.ok(incremental[0]?.some((item) => item.includes('10.16.4.119')));
   assert.deepEqual(incremental, fromScratch);
 });
+
+test('one command deletes the tracked connections of several backends, and no others', () => {
+  const script = join(projectRoot, 'test/support/kernel/connections.ts');
+  const output = execFileSync('unshare', ['--net', process.execPath, script], { encoding: 'utf8' });
+  assert.deepEqual(JSON.parse(output), {
+    commands: 1,
+    left: ['tcp 10.0.0.1', 'tcp 10.0.0.3', 'tcp 10.0.0.4', 'tcp fd00::1', 'udp 10.0.0.4'],
+  });
+});

@@ -13,6 +13,8 @@ import type { CommandRunner } from './commands.ts';
 /** Sweeps for entries created by a removed backend start at the first delay, which doubles up to the last. */
 const SWEEP_DELAY_FIRST_MS = 1_000;
 const SWEEP_DELAY_LAST_MS = 64_000;
+/** `conntrack` opens /dev/stdin, which fails for the socket that Node gives a child. `cat` makes it a pipe. */
+const BATCH_COMMAND = ['sh', '-c', 'cat | conntrack -R -'];
 
 export interface TrackedConnectionsDependencies {
   readonly commands: CommandRunner;
@@ -101,7 +103,7 @@ export class TrackedConnections {
         const selectors = this.#toDrop.splice(0);
         if (selectors.length > 1) {
           const input = `${selectors.map((args) => args.join(' ')).join('\n')}\n`;
-          const { exitCode } = await commands(['conntrack', '-R', '-'], { signal, input });
+          const { exitCode } = await commands(BATCH_COMMAND, { signal, input });
           if (exitCode === 0) continue;
         }
         // A single selector, or a conntrack without batch support. It exits with 1 if nothing matched.

@@ -28,7 +28,8 @@ function start(answers: Readonly<Record<string, string>> = {}) {
     const answer = answers[line];
     return {
       exitCode:
-        (answer === undefined && line.startsWith('nft')) || (line === 'conntrack -R -' && !state.takesLists)
+        (answer === undefined && line.startsWith('nft')) ||
+        (line.endsWith('conntrack -R -') && !state.takesLists)
           ? 1
           : 0,
       stdout: answer ?? '',
