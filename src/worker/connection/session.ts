@@ -60,7 +60,7 @@ export const REPORT_DELAY_MS = 100;
 export const REPORT_RETRY_MS = 500;
 /** Nothing waits for garbage collection, so a busy leader may take its time. */
 const NEEDS_TIMEOUT_MS = 30_000;
-/** Confirmations of route withdrawals are batched for this long before a heartbeat carries them. */
+/** The shortest time between two heartbeats that confirm route withdrawals. */
 export const CONFIRM_DELAY_MS = 20;
 /** A manager whose heartbeat response is this late counts as unresponsive. */
 export const SILENCE_MS = 300;
@@ -99,6 +99,7 @@ export class Session {
   /** The latest route withdrawal that this node has applied, and the latest confirmed to the manager. */
   #withdrawal = 0;
   #confirmed = 0;
+  #confirmedAtMs = -Infinity;
   #heartbeatMs = 0;
   /** Time from the last heartbeat to the next. */
   #intervalMs = 0;
@@ -205,7 +206,8 @@ export class Session {
     if (this.#withdrawal !== this.#confirmed) this.#keepalive.cancelPing();
     if (this.#heartbeatTimer === null || this.#withdrawal === this.#confirmed) return;
     this.#heartbeatTimer.cancel();
-    this.#scheduleHeartbeat(Math.min(CONFIRM_DELAY_MS, this.#heartbeatMs));
+    const leftMs = this.#confirmedAtMs + CONFIRM_DELAY_MS - this.#dependencies.clock.monotonicMs();
+    this.#scheduleHeartbeat(Math.min(Math.max(0, leftMs), this.#heartbeatMs));
   }
 
   reportIn(delayMs: number): void {
@@ -409,6 +411,7 @@ export class Session {
       this.#pingsLeft = this.#keepalive.isOpen ? shortBeats : 0;
       this.#allowSilence(idleTimeoutMs(delayMs, this.#pingsLeft, heartbeatMs));
       this.#onResponse(sentMs, delayMs, leaseFloorMs);
+      if (withdrawal !== this.#confirmed) this.#confirmedAtMs = this.#dependencies.clock.monotonicMs();
       this.#confirmed = withdrawal;
       this.#scheduleHeartbeat(this.#withdrawal === withdrawal ? delayMs : CONFIRM_DELAY_MS);
       if (watch !== undefined) this.#keepalive.request(watch);
