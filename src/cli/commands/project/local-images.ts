@@ -8,7 +8,6 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import type { HeldImage, StackInventory } from '../../../model/stack/project.ts';
 import { RESOLVE_TIMEOUT_MS } from '../../../registry/resolve-image.ts';
 import {
-  copiesIn,
   type Copy,
   type ImageFacts,
   imagesUsedBy,
@@ -18,6 +17,7 @@ import {
   knownImage,
   mayBeLocal,
   rebuiltElsewhere,
+  shareableNames,
   sourceOf,
   yieldsToRebuild,
 } from '../../../stacks/plan/project/local-images.ts';
@@ -75,7 +75,7 @@ export async function shareImages(
 ): Promise<SharedImages> {
   const names: string[] = [];
   const byService = new Map<string, NamedImage[]>();
-  for (const name of new Set(copiesIn(facts.inventory).map((copy) => copy.name))) {
+  for (const name of shareableNames(facts.inventory, services)) {
     const source = await chooseSource(cli, api, facts, name, isInRegistry);
     if (source === undefined) continue;
     const users = services.filter(

@@ -45,6 +45,16 @@ export function imagesUsedBy(spec: ServiceSpec): string[] {
   return [...imagesOfServices([spec]), ...mountedImages(spec.task)];
 }
 
+const SHARE_IMAGE_LABEL = 'swarmd.share-image';
+
+/** The images that nodes hold, except those that a service keeps out of the cluster's store. */
+export function shareableNames(inventory: StackInventory, services: readonly ServiceSpec[]): Set<string> {
+  const keptOut = services
+    .filter(({ labels }) => labels[SHARE_IMAGE_LABEL] === 'false')
+    .flatMap(imagesUsedBy);
+  return new Set(copiesIn(inventory).map(({ name }) => name)).difference(new Set(keptOut));
+}
+
 /** The newest cluster image that has the name, or that the stack runs under it. */
 export function knownImage({ pushed, deployed }: ImageFacts, name: string): ImageView | undefined {
   const running = new Set(deployed.flatMap(({ spec }) => imagesUsedBy(spec)));

@@ -412,6 +412,18 @@ test("another manager's later build replaces this node's, unless a registry has 
   }
 });
 
+test('a service can keep its image out of the store, and then stays on the node that has it', async (t) => {
+  const { cli, store, far, write, up, start } = await site(t);
+  far.build('x', 'a', cli.node.log.nowMs);
+  write({ a: { deploy: { replicas: 2, labels: { 'swarmd.share-image': 'false' } } } });
+  assert.doesNotMatch(await up(), /sharing/);
+  start();
+  const placed = Array.from(store.all('task'), ({ nodeId, spec }) => `${spec.container.image} on ${nodeId}`);
+  assert.deepEqual(placed, ['x on far', 'x on far']);
+  write({ a: {} });
+  assert.match(await up(), /sharing the image x of node far/);
+});
+
 for (const role of ['admin', 'deployer'] as const)
   test(`a service that runs a bare name is replaced by the ${role}'s up only once the name has moved`, async (t) => {
     const { cli, store, vm, far, write, up, start } = await site(t);
