@@ -25,6 +25,8 @@ export interface Traits {
   readonly keepsWarningsOnExit: boolean;
   /** Dependants wait only until its tasks meet their condition, and not for the end of its update. */
   readonly releasesDependantsEarly: boolean;
+  /** For its dependants, a task without a health check is healthy only after its monitor period. */
+  readonly monitorsUnchecked: boolean;
   /** Tasks that are not healthy yet get traffic while the service has no ready task. */
   readonly servesWhileStarting: boolean;
   /** After each start, the node runs the health check without waiting for the check's interval. */
@@ -72,6 +74,7 @@ const SWARM: Traits = {
   finishesOnExit: false,
   keepsWarningsOnExit: false,
   releasesDependantsEarly: false,
+  monitorsUnchecked: false,
   servesWhileStarting: false,
   checksHealthEarly: false,
   keepsUnhealthyData: false,
@@ -97,6 +100,7 @@ const PROJECT: Traits = {
   finishesOnExit: true,
   keepsWarningsOnExit: true,
   releasesDependantsEarly: true,
+  monitorsUnchecked: true,
   servesWhileStarting: true,
   checksHealthEarly: true,
   keepsUnhealthyData: true,

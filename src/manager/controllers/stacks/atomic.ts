@@ -19,7 +19,7 @@ import { providerNames } from '../../../model/placement/sharing.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 import { hasFailed, isActive, isUp, hasEnded } from '../../../model/task-state.ts';
-import { readinessOf } from '../../planning/dependencies/readiness.ts';
+import { monitoredSince, readinessOf } from '../../planning/dependencies/readiness.ts';
 import { owesRestart } from '../../planning/dependencies/restarts.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
 import { survivesFailure } from '../../../model/workload/unhealthy.ts';
@@ -32,7 +32,7 @@ import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
-import { crashingMember, restartsOf } from '../../../model/status/restarts.ts';
+import { crashingMember } from '../../../model/status/restarts.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 
@@ -212,7 +212,7 @@ function monitoredUntil(service: Service, tasks: readonly Task[], nowMs: number)
   const settling = fresh.map((task) => settlesAt(service, task, nowMs)).filter((atMs) => atMs > nowMs);
   const ends = fresh
     .filter((task) => isUp(task) || isUnderReview(task))
-    .map((task) => (restartsOf(task.status) > 0 ? undefined : task.update?.runningAt) ?? task.meta.updatedAt)
+    .map(monitoredSince)
     .filter((since) => !isDue(since, monitorMs, nowMs))
     .map((since) => since + monitorMs);
   return ends.concat(settling).reduce((earliest, end) => Math.min(earliest, end), Infinity);

@@ -147,7 +147,7 @@ function waitFor(survey: Survey, dependency: ServiceDependency): DependencyWait 
     return own && wait ? { ...own, state: wait.state, problem: wait.problem } : own;
   }
   const readiness = memoizedReadiness(survey, service, dependency.condition);
-  if (readiness.state === 'waiting' && Number.isFinite(readiness.wakeAt))
+  if (readiness.state !== 'ready' && Number.isFinite(readiness.wakeAt))
     wakeBy(survey.builder, readiness.wakeAt as number);
   const willRestart =
     readiness.state === 'ready' &&

@@ -9,7 +9,7 @@ import { findCondition } from '../../../model/status/conditions.ts';
 import { awaitsDependency, waitIn, startHookIn } from '../../../model/status/texts.ts';
 import { awaitsNode, isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
 import { isDue } from '../../state/deadline.ts';
-import { crashingMember } from '../../../model/status/restarts.ts';
+import { crashingMember, restartsOf } from '../../../model/status/restarts.ts';
 import { isOfEarlierRun } from '../../../model/slots/kept-container.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
@@ -26,9 +26,9 @@ import { selectedServices, selectedTasks } from '../../state/selector-index.ts';
 
 export type Readiness =
   | { readonly state: 'ready' }
-  /** `goal` replaces the condition in the message. At `wakeAt` the wait turns into `failing`. */
+  /** `goal` replaces the condition in the message. At `wakeAt` the state may change by time alone. */
   | { readonly state: 'waiting'; readonly goal?: string; readonly wakeAt?: number }
-  | { readonly state: 'failing' | 'failed'; readonly cause: string };
+  | { readonly state: 'failing' | 'failed'; readonly cause: string; readonly wakeAt?: number };
 
 export const READY: Readiness = { state: 'ready' };
 export const UPDATING: Readiness = { state: 'waiting', goal: 'finish its update' };
@@ -61,8 +61,7 @@ export function readinessOf(
   // Tasks that have completed cannot fail any more, so there is nothing left to monitor.
   const mayBeOver = own.state === 'ready' && updateStatus.state !== 'rollback_started';
   if (mayBeOver && readinessOfTasks(view, service, 'completed', nowMs).state === 'ready') return own;
-  if (isPaused(updateStatus))
-    return { state: 'failed', cause: 'cause' in own ? own.cause : updateStatus.message };
+  if (isPaused(updateStatus)) return { cause: updateStatus.message, ...own, state: 'failed' };
   return own.state === 'ready' ? UPDATING : own;
 }
 
@@ -154,12 +153,25 @@ function readinessOfSlot(
   const isFinal = condition !== 'healthy' || isJob(service.spec) || last.finished === true;
   if (last.status.state === 'complete' && isFinal) return READY;
   if (condition === 'started' && tasks.some(hasStarted)) return READY;
-  if (condition === 'healthy' && tasks.some((task) => isHealthy(view, task))) return READY;
+  const healthy = condition === 'healthy' ? tasks.find((task) => isHealthy(view, task)) : undefined;
+  if (healthy !== undefined) return readinessOfHealthy(service, healthy, nowMs);
   if (last.finished === true)
     return { state: 'failed', cause: last.status.error || 'its task ended and is not restarted' };
   if (condition === 'healthy' && (isOverdue(last) || isKeptUnhealthy(last)))
     return { state: 'failed', cause: last.status.error };
   return troubleOf(tasks, last, nowMs);
+}
+
+/** Without a check, a program that exits at once is up for a moment, which must not release its dependants. */
+function readinessOfHealthy({ spec }: Service, task: Task, nowMs: number): Readiness {
+  if (task.status.healthy !== undefined || !traitsOf(spec).monitorsUnchecked) return READY;
+  const [since, { monitorMs }] = [monitoredSince(task), policyFor(spec, 'update')];
+  return isDue(since, monitorMs, nowMs) ? READY : { state: 'waiting', wakeAt: since + monitorMs };
+}
+
+/** When the monitor period of a task that is up began, at the latest, by a leader's clock. */
+export function monitoredSince({ status, update, meta }: Task): number {
+  return (restartsOf(status) > 0 ? undefined : update?.runningAt) ?? meta.updatedAt;
 }
 
 /** Whether the task's program was started. A task stays in STARTING until it is healthy, or listens. */

@@ -16,6 +16,7 @@ import {
 import type { Task } from '../../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { REMOVAL_WAIT_MS, type ServiceDependency } from '../../../../../src/model/stack/dependencies.ts';
+import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { taskConditions } from '../../../../../src/model/status/conditions.ts';
 import { replicasText } from '../../../../../src/presentation/replicas.ts';
 import { FakeCluster, type TaskFate } from '../../../../support/fakes/cluster.ts';
@@ -70,6 +71,38 @@ class Cluster extends FakeCluster {
     return this.active(id)[0] ?? assert.fail(`${id} has no active task`);
   }
 }
+
+describe("a project's dependency that must be healthy", () => {
+  function started(): Cluster {
+    const cluster = new Cluster();
+    cluster.create(on('db', 'healthy'), 'web');
+    cluster.create({ labels: { [PROJECT_LABEL]: 'true' }, task: NO_RESTART }, 'db');
+    cluster.settle();
+    cluster.advance(defaultUpdateConfig.monitorMs - 1);
+    assert.deepEqual([cluster.up('db').length, cluster.up('web').length], [1, 0]);
+    return cluster;
+  }
+
+  it('is ready after its monitor period if it has no check', () => {
+    const cluster = started();
+    cluster.advance(1);
+    assert.equal(cluster.up('web').length, 1);
+  });
+
+  it('releases nothing if it exits before that', () => {
+    const cluster = started();
+    cluster.report(cluster.first('db'), 'failed');
+    cluster.advance(MINUTE_MS);
+    assert.deepEqual([cluster.wait('web')?.state, cluster.up('web')], ['failed', []]);
+  });
+
+  it('is ready as soon as a check passes', () => {
+    const cluster = started();
+    cluster.report(cluster.first('db'), 'running', true);
+    cluster.settle();
+    assert.equal(cluster.up('web').length, 1);
+  });
+});
 
 describe('the first start', () => {
   it('stops passing on the trouble of a dependency as soon as that is ready', () => {
