@@ -352,6 +352,10 @@ export interface TaskStatus {
   readonly members?: readonly MemberStatus[];
   /** The task's ports on its node's own address (process runtime, host-mode ports, network mode `host-ports`). */
   readonly ports?: readonly PortMapping[];
+  /** When a project's container started, by its node's clock. From feature level 9. */
+  readonly startedAt?: number;
+  /** The first ports that a project's container or its image exposes, as `80/tcp`. From feature level 9. */
+  readonly exposedPorts?: readonly string[];
   /** False while its health check is starting or failing. Absent if it has none, which counts as healthy. */
   readonly healthy?: boolean;
   /** Why routers cannot reach it. It needs no feature level: older managers store a status whole. */

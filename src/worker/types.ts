@@ -101,6 +101,8 @@ export interface RuntimeTaskState
   readonly note?: string;
   readonly finishedAtMs?: number;
   readonly startedAtMs?: number;
+  /** As `80/tcp`, while it runs. */
+  readonly exposedPorts?: readonly string[];
   /** Only for a container of a pod whose shape has `restart`. */
   readonly history?: RunHistory;
   /** Why the worker stopped its previous run. */

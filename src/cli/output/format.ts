@@ -7,6 +7,15 @@ import { renderTemplate, templateFields } from './template.ts';
 /** A row of a listing by field name, such as `{ID: '…', Name: 'web'}`. */
 export type Row = Readonly<Record<string, string | boolean>>;
 
+/** A row that also has lists, which only JSON and templates show. */
+export type NestedRow = Readonly<Record<string, Row[string] | readonly object[]>>;
+
+function withoutLists(row: NestedRow): Row {
+  return Object.fromEntries(
+    Object.entries(row).flatMap(([name, value]) => (typeof value === 'object' ? [] : [[name, value]])),
+  );
+}
+
 /** A column: its header, the row's field, and optionally a function that renders the cell. */
 export type Column = readonly [header: string, field: string, cell?: (row: Row) => string];
 
@@ -95,7 +104,7 @@ function alignColumns(headers: readonly string[], rows: readonly (readonly strin
 /** Prints a listing according to `--format` and `--quiet`. `quietField` is what `-q` prints. */
 export function printList(
   cli: CliEnv,
-  rows: readonly Row[],
+  rows: readonly NestedRow[],
   columns: readonly Column[],
   options: ListOptions,
   quietField = 'ID',
@@ -103,12 +112,14 @@ export function printList(
   const { stdout } = cli.terminal;
   const format = options.format ?? 'table';
   if (options.quiet === true && (format === 'table' || format === '')) {
-    for (const row of rows) printLine(cli, escapeValue(String(row[quietField] ?? '')));
+    for (const row of rows.map(withoutLists)) printLine(cli, escapeValue(String(row[quietField] ?? '')));
   } else if (format === 'table' || format === '') {
     stdout.write(
       formatTable(
         columns.map(([header]) => header),
-        rows.map((row) => columns.map(([, field, cell]) => cell?.(row) ?? String(row[field] ?? ''))),
+        rows
+          .map(withoutLists)
+          .map((row) => columns.map(([, field, cell]) => cell?.(row) ?? String(row[field] ?? ''))),
       ),
     );
   } else if (format === 'json') {
@@ -124,18 +135,18 @@ export function printList(
  * Renders a row, escaping its values but not the template. With `json` the output is escaped instead, so that it stays
  * valid.
  */
-function renderRow(template: string, row: Row): string {
-  if (/\bjson\b/.test(template)) return escapeText(renderTemplate(template, row));
+function renderRow(template: string, row: NestedRow): string {
+  if (/\bjson\b/.test(template)) return escapeText(renderTemplate(template, row, true));
   const fields = Object.entries(row).map(([name, value]) => [
     name,
     typeof value === 'string' ? escapeValue(value) : value,
   ]);
-  return renderTemplate(template, Object.fromEntries(fields));
+  return renderTemplate(template, Object.fromEntries(fields), true);
 }
 
 function printTemplateTable(
   cli: CliEnv,
-  rows: readonly Row[],
+  rows: readonly NestedRow[],
   columns: readonly Column[],
   template: string,
 ): void {
@@ -145,7 +156,7 @@ function printTemplateTable(
       return [field, column?.[0] ?? headerOf(field)];
     }),
   );
-  const cells = (row: Row): string[] => renderRow(template, row).split('\t');
+  const cells = (row: NestedRow): string[] => renderRow(template, row).split('\t');
   printRaw(cli, alignColumns(cells(headers), rows.map(cells)));
 }
 

@@ -1,4 +1,5 @@
 /** Converts objects to the rows of listings. */
+import type { PortConfig } from '../../model/spec.ts';
 import { NEW_CONTAINER } from '../../model/slots/kept-container.ts';
 import { isBackingOff } from '../../model/status/restarts.ts';
 import { humanDuration, naturalCompare, shortId, capitalized } from '../../presentation/format.ts';
@@ -146,15 +147,9 @@ export function taskPorts(task: Task): string {
   };
   return ports
     .filter(isPublished)
-    .flatMap(({ hostPort, targetPort, protocol }) => {
-      const { hostIps = ['*'] } =
-        task.endpointPorts.find(
-          (port) =>
-            port.publishMode === 'host' &&
-            port.protocol === protocol &&
-            port.targetPort === targetPort &&
-            [0, hostPort].includes(port.publishedPort),
-        ) ?? {};
+    .flatMap((mapping) => {
+      const { hostPort, targetPort, protocol } = mapping;
+      const { hostIps = ['*'] } = hostPortOf(task, mapping) ?? {};
       return hostIps.map((ip) => `${hostAndPort(ip, hostPort)}->${targetPort}/${protocol}`);
     })
     .join(', ');
@@ -184,4 +179,18 @@ export function nodeRow(node: NodeView, selfId: string): Row {
     Version: node.description.swarmdVersion,
     Conditions: currentConditions(node).join(','),
   };
+}
+
+/** The port in host mode for which the node made the mapping. */
+export function hostPortOf(
+  task: Task,
+  { hostPort, targetPort, protocol }: PortMapping,
+): PortConfig | undefined {
+  return task.endpointPorts.find(
+    (port) =>
+      port.publishMode === 'host' &&
+      port.protocol === protocol &&
+      port.targetPort === targetPort &&
+      [0, hostPort].includes(port.publishedPort),
+  );
 }

@@ -9,7 +9,7 @@ function templateError(template: string, why: string): SwarmdError {
 }
 
 /** Renders `template` with `data`. Throws INVALID_ARGUMENT for a malformed template or an unknown field. */
-export function renderTemplate(template: string, data: unknown): string {
+export function renderTemplate(template: string, data: unknown, isRow = false): string {
   const unescaped = template.replaceAll('\\t', '\t').replaceAll('\\n', '\n');
   const parsed = parseTemplate(unescaped);
   if (!parsed.ok) throw templateError(template, parsed.reason);
@@ -25,7 +25,8 @@ export function renderTemplate(template: string, data: unknown): string {
       const docker = dockerField(value, name);
       if (docker !== undefined) return docker;
       // A listing's row has no optional fields, so an unknown one is a typo.
-      const known = value === data && Object.values(value).every((member) => typeof member !== 'object');
+      const known =
+        value === data && (isRow || Object.values(value).every((member) => typeof member !== 'object'));
       return known ? fail(`there is no field "${name}"; known: ${Object.keys(value).join(', ')}`) : undefined;
     },
   });

@@ -5,6 +5,9 @@ import { PORT_MAX } from './port-syntax.ts';
 /** A label of the container: `80,5000-5010/udp`. */
 export const EXPOSE_LABEL = 'swarmd.expose';
 
+/** How many exposed ports a task's status lists. An image may expose thousands. */
+export const REPORTED_PORTS_MAX = 32;
+
 interface PortRange {
   readonly first: number;
   readonly last: number;

@@ -61,6 +61,8 @@ export interface Observation {
   readonly wasSignalled?: true;
   /** Tells its runs apart. */
   readonly startedAtMs?: number;
+  /** As `80/tcp`, while it runs. */
+  readonly exposedPorts?: readonly string[];
   readonly finishedAtMs?: number;
   /** Its volumes and bind mounts, where the runtime reports them. */
   readonly mounts?: readonly Mount[];

@@ -227,7 +227,7 @@ function unsettled(local: LocalTask, observed: Observation, context: StepContext
   });
   // A restart takes the task out of routing first. The steps of a start are not worth a report each.
   if (members !== undefined && (needs === undefined || observed.isRestartDue)) {
-    const facts = { ...withFacts(observed, status.state), error };
+    const facts = { ...withFacts(local, observed, status.state), error };
     if (!sameStatus({ ...status, ...facts }, status)) return update(facts);
   }
   // Take it out of routing while its sidecars stop, or a container is created again.
@@ -272,7 +272,7 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
       withStatus(local, context, 'running', { message: 'started', error: '' })
     );
   }
-  const facts = withFacts(observed, runState(local));
+  const facts = withFacts(local, observed, runState(local));
   // A task without health checks that was reported as exited returns to routing if it runs after all.
   const { healthy, ...unchecked } = local.status;
   const next: TaskStatus = {
@@ -319,8 +319,10 @@ function fail(local: LocalTask, context: StepContext, error: string): Change {
   return withStatus(local, context, state, { message: state, error });
 }
 
-function withFacts(observed: Observation, state: TaskState): Partial<TaskStatus> {
-  const { container, ports, health, members } = observed;
+function withFacts({ task }: LocalTask, observed: Observation, state: TaskState): Partial<TaskStatus> {
+  const { container, ports, health, members, startedAtMs, exposedPorts } = observed;
+  // Only `compose ps` shows the last two, so they cause no report of their own.
+  const isListed = task !== null && traitsOf(task.serviceAnnotations).hasComposeNames;
   // A running task stays healthy while its checks start over after a worker restart.
   const healthy = health === 'healthy' || (health === 'starting' && state === 'running');
   return {
@@ -328,6 +330,8 @@ function withFacts(observed: Observation, state: TaskState): Partial<TaskStatus>
     ...(members && { members }),
     ...(ports.length > 0 ? { ports } : {}),
     ...(health === undefined ? {} : { healthy }),
+    ...(isListed && startedAtMs !== undefined && { startedAt: startedAtMs }),
+    ...(isListed && exposedPorts && { exposedPorts }),
   };
 }
 
@@ -339,7 +343,7 @@ function withStatus(
   texts: { readonly message: string; readonly error: string },
 ): Change {
   const observed = local.observed === 'unknown' ? null : local.observed;
-  const facts = observed === null ? {} : withFacts(observed, state);
+  const facts = observed === null ? {} : withFacts(local, observed, state);
   // `up` reports the warnings of one-shots too, and those that may explain a failure.
   const keepsNote =
     (state === 'complete' || state === 'failed') &&

@@ -6,10 +6,10 @@ import { capitalized, humanDuration, shortId } from '../../../presentation/forma
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import { matchesFilter, parseFilters } from '../../flags/filters.ts';
-import { columnsOf, type ListOptions, printList, type Row } from '../../output/format.ts';
+import { columnsOf, type ListOptions, type NestedRow, printList, type Row } from '../../output/format.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
-import { serviceRow, taskName, taskPorts } from '../../output/rows.ts';
+import { serviceRow, taskName } from '../../output/rows.ts';
 import { findDeployed, hasStarted, keyOf, SERVICES_ARGUMENT, STOPPED_LABEL } from './deployed.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import { composeName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
@@ -17,6 +17,8 @@ import { clusterLevel } from '../stack/managers.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../../model/images/reference.ts';
 import { isBetweenRuns, isStarting, lastExitOf, wholeMember } from '../../../model/status/restarts.ts';
 import { findDeclared } from './declared.ts';
+import { portFields } from './publishers.ts';
+import { awaitsDependency, waitIn } from '../../../model/status/texts.ts';
 
 interface PsFlags extends ListOptions {
   readonly all?: boolean;
@@ -84,13 +86,13 @@ interface Listing {
   readonly findsContainers: boolean;
 }
 
-function replicaRows(service: ServiceView, listing: Listing): Row[] {
+function replicaRows(service: ServiceView, listing: Listing): NestedRow[] {
   const { stack, tasks, nodes, nowMs } = listing;
-  const { Image: image = '', Ports = '' } = serviceRow(service, nowMs);
+  const { Image: image = '' } = serviceRow(service, nowMs);
   const Image = String(image).startsWith(CLUSTER_IMAGE_PREFIX)
     ? (service.spec.labels[STACK_IMAGE_LABEL] ?? image)
     : image;
-  const common = { Project: stack, Service: keyOf(stack, service.spec.name), Image, Ports };
+  const common = { Project: stack, Service: keyOf(stack, service.spec.name), Image, ...portFields(service) };
   const slots = Map.groupBy(
     tasks.filter(({ serviceId }) => serviceId === service.id),
     taskName,
@@ -116,7 +118,7 @@ function replicaRows(service: ServiceView, listing: Listing): Row[] {
     return {
       ...namesOf(task, service, listing),
       ...common,
-      Ports: [Ports, onHost(task)].filter((text) => text !== '').join(', '),
+      ...portFields(service, task),
       Node,
       ...stateOf(task, history.some(hasEnded), nowMs),
     };
@@ -131,16 +133,6 @@ function namesOf(task: Task, { spec }: ServiceView, { full, isQuiet, findsContai
   return { ID, Task: taskId, Name: composeName(task, spec) };
 }
 
-/** The ports in host mode, which the service's row lacks. */
-function onHost(task: Task): string {
-  const ports = (hasStarted(task) ? (task.status.ports ?? []) : []).filter(({ targetPort, protocol }) =>
-    task.endpointPorts.some(
-      (one) => one.publishMode === 'host' && one.targetPort === targetPort && one.protocol === protocol,
-    ),
-  );
-  return taskPorts({ ...task, status: { ...task.status, ports } });
-}
-
 export function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {
   const { status, spec } = task;
   const age = humanDuration(nowMs - status.at);
@@ -152,19 +144,27 @@ export function stateOf(task: Task, hasRunBefore: boolean, nowMs: number): Row {
     const Status = ExitCode === '' ? `Exited${reason}` : `Exited (${ExitCode}) ${age} ago`;
     return { State: 'exited', Health: '', ExitCode, Status };
   }
+  if (awaitsDependency(status) || waitIn(status) === 'provider')
+    return {
+      State: 'created',
+      Health: '',
+      ExitCode: '0',
+      Status: `Created: ${status.error || status.message}`,
+    };
   if (status.state !== 'running' && !hasStarted(task)) {
     const State = hasRunBefore ? 'restarting' : 'created';
     return { State, Health: '', ExitCode: '0', Status: capitalized(State) + reason };
   }
+  const member = wholeMember(spec, status);
   if (isBetweenRuns(spec, status)) {
-    const member = wholeMember(spec, status);
     const ExitCode = String((member && lastExitOf(member))?.exitCode ?? 0);
     return { State: 'restarting', Health: '', ExitCode, Status: `Restarting (${ExitCode}) ${age} ago` };
   }
+  const uptime = humanDuration(nowMs - (member?.run?.startedAt ?? status.startedAt ?? status.at));
   if (status.container?.paused === true)
-    return { State: 'paused', Health: '', ExitCode: '0', Status: `Up ${age} (Paused)` };
+    return { State: 'paused', Health: '', ExitCode: '0', Status: `Up ${uptime} (Paused)` };
   const isChecked = (spec.container.healthCheck?.test[0] ?? 'NONE') !== 'NONE';
   const verdict = isStarting(spec, status) ? 'starting' : isUp(task) ? 'healthy' : 'unhealthy';
   const Health = isChecked || verdict !== 'healthy' ? verdict : '';
-  return { State: 'running', Health, ExitCode: '0', Status: `Up ${age}${Health && ` (${Health})`}` };
+  return { State: 'running', Health, ExitCode: '0', Status: `Up ${uptime}${Health && ` (${Health})`}` };
 }

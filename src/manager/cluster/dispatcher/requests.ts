@@ -9,6 +9,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { BASE_FEATURE_LEVEL } from '../../../base/feature-level.ts';
 import { isObject } from '../../../base/is-object.ts';
 import { OUTPUT_LINES_MAX, outputTail } from '../../../model/history/failure-output.ts';
+import { REPORTED_PORTS_MAX } from '../../../model/network/expose.ts';
 import type { MemberRun, MemberStatus } from '../../../model/pod.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 import type {
@@ -209,6 +210,8 @@ const status = openObject<Omit<TaskStatus, 'nominatedNodeId'>>({
     ),
   ),
   members: ifValid(validItems(memberStatus)),
+  startedAt: ifValid(z.number()),
+  exposedPorts: ifValid(z.array(text).max(REPORTED_PORTS_MAX)),
   healthy: ifValid(z.boolean()),
   portFaults: ifValid(portFaults),
   isPrepull: ifValid(z.literal(true)),
@@ -249,9 +252,11 @@ export function parseSessionRequest(params: unknown): SessionRequest {
 
 /** The status without what a cluster of that feature level does not store. */
 export function statusAtLevel(reported: TaskStatus, level: number): TaskStatus {
-  if (level >= LEVEL_0_4 || reported.container?.paused === undefined) return reported;
-  const { paused: _, ...container } = reported.container;
-  return { ...reported, container };
+  if (level >= LEVEL_0_4) return reported;
+  const { startedAt: _at, exposedPorts: _ports, ...known } = reported;
+  if (known.container === undefined) return known;
+  const { paused: _, ...container } = known.container;
+  return { ...known, container };
 }
 
 /** Converts a status report to actions. One malformed update rejects the whole report. */

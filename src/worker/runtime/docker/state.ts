@@ -2,6 +2,7 @@
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
 import type { ContainerStatus, PortMapping } from '../../../model/objects.ts';
+import { REPORTED_PORTS_MAX } from '../../../model/network/expose.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
 import { PAUSE_IMAGE, parseShape } from '../../core/pod.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
@@ -39,7 +40,9 @@ export function taskState(
   if (isUp(info)) {
     const health = healthOf(info, wasPaused);
     const networks = Object.keys(info.NetworkSettings.Networks ?? {});
-    const running = { ...base, phase: 'running', container, networks, error: '' } as const;
+    const exposedPorts = Object.keys(info.Config.ExposedPorts ?? {}).slice(0, REPORTED_PORTS_MAX);
+    const exposed = exposedPorts.length > 0 && { exposedPorts };
+    const running = { ...base, ...exposed, phase: 'running', container, networks, error: '' } as const;
     const checkOutput = health === 'unhealthy' ? checkOutputOf(info) : '';
     if (checkOutput !== '') return { ...running, health: 'unhealthy', checkOutput };
     return health === undefined ? running : { ...running, health };

@@ -17,6 +17,8 @@ import { makeNode, makeService, makeTask } from '../../../support/fixtures/plann
 import { publishedPortName } from '../../../../src/model/validation/names.ts';
 import { restartedWith } from '../../../../src/cli/commands/stack/wait.ts';
 import { wasCutShort } from '../../../../src/cli/commands/project/one-off.ts';
+import { stateOf } from '../../../../src/cli/commands/project/ps.ts';
+import { AWAITS_DEPENDENCIES_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../../../src/model/status/texts.ts';
 
 const FILE = `services:
   db: {image: postgres}
@@ -447,6 +449,51 @@ test('ps tells a container that is paused, or waits for its restart, from one th
     assert.equal(await compose('ps --format {{.State}}={{.ExitCode}}'), expected);
   }
   assert.match(await compose('exec a sh', 1), /service "a" is not running/);
+});
+
+test('ps counts the uptime from the start of the container, not from its last report', () => {
+  const task = makeTask('task');
+  const status = { ...task.status, state: 'running', at: 600_000, startedAt: 0 } as const;
+  assert.equal(stateOf({ ...task, status }, false, 600_000)['Status'], 'Up 10 minutes');
+  const run = { startedAt: 300_000 };
+  const members = [{ name: '', state: 'running', isReady: true, restarts: 1, run }] as const;
+  assert.equal(
+    stateOf({ ...task, status: { ...status, members } }, false, 600_000)['Status'],
+    'Up 5 minutes',
+  );
+});
+
+test('ps shows a replica that waits for another service as created, also if it has run before', () => {
+  const task = makeTask('task');
+  for (const [state, message] of [
+    ['new', AWAITS_DEPENDENCIES_MESSAGE],
+    ['pending', AWAITS_PROVIDER_MESSAGE],
+  ] as const)
+    assert.partialDeepStrictEqual(
+      stateOf({ ...task, status: { state, message, at: 0, error: '' } }, true, 0),
+      {
+        State: 'created',
+        Status: `Created: ${message}`,
+      },
+    );
+});
+
+test('ps lists published and exposed ports, in JSON as Publishers', async (t) => {
+  const file = 'services: {a: {image: a, ports: ["127.0.0.1:8001:80", "53:53/udp"], expose: [90-91]}}';
+  const { cli, compose } = await project(t, file);
+  await compose('up --no-wait');
+  assert.equal(await compose('ps --format {{json(.Publishers)}}'), '[]\n');
+  const exposedPorts = ['443/tcp', '80/tcp', '90/tcp'];
+  editList<Task>(cli, 'task.list', (tasks) =>
+    tasks.map((task) => ({ ...task, status: { ...task.status, state: 'running', exposedPorts } })),
+  );
+  assert.match(await compose('ps'), /->\d+\/\w+, 90-91\/tcp, 443\/tcp\n/);
+  assert.deepEqual((JSON.parse(await compose('ps --format json')) as { Publishers: unknown }).Publishers, [
+    { URL: '0.0.0.0', TargetPort: 53, PublishedPort: 53, Protocol: 'udp' },
+    { URL: '127.0.0.1', TargetPort: 80, PublishedPort: 8001, Protocol: 'tcp' },
+    ...[90, 91, 443].map((TargetPort) => ({ URL: '', TargetPort, PublishedPort: 0, Protocol: 'tcp' })),
+  ]);
+  assert.match(await compose('ps --format {{.Prots}}', 1), /no field "Prots"/);
 });
 
 test("a job's container_name adds no label, which would run a deployed job again", async (t) => {
