@@ -11,6 +11,7 @@ import { runTemplate, STEP_COST, type TemplateFunction } from '../base/template.
 import type { Task } from './objects.ts';
 import type { Labels, PortProtocol } from './spec.ts';
 import { taskOrdinal } from './workload/identity.ts';
+import { placeOf } from './slots/slot.ts';
 
 /** The data available to templates, with Docker's field names. */
 export interface TaskTemplateData {
@@ -85,11 +86,7 @@ export function hasPlaceholder(text: string): boolean {
 
 /** `service.slot.taskID`, or `service.nodeID.taskID` for a task of a global service. */
 export function taskName(task: Task): string {
-  return `${task.serviceAnnotations.name}.${slotName(task)}.${task.id}`;
-}
-
-function slotName(task: Task): string {
-  return task.slot === 0 ? task.nodeId : String(task.slot);
+  return `${task.serviceAnnotations.name}.${placeOf(task)}.${task.id}`;
 }
 
 /** The template data of a task on a node. */
@@ -105,7 +102,7 @@ export function taskTemplateData(
   return {
     Service: { ID: task.serviceId, Name: name, Labels: labels },
     Node: { ID: task.nodeId, Hostname: node.hostname, Platform: { OS: os, Architecture: architecture } },
-    Task: { ID: task.id, Name: taskName(task), Slot: slotName(task), Ordinal: String(taskOrdinal(task)) },
+    Task: { ID: task.id, Name: taskName(task), Slot: placeOf(task), Ordinal: String(taskOrdinal(task)) },
   };
 }
 

@@ -16,6 +16,7 @@ import { lastRunText, nextRunText } from '../../presentation/schedule.ts';
 import { isRoutedOnly } from '../../model/routes/task-ports.ts';
 import { portsText, serviceWorkOf, workOf } from '../../model/summary/texts.ts';
 import { currentConditions } from '../../model/summary/node.ts';
+import { placeOf } from '../../model/slots/slot.ts';
 
 export const serviceColumns = columnsOf('ID', 'Name', 'Mode', 'Replicas', 'Image', 'Ports');
 
@@ -99,9 +100,7 @@ export function taskRows(
   );
   let previous = '';
   return sorted.map((task) => {
-    const name = options.raw
-      ? `${task.serviceId}.${task.slot > 0 ? task.slot : task.nodeId}`
-      : taskName(task);
+    const name = options.raw ? `${task.serviceId}.${placeOf(task)}` : taskName(task);
     const hostname = nodes.find((node) => node.id === task.nodeId)?.description.hostname;
     const row = {
       ID: shortId(task.id, options.full),

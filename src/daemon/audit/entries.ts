@@ -10,6 +10,7 @@ import { STACK_LABEL, type Task } from '../../model/objects.ts';
 import type { ChannelPurpose, TaskAction } from '../../model/task-io.ts';
 import { holdsCredential } from '../../stacks/plan/fields.ts';
 import type { NamedTask } from '../../model/api/services.ts';
+import { placeOf } from '../../model/slots/slot.ts';
 
 export type Subject = Pick<AuditEntry, 'objects' | 'stack' | 'detail'>;
 
@@ -43,7 +44,7 @@ function taskSubject(task: NamedTask, detail: string): Subject {
   const stack = labels[STACK_LABEL];
   const objects = [
     { kind: 'service', id: task.serviceId, name: short(name) },
-    { kind: 'task', id: task.id, name: short(`${name}.${task.slot === 0 ? task.nodeId : task.slot}`) },
+    { kind: 'task', id: task.id, name: short(`${name}.${placeOf(task)}`) },
   ];
   return { objects, ...(stack === undefined ? {} : { stack: short(stack) }), detail };
 }

@@ -10,22 +10,19 @@ import {
 } from '../../model/slots/kept-container.ts';
 import { predatesRestart, runSameTasks } from '../../model/task-currency.ts';
 import { isLive } from '../../model/task-state.ts';
-import { isJob } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { clusterLevel } from './feature-levels.ts';
 import { hostnameOf } from './hostname.ts';
 import { reverseIndex } from './reverse-index.ts';
 import type { StateView } from './view.ts';
+import { replicaKey } from '../../model/slots/slot.ts';
+import { hasLastingReplicas } from '../../model/workload/in-place.ts';
 
-export function keepsContainers(view: StateView, { spec }: Service): boolean {
-  return traitsOf(spec).keepsContainer && !isJob(spec) && clusterLevel(view) >= LEVEL_0_4;
+export function keepsStoppedTasks(view: StateView, { spec }: Service): boolean {
+  return hasLastingReplicas(spec) && clusterLevel(view) >= LEVEL_0_4;
 }
 
-function placeKey({ serviceId, slot, nodeId }: Task): string {
-  return `${serviceId}/${slot || nodeId}`;
-}
-
-const keptIndex = reverseIndex('task', (task) => (isKept(task) ? [task.serviceId, placeKey(task)] : []), [
+const keptIndex = reverseIndex('task', (task) => (isKept(task) ? [task.serviceId, replicaKey(task)] : []), [
   'kept',
   'desiredState',
 ]);
@@ -42,7 +39,7 @@ export function fitsService({ spec }: Service, task: Task): boolean {
 
 /** Whether only a dependency's update has outdated the task, and its successor can have its container. */
 export function needsOnlyRestart(view: StateView, service: Service, task: Task): boolean {
-  if (!predatesRestart(service, task) || !keepsContainers(view, service)) return false;
+  if (!predatesRestart(service, task) || !keepsStoppedTasks(view, service)) return false;
   const staysPlaced = deepEqual(task.spec.placement.constraints, service.spec.task.placement.constraints);
   return staysPlaced && canPassOnContainer(task) && fitsService(service, task);
 }
@@ -50,7 +47,7 @@ export function needsOnlyRestart(view: StateView, service: Service, task: Task):
 /** The earlier task whose container `task` is to take over. */
 export function keeperFor(view: StateView, task: Task): Task | undefined {
   if (!traitsOf(task.serviceAnnotations).keepsContainer || !isLive(task)) return undefined;
-  const [id = ''] = view.derived(keptIndex).ids.get(placeKey(task));
+  const [id = ''] = view.derived(keptIndex).ids.get(replicaKey(task));
   const [keeper, service] = [view.get('task', id), view.get('service', task.serviceId)];
   return keeper && service && fitsService(service, keeper) && fitsService(service, task) ? keeper : undefined;
 }

@@ -4,6 +4,9 @@ import { isPod } from '../pod.ts';
 import { earlyPorts } from '../variables/node-ports.ts';
 import { isFenced } from '../workload/exclusivity.ts';
 
+/** On a container: the id of the task, or of the member of a pod, that created it. */
+export const TASK_LABEL = 'swarmd.task';
+
 /** A task as its node gets it. */
 export type TaskWithContainer = Task & {
   /** The container that its slot has kept. `otherNode` is its node's host name, if the task runs elsewhere. */

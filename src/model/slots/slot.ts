@@ -39,6 +39,16 @@ export function byCreation(a: Task, b: Task): number {
   );
 }
 
+/** A task's slot number, or its node if it has none, as in a global service. */
+export function placeOf({ slot, nodeId }: { readonly slot: number; readonly nodeId: string }): string {
+  return slot === 0 ? nodeId : String(slot);
+}
+
+/** The same for all tasks of one replica, including a canary, and unique in the cluster. */
+export function replicaKey(task: Pick<Task, 'serviceId' | 'slot' | 'nodeId'>): string {
+  return `${task.serviceId}/${placeOf(task)}`;
+}
+
 /** The key of the slot a task belongs to. */
 export function slotKey(service: Service, task: Task): string {
   if (isCanary(service, task)) return `${task.slot} canary`;

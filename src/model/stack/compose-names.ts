@@ -7,7 +7,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { Labels } from '../meta.ts';
 import { type Service, STACK_LABEL, type Task } from '../objects.ts';
-import { byCreation } from '../slots/slot.ts';
+import { byCreation, replicaKey } from '../slots/slot.ts';
 import type { Annotations, PortConfig } from '../spec.ts';
 import { hasEnded, isLive, isServing } from '../task-state.ts';
 import { traitsOf } from '../workload/traits.ts';
@@ -83,7 +83,7 @@ export function composeLabels({ task, service }: ProjectContainer): Labels {
  * Otherwise it is the newest that has started, or that will start, or else the last.
  */
 export function currentTasks<T extends Task>(tasks: readonly T[]): T[] {
-  const slots = Map.groupBy(tasks, ({ serviceId, slot, nodeId }) => `${serviceId}/${slot || nodeId}`);
+  const slots = Map.groupBy(tasks, replicaKey);
   return [...slots.values()].flatMap((history) => {
     history.sort(byCreation);
     return (

@@ -3,6 +3,7 @@ import type { TaskId } from '../ids.ts';
 import type { Task } from '../objects.ts';
 import { hasEnded, hasRun, isLive } from '../task-state.ts';
 import { exitsOf, lastExitOf } from './restarts.ts';
+import { replicaKey } from '../slots/slot.ts';
 
 export interface Exit {
   readonly task: Task;
@@ -35,7 +36,7 @@ export function signalEffectMs(
 
 /** Whether two tasks stand for the same replica. Those of a global service have no slots. */
 export function isSameReplica(a: Task, b: Task): boolean {
-  return a.serviceId === b.serviceId && a.slot === b.slot && (a.slot > 0 || a.nodeId === b.nodeId);
+  return replicaKey(a) === replicaKey(b);
 }
 
 function lastExit(task: Task): { readonly count: number; readonly code: number } {

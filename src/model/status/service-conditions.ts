@@ -47,6 +47,7 @@ import { runFailure } from './job-status.ts';
 import { rolloutStall } from './rollout-status.ts';
 import { pendingCause } from './task-origin.ts';
 import { isGlobal, isJob } from '../workload/service-mode.ts';
+import { placeOf } from '../slots/slot.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -228,13 +229,9 @@ function slotKeeperCheck(service: Service, tasks: readonly Task[]): (task: Task)
   let slots: ReadonlyMap<number | string, readonly Task[]> | undefined;
   return (task) => {
     if (task.jobIteration !== service.jobIteration || !isUpToDate(service, task)) return false;
-    slots ??= Map.groupBy(tasks, slotOf);
-    return slots.get(slotOf(task))?.every(({ specVersion }) => specVersion <= task.specVersion) === true;
+    slots ??= Map.groupBy(tasks, placeOf);
+    return slots.get(placeOf(task))?.every(({ specVersion }) => specVersion <= task.specVersion) === true;
   };
-}
-
-function slotOf({ slot, nodeId }: Task): number | string {
-  return slot > 0 ? slot : nodeId;
 }
 
 function health(evidence: Evidence): HealthCondition {
@@ -325,14 +322,14 @@ function failsRepeatedly({ recentFailures, repeatedErrors, crashing }: Evidence)
 
 /** Counts running tasks, except those that just started in a slot that keeps failing. */
 function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
-  const failing = new Set(recentFailures.map(slotOf));
+  const failing = new Set(recentFailures.map(placeOf));
   return tasks.filter(
     (task) =>
       keepsRunning(task) &&
       !isUnreachable(task) &&
       !isExitUnconfirmed(task.status) &&
       crashingMember(task.status) === undefined &&
-      (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(slotOf(task))),
+      (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(placeOf(task))),
   ).length;
 }
 

@@ -1,7 +1,7 @@
 /** Which tasks start their own containers again, and after which exits (ADR 139). */
 import { defaultRestartPolicy } from '../defaults.ts';
 import type { Service, Task } from '../objects.ts';
-import type { RestartPolicy } from '../spec.ts';
+import type { RestartPolicy, ServiceSpec, TaskSpec } from '../spec.ts';
 import type { OneShot } from './one-shot.ts';
 import { restartDelayMs } from './rollout-limits.ts';
 import { isJob } from './service-mode.ts';
@@ -26,8 +26,17 @@ export type TaskInPlace = Task & { readonly inPlace?: InPlace };
  * present labels, because a change of labels replaces no task.
  */
 export function keepsItsContainer({ spec }: Pick<Service, 'spec'>, task: Pick<Task, 'spec'>): boolean {
-  const { runtime, pod } = task.spec;
-  return traitsOf(spec).keepsContainer && runtime === 'docker' && pod === undefined && !isJob(spec);
+  return hasLastingReplicas(spec) && canRunAgain(task.spec);
+}
+
+/** Whether a replica stays the same through exits and stops. Each run of a job is new. */
+export function hasLastingReplicas(spec: ServiceSpec): boolean {
+  return traitsOf(spec).keepsContainer && !isJob(spec);
+}
+
+/** Whether the task has containers that can start twice. With `pod`, each run gets a fresh copy. */
+export function canRunAgain({ runtime, pod }: TaskSpec): boolean {
+  return runtime === 'docker' && pod === undefined;
 }
 
 /**

@@ -6,6 +6,7 @@ import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { lastingWarnings, taskWarnings } from '../../output/rows.ts';
+import { replicaKey } from '../../../model/slots/slot.ts';
 
 interface Reported {
   readonly stack: string;
@@ -27,7 +28,7 @@ export async function reportTaskWarnings(
   const tasks = all.filter(
     ({ serviceAnnotations: { name } }) => services.includes(name) && !pending.has(name),
   );
-  const latest = new Map(tasks.map((task) => [`${task.serviceId}/${task.slot || task.nodeId}`, task]));
+  const latest = new Map(tasks.map((task) => [replicaKey(task), task]));
   const running = tasks.filter((task) => task.desiredState === 'running' && task.status.state === 'running');
   const known = new Set(earlierTasks.filter(hasRun).map(({ id }) => id));
   printWarnings(

@@ -13,6 +13,7 @@ import { activityText, operationTitle, progressText } from '../../../presentatio
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine, printRaw, printWarnings } from '../../output/format.ts';
 import { POLL_MS, pollDelayMs } from '../../wait.ts';
+import { replicaKey } from '../../../model/slots/slot.ts';
 
 /** Enough for an election, or a restart of the daemon. */
 const SILENCE_MAX_MS = 120_000;
@@ -58,7 +59,7 @@ async function startingTasks(api: ApiConnection, names: readonly string[]): Prom
     names.some((name) => parseAnonymous(name)?.prefix === anonymousPrefix(task));
   const users = tasks.flat().filter((task) => isLive(task) && mounts(task));
   // A stalled update keeps a second task in the slot.
-  const slots = Map.groupBy(users, ({ serviceId, slot, nodeId }) => `${serviceId} ${slot || nodeId}`);
+  const slots = Map.groupBy(users, replicaKey);
   return [...slots.values()].filter((own) => !own.some(keepsRunning)).flat();
 }
 

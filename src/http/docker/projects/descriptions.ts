@@ -7,9 +7,7 @@ import {
 } from '../../../model/stack/compose-names.ts';
 import { type Filters, matchesLabels, matchesPrefix } from '../filters.ts';
 import { type PortFields, withPublishedPorts } from './ports.ts';
-
-/** On a task's main container, the id of the task that created it. */
-const TASK_LABEL = 'swarmd.task';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 /** A container as the engine lists it, or as it inspects it. */
 export interface Description extends PortFields {

@@ -10,7 +10,7 @@ import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
 import { restarted, withoutRestartAfter } from '../../planning/dependencies/restarts.ts';
 import { holdRestart, holdStart, skipDependencies } from '../../planning/orchestrator/hold.ts';
 import { slotsOf } from '../../planning/orchestrator/slots.ts';
-import { keepsContainers } from '../../state/kept-containers.ts';
+import { keepsStoppedTasks } from '../../state/kept-containers.ts';
 import { settlesAt } from '../../planning/replacement/settling.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
 import { startUpdate } from '../../planning/update/start.ts';
@@ -69,7 +69,7 @@ export function startedAgain(view: StateView, service: Service): { service: Serv
 
 /** A restart of the whole service would cost the running slots their containers. */
 function runsInPart(view: StateView, service: Service): boolean {
-  return keepsContainers(view, service) && hasActiveTask(view, service);
+  return keepsStoppedTasks(view, service) && hasActiveTask(view, service);
 }
 
 function hasActiveTask(view: StateView, { id }: Service): boolean {

@@ -12,7 +12,7 @@ import { canPassOnContainer, containerIdOf, isKept } from '../../../model/slots/
 import type { Slot } from '../../../model/slots/slot.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { hasRun, isDesired } from '../../../model/task-state.ts';
-import { fitsService, hasKeptContainers, keepsContainers } from '../../state/kept-containers.ts';
+import { fitsService, hasKeptContainers, keepsStoppedTasks } from '../../state/kept-containers.ts';
 import { needsRunning, providerNames } from '../../../model/placement/sharing.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
@@ -22,7 +22,7 @@ import { slotsOf } from './slots.ts';
 export function planKeptContainers(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   for (const service of eachService(builder, view)) {
-    const keeps = keepsContainers(view, service);
+    const keeps = keepsStoppedTasks(view, service);
     if (!keeps && !hasKeptContainers(view, service)) continue;
     const isWaiting = lacksProvider(view, service);
     for (const slot of slotsOf(view, service)) {

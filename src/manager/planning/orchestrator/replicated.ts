@@ -11,7 +11,7 @@ import { withSpecOf } from '../replacement/template.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
-import { keepsContainers } from '../../state/kept-containers.ts';
+import { keepsStoppedTasks } from '../../state/kept-containers.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { superviseOrDrain } from './drain.ts';
 import { awaitsDependants } from './removal-order.ts';
@@ -54,7 +54,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
   const reached = Math.min(replicas, used.size + TASKS_PER_ITERATION_MAX);
   const turn = service.spec.identity?.start === 'ordered' ? ({ awaitsTurn: true } as const) : {};
   let created: Task | undefined;
-  const keeps = keepsContainers(view, service);
+  const keeps = keepsStoppedTasks(view, service);
   for (const number of slotNumbers(keeps && service.spec.identity === undefined ? slots : [])) {
     if (used.size >= reached) break;
     if (used.has(number)) continue;

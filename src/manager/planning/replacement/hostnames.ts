@@ -8,7 +8,7 @@ import { earlyHostname, HOSTNAME_LENGTH } from '../../../model/network/endpoint-
 import { usesNodeKernel } from '../../../model/network/engine-runtimes.ts';
 import type { Service, Task, VolumeLocation } from '../../../model/objects.ts';
 import { networkProvider } from '../../../model/placement/sharing.ts';
-import { byCreation } from '../../../model/slots/slot.ts';
+import { byCreation, placeOf } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { hasRun, keepsRunning } from '../../../model/task-state.ts';
 import { hasPlaceholder } from '../../../model/variables/node-ports.ts';
@@ -31,10 +31,6 @@ type Place = Pick<Task, 'slot' | 'nodeId'>;
 /** Narrower than in `earlyHostname`, which 0.3.0 has fixed: a database's socket must not cost the name. */
 const ENGINE_SOCKET = /(?:docker|podman)[^/]*\.sock$/;
 
-function keyOf({ slot, nodeId }: Place): string {
-  return slot === 0 ? nodeId : String(slot);
-}
-
 function keepsHostnames(view: StateView, { spec }: Service): boolean {
   return traitsOf(spec).keepsHostname && !isJob(spec) && clusterLevel(view) >= LEVEL_0_4;
 }
@@ -54,7 +50,7 @@ function needsHostname(view: StateView, spec: TaskSpec): boolean {
 
 /** Looks like a container's id. It starts with a letter, so that no program takes it for a number. */
 export function slotHostname({ spec, formerHostnames }: Service, place: Place): string {
-  const key = keyOf(place);
+  const key = placeOf(place);
   return formerHostnames?.[key] ?? `c${hash('sha256', `${spec.name}/${key}`)}`.slice(0, HOSTNAME_LENGTH);
 }
 
@@ -93,7 +89,7 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
     }
     const found = namesFromVolumes(view, service);
     const all = [...view.tasksOfService(service.id)].sort(byCreation);
-    for (const [key, tasks] of Map.groupBy(all, keyOf)) {
+    for (const [key, tasks] of Map.groupBy(all, placeOf)) {
       const task = namingTask(tasks);
       if (task === undefined || !needsHostname(view, task.spec)) continue;
       const known = slotHostname(service, task);
@@ -123,7 +119,7 @@ function recordsOf(view: StateView, { spec }: Service): (readonly [string, Volum
   return [...view.derived(recordsByUser).ids.get(spec.name)]
     .sort()
     .flatMap((id) => view.get('volume', id) ?? [])
-    .map((record) => [keyOf({ slot: record.user?.slot ?? 0, nodeId: record.nodeId }), record]);
+    .map((record) => [placeOf({ slot: record.user?.slot ?? 0, nodeId: record.nodeId }), record]);
 }
 
 /** The data outlasts `down`, and so must the name under which it was written. */

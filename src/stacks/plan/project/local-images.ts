@@ -6,7 +6,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
 import { clusterReference, engineImage, imageName } from '../../../model/images/reference.ts';
 import { imageNamed, imagesOfServices, mountedImages } from '../../../model/images/resolve.ts';
-import { byCreation } from '../../../model/slots/slot.ts';
+import { byCreation, replicaKey } from '../../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { type HeldImage, predatesProjects, type StackInventory } from '../../../model/stack/project.ts';
 import { isLive } from '../../../model/task-state.ts';
@@ -140,9 +140,7 @@ export function yieldsToRebuild(
 /** The names of the services that have a replica whose image has lost its name to another image. */
 export function outdatedServices({ inventory, tasks }: Pick<ImageFacts, 'inventory' | 'tasks'>): Set<string> {
   const outdated = new Set(inventory.nodes.flatMap(({ outdatedContainers = [] }) => outdatedContainers));
-  const latest = new Map(
-    tasks.toSorted(byCreation).map((task) => [`${task.serviceId}/${task.slot || task.nodeId}`, task]),
-  );
+  const latest = new Map(tasks.toSorted(byCreation).map((task) => [replicaKey(task), task]));
   return new Set(
     latest
       .values()

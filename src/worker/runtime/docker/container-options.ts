@@ -36,9 +36,9 @@ import { earlyHostname } from '../../../model/network/endpoint-names.ts';
 import { INGRESS_ENGINE_PREFIX } from '../../../model/network/engine-names.ts';
 import { exposedPorts } from '../../../model/network/expose.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 /** Labels that identify swarmd's containers. */
-export const TASK_LABEL = 'swarmd.task';
 export const CLUSTER_LABEL = 'swarmd.cluster';
 /** On every container of a pod: its shape as JSON. */
 export const POD_LABEL = 'swarmd.pod';

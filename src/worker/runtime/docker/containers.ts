@@ -2,13 +2,14 @@
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
 import type { RunHistory } from '../../types.ts';
-import { type ContainerPlan, type NetworkJoin, TASK_LABEL } from './container-options.ts';
+import { type ContainerPlan, type NetworkJoin } from './container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { taskOfListed } from './ownership.ts';
 import { statusOf } from './errors.ts';
 import { ADOPTED_LABEL } from './anonymous-volumes.ts';
 import { historyOf, nextRun } from './runs.ts';
 import { ANONYMOUS } from './volumes.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 /** The suffix of the name of a container whose creation is incomplete. */
 export const PARTIAL = '.partial';

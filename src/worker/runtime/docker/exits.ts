@@ -11,12 +11,12 @@ import { constants } from 'node:os';
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
 import { STOP_REASONS } from '../../../model/status/texts.ts';
-import { TASK_LABEL } from './container-options.ts';
 import { taskOfContainer } from './ownership.ts';
 import { type DockerEngine, type EngineEvent, parseEvent } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { takeRecording } from './exit-recorder.ts';
 import type { RuntimeTaskState } from '../../types.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 /** Containers whose events are remembered; the oldest are forgotten first. */
 const CONTAINERS_MAX = 4_096;

@@ -18,9 +18,10 @@ import {
 } from '../../../model/stack/project.ts';
 import { isLocalStorage } from '../../../model/volumes/mounts.ts';
 import { dataNameOf } from './anonymous-volumes.ts';
-import { NODE_LABEL, TASK_LABEL } from './container-options.ts';
+import { NODE_LABEL } from './container-options.ts';
 import { lateWrites } from './storage/replaced-files.ts';
 import { ANONYMOUS, COMPOSE_PROJECT, type EngineVolume, ownerOf } from './volumes.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 /** Resolves to the body of the response. Throws NOT_FOUND for the status 404. */
 export type EngineRequest = (method: 'GET' | 'DELETE', path: string) => Promise<string>;

@@ -9,11 +9,12 @@ import type { Logger } from '../../../base/log.ts';
 import { isId, type TaskId } from '../../../model/ids.ts';
 import type { Orphan } from '../../core/former-nodes.ts';
 import { taskOfListed } from './ownership.ts';
-import { CLUSTER_LABEL, DATA_DIR_LABEL, NODE_LABEL, TASK_LABEL } from './container-options.ts';
+import { CLUSTER_LABEL, DATA_DIR_LABEL, NODE_LABEL } from './container-options.ts';
 import { DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { TaskStorage } from './storage/task-storage.ts';
 import { DockerTaskFiles } from './task-files.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 /** A task of another node. */
 export interface OrphanedTask extends Orphan {

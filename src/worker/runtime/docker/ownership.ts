@@ -8,7 +8,7 @@
  */
 import type Dockerode from 'dockerode';
 import { parseId, type TaskId } from '../../../model/ids.ts';
-import { TASK_LABEL } from './container-options.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 type Info = Dockerode.ContainerInspectInfo;
 type Labels = Readonly<Record<string, string>> | null | undefined;

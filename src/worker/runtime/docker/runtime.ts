@@ -26,13 +26,7 @@ import { type AnonymousVolumeEngine, lastingMounts } from './anonymous-volumes.t
 import type { TaskWithContainer } from '../../../model/slots/kept-container.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { awaitsClient, containerAddress, DockerChannels } from './channels.ts';
-import {
-  containerCreateOptions,
-  containerFiles,
-  networkJoins,
-  NODE_LABEL,
-  TASK_LABEL,
-} from './container-options.ts';
+import { containerCreateOptions, containerFiles, networkJoins, NODE_LABEL } from './container-options.ts';
 import { DockerContainers, PARTIAL } from './containers.ts';
 import { DockerEngine } from './engine.ts';
 import { engineOutage } from './errors.ts';
@@ -88,6 +82,7 @@ import { PauseTimes } from '../pause-times.ts';
 import { DockerFence } from './fence.ts';
 import { HostsFiles, type WithHosts } from './hosts-files.ts';
 import type { WatchdogTargets } from '../../fence/types.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 export interface DockerRuntimeOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */

@@ -12,13 +12,14 @@ import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/err
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeDescription } from '../../../model/objects.ts';
 import type { TaskId } from '../../../model/ids.ts';
-import { type ContainerPlan, NODE_LABEL, TASK_LABEL } from './container-options.ts';
+import { type ContainerPlan, NODE_LABEL } from './container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { type ArchiveFile, FILES_VOLUME_PREFIX, filesBelow, isExecutable, tarArchive } from './files.ts';
 import { mountPointSettings, withFileMounts } from './mounts.ts';
 import { isMemoryPath, restoreEntry, SecretDirectory, type WrittenFiles } from './secrets.ts';
 import { rewriteDirectory } from './storage/live-directory.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 /** The container whose files are being prepared. */
 interface Job {

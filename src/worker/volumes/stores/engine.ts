@@ -15,7 +15,7 @@ import type { Labels } from '../../../model/meta.ts';
 import { parseShape } from '../../core/pod.ts';
 import { requestText } from '../../images/engine.ts';
 import { taskOfListed } from '../../runtime/docker/ownership.ts';
-import { POD_LABEL, TASK_LABEL } from '../../runtime/docker/container-options.ts';
+import { POD_LABEL } from '../../runtime/docker/container-options.ts';
 import { DockerContainers } from '../../runtime/docker/containers.ts';
 import { DockerEngine, engineAddress } from '../../runtime/docker/engine.ts';
 import { SUBPATHS_ROOT } from '../../runtime/docker/storage/host-mounts.ts';
@@ -26,6 +26,7 @@ import { withoutDeadlock } from './freezer.ts';
 import type { StoredVolume, VolumeStore, VolumeUser } from './types.ts';
 import { bindsDirectory } from '../../../model/workload/volumes.ts';
 import { ADOPTED_LABEL, dataNameOf, dataVolumeOf } from '../../runtime/docker/anonymous-volumes.ts';
+import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
 
 interface Container {
   readonly Id: string;

@@ -23,10 +23,11 @@ import {
 } from '../../../../src/worker/runtime/docker/inventory.ts';
 import { recordUsedImage, usedImages } from '../../../../src/worker/runtime/docker/used-images.ts';
 import { aCaller } from '../../../support/access/scene.ts';
-import { NODE_LABEL, TASK_LABEL } from '../../../../src/worker/runtime/docker/container-options.ts';
+import { NODE_LABEL } from '../../../../src/worker/runtime/docker/container-options.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import { aConnection } from '../../../support/fixtures/manager.ts';
+import { TASK_LABEL } from '../../../../src/model/slots/kept-container.ts';
 
 function anEngine() {
   /** Their labels, by name. */

@@ -11,6 +11,7 @@ import type { Change } from '../../../state/actions.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { Mark } from './step.ts';
+import { replicaKey } from '../../../../model/slots/slot.ts';
 
 /** The task that ended and was replaced. */
 export interface Restart {
@@ -46,7 +47,7 @@ export function occurrencesOf(view: StateView, changes: readonly Change[], atMs:
       let replaced: Pick<Restart, 'taskId' | 'nodeId'> | undefined;
       if (origin?.kind === 'ended') replaced = origin;
       else if (clusterLevel(view) < TASK_ORIGIN_LEVEL) {
-        const task = (ended ??= endedTasks(changes)).get(slotOf(after));
+        const task = (ended ??= endedTasks(changes)).get(replicaKey(after));
         replaced = task && { taskId: task.id, nodeId: task.nodeId };
       }
       if (replaced === undefined) continue;
@@ -64,10 +65,6 @@ function deploymentKind(before: Service | null, after: Service): Mark['kind'] | 
   return after.updateStatus?.state === 'rollback_started' ? 'rollback' : 'update';
 }
 
-function slotOf({ serviceId, slot, nodeId }: Task): string {
-  return `${serviceId} ${slot === 0 ? nodeId : slot}`;
-}
-
 /** For a cluster whose tasks do not record their origin yet: the tasks that ended unasked, and are given up now. */
 function endedTasks(changes: readonly Change[]): Map<string, Task> {
   const ended = new Map<string, Task>();
@@ -75,7 +72,7 @@ function endedTasks(changes: readonly Change[]): Map<string, Task> {
     if (table !== 'task' || before === null || !hasEnded(before)) continue;
     const { desiredState, status } = before;
     if (isDesired(before) && desiredState !== status.state && after?.desiredState !== desiredState)
-      ended.set(slotOf(before), before);
+      ended.set(replicaKey(before), before);
   }
   return ended;
 }

@@ -15,11 +15,12 @@ import {
   tarEntries,
   tarOf,
 } from '../../artifacts/entries.ts';
-import { NODE_LABEL, TASK_LABEL } from '../container-options.ts';
+import { NODE_LABEL } from '../container-options.ts';
 import { DockerContainers } from '../containers.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from '../engine.ts';
 import { statusOf } from '../errors.ts';
 import type { StoredFile } from './bundles.ts';
+import { TASK_LABEL } from '../../../../model/slots/kept-container.ts';
 
 /** On task volumes and helpers: the id of the container with which they are removed. */
 export const OWNER_LABEL = 'swarmd.owner';
