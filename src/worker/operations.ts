@@ -47,6 +47,7 @@ import { taskDraining } from '../model/routes/task-ports.ts';
 import { stopTimeoutMs } from '../model/stack/stop-timeout.ts';
 import { LiveFiles } from './tasks/live-files.ts';
 import { groupVolumes } from './tasks/volume-groups.ts';
+import { containerIdOf, type TaskWithContainer } from '../model/slots/kept-container.ts';
 
 export interface OperationDependencies {
   readonly runtimes: readonly Runtime[];
@@ -362,7 +363,13 @@ export class OperationRunner {
       ...namespaces
     } = task.providers === undefined ? {} : await this.#borrow(runtime, task, signal);
     const networking = joined ?? this.#networking.get(task.id) ?? (await this.#prepareNetworks(task, signal));
-    const ports = await this.#ports.choose(runtime, task, isOnHostNetwork(networking), signal);
+    const ports = await this.#ports.choose(
+      runtime,
+      task,
+      isOnHostNetwork(networking),
+      signal,
+      this.#keptPorts(task),
+    );
     const named = withKnownHostname(task, networking);
     const node = { hostname: expandHostname(named, data) ?? hostname, nodeAddress, networking, ports };
     const facts = startFacts(task, node, assignments());
@@ -385,6 +392,12 @@ export class OperationRunner {
       else await runtime[step]?.(withMounts(expanded, mounts), { ...setup, ...namespaces }, signal);
     }
     this.#networking.delete(task.id);
+  }
+
+  #keptPorts({ inherits }: TaskWithContainer): Task['status']['ports'] {
+    if (inherits === undefined) return undefined;
+    const tasks = Array.from(this.#dependencies.localTasks());
+    return tasks.findLast((one) => containerIdOf(one) === inherits.containerId)?.status.ports;
   }
 
   #local(taskId: TaskId): LocalTask | undefined {

@@ -83,7 +83,13 @@ export interface RuntimeTaskState
     >,
     Pick<
       Observation,
-      'members' | 'unhealthy' | 'isRestartDue' | 'mayBeginAnew' | 'pause' | 'hasLostSidecar'
+      | 'members'
+      | 'unhealthy'
+      | 'isRestartDue'
+      | 'mayBeginAnew'
+      | 'pause'
+      | 'hasLostSidecar'
+      | 'wasInterrupted'
     > {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';

@@ -3,7 +3,16 @@
  * @needs engine
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
@@ -118,8 +127,9 @@ function engineTests(): void {
         const options = { engineHost: `unix://${engine.socketPath}`, nodeId, clusterId: 'c1' };
         const fenced = new DockerRuntime(options, { ...dependencies, watchdog });
         const task = shell('sleep 600', { stopGraceMs: 0 });
+        const heirs = [1, 2].map(() => shell('sleep 600', { stopGraceMs: 0 }));
         t.after(async () => {
-          watchdog.forget(task.id);
+          for (const { id } of [task, ...heirs]) watchdog.forget(id);
           await fenced.close();
           rmSync(dataDir, { recursive: true });
         });
@@ -137,6 +147,29 @@ function engineTests(): void {
           async () => (await runtime.inspect(task.id, signal()))?.container.exitCode === 137,
         );
         await assert.rejects(runtime.start(task.id, signal()), /permit/);
+        if (state === 'paused') return;
+        // The same holds for each task that takes the container over.
+        const containerId = (await runtime.inspect(task.id, signal()))?.container.containerId ?? '';
+        watchdog.release(task.id);
+        for (const heir of heirs.map((one) => ({ ...one, inherits: { containerId } }))) {
+          watchdog.renew(dependencies.clock.monotonicMs() + 600_000);
+          watchdog.guard(heir);
+          await fenced.create(heir, plainSetup, signal());
+          await assert.rejects(runtime.start(heir.id, signal()), /permit/);
+          await fenced.start(heir.id, signal());
+          watchdog.forget(task.id);
+          const seen = await fenced.inspect(heir.id, signal());
+          assert.deepEqual([seen?.phase, seen?.container.containerId], ['running', containerId]);
+          watchdog.renew(0);
+          await waitFor(
+            'the kill',
+            async () => (await runtime.inspect(heir.id, signal()))?.phase === 'exited',
+          );
+          await assert.rejects(runtime.start(heir.id, signal()), /permit/);
+          watchdog.release(heir.id);
+        }
+        for (const { id } of heirs) watchdog.forget(id);
+        assert.deepEqual(readdirSync(join(dataDir, 'worker', 'fence')), []);
       });
 
     test('a container carries the labels and the name users know', async () => {

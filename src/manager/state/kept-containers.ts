@@ -7,6 +7,7 @@ import {
   containerIdOf,
   isKept,
   type TaskWithContainer,
+  followsInterruption,
 } from '../../model/slots/kept-container.ts';
 import { predatesRestart, runSameTasks } from '../../model/task-currency.ts';
 import { isLive } from '../../model/task-state.ts';
@@ -56,5 +57,7 @@ export function withKeptContainer(view: StateView, task: Task): TaskWithContaine
   const keeper = keeperFor(view, task);
   if (keeper === undefined) return task;
   const elsewhere = keeper.nodeId !== task.nodeId && { otherNode: hostnameOf(view, keeper.nodeId) };
+  // A move to another node is the purpose of a drain or a failover, and deserves no warning.
+  if (elsewhere && followsInterruption(task)) return task;
   return { ...task, inherits: { containerId: containerIdOf(keeper), ...elsewhere } };
 }

@@ -1,8 +1,7 @@
 /** A project's container passes from a task that has ended to the next task of its slot (ADR 140). */
 import type { Task } from '../objects.ts';
-import { isPod } from '../pod.ts';
-import { earlyPorts } from '../variables/node-ports.ts';
-import { isFenced } from '../workload/exclusivity.ts';
+import { isStoppedByFence } from '../status/texts.ts';
+import { canRunAgain } from '../workload/in-place.ts';
 
 /** On a container: the id of the task, or of the member of a pod, that created it. */
 export const TASK_LABEL = 'swarmd.task';
@@ -21,11 +20,16 @@ export function containerIdOf({ status }: Pick<Task, 'status'>): string {
   return status.container?.containerId ?? '';
 }
 
-/** A pod's members, a fence's permit and a port that a variable names each belong to one task. */
 export function canPassOnContainer(task: Task): boolean {
   const { spec, status, removedAt } = task;
   if (containerIdOf(task) === '' || status.state === 'orphaned' || removedAt !== undefined) return false;
-  return spec.runtime === 'docker' && !isPod(spec) && !isFenced(spec) && earlyPorts(task).length === 0;
+  return canRunAgain(spec);
+}
+
+/** Whether the task replaces another only because that task's node was drained, lost or cut off. */
+export function followsInterruption({ origin }: Task): boolean {
+  if (origin?.kind === 'ended') return isStoppedByFence(origin);
+  return origin?.kind === 'node-drained' || origin?.kind === 'node-down';
 }
 
 export function isKept({ kept, desiredState }: Task): boolean {

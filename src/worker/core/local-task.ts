@@ -59,6 +59,8 @@ export interface Observation {
   readonly hasLostSidecar?: true;
   /** It has exited soon after a signal of `task.control`. */
   readonly wasSignalled?: true;
+  /** It was stopped from outside, as in a reboot or a restart of the engine. */
+  readonly wasInterrupted?: true;
   /** Tells its runs apart. */
   readonly startedAtMs?: number;
   /** As `80/tcp`, while it runs. */

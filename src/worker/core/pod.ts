@@ -346,7 +346,10 @@ function withSidecars(shape: PodShape, states: MemberStates, main: RuntimeTaskSt
     // One that has done its work may have been pruned.
     if (shape.mayExit?.includes(name) === true && (state === undefined || hasSucceeded(state))) continue;
     const fault = faultOf(state);
-    const lost = state?.phase === 'exited' && { hasLostSidecar: true as const };
+    const lost = state?.phase === 'exited' && {
+      hasLostSidecar: true as const,
+      ...compact({ wasInterrupted: state.wasInterrupted }),
+    };
     if (fault !== null) return { ...main, ...lost, health: 'unhealthy', reason: `sidecar ${name} ${fault}` };
   }
   if (dueToStart(shape, states).length > 0) return { ...main, needs: 'start' };

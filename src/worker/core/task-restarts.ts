@@ -102,8 +102,9 @@ function afterExit(
   if (exit.code !== 0 && endsOneShot(inPlace.oneShot, exit, memberOf(local) ? Infinity : ranMs))
     return undefined;
   const { maxAttempts, windowMs } = policy;
-  const attempts = windowMs > 0 && ranMs >= windowMs ? 0 : (member.attempts ?? 0);
-  if (maxAttempts > 0 && attempts + (windowMs > 0 ? 0 : (earlier?.count ?? 0)) >= maxAttempts)
+  const used = windowMs > 0 && ranMs >= windowMs ? 0 : (member.attempts ?? 0);
+  const attempts = seen.wasInterrupted ? used : used + 1;
+  if (maxAttempts > 0 && attempts + (windowMs > 0 ? 0 : (earlier?.count ?? 0)) > maxAttempts)
     return undefined;
   const { restarts, delayMs: lastMs = 0 } = member;
   const resetMs = isSuccess ? GOOD_RUN_MS : (policy.backoff?.resetAfterMs ?? RESTART_RESET_MS);
@@ -116,7 +117,7 @@ function afterExit(
     seen.wasSignalled ? SIGNALLED_DELAY_MS : 0,
   );
   const cause = seen.reason ?? exitText('the container', exit.code, exit.reason);
-  const next = { ...member, state: 'backoff', exitsInRow, delayMs, attempts: attempts + 1 } as const;
+  const next = { ...member, state: 'backoff', exitsInRow, delayMs, attempts } as const;
   return down(local, next, seen, context, restartText(restarts + 1, delayMs, cause));
 }
 

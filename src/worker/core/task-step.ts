@@ -42,6 +42,7 @@ import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 import { sharedBundles } from '../../model/stack/sent-files.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { updatesSafely } from '../../model/workload/safe-update.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
 
 type Change = Extract<Advance, { kind: 'status' | 'record' }>;
 
@@ -98,7 +99,9 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
   }
   if (local.fatal !== undefined) return fail(local, context, local.fatal);
   // An engine may still serve a start request that timed out, or whose daemon died.
-  if (runState(local) === 'starting' && observed?.phase === 'created' && !observed.isInherited)
+  // The files of a kept container are worth that risk, unless the task must never run twice.
+  const isSpared = observed?.isInherited && local.task !== null && !isFenced(local.task.spec);
+  if (runState(local) === 'starting' && observed?.phase === 'created' && !isSpared)
     return { kind: 'run', operation: 'remove' };
   if (observed !== null && !isDown(local) && (observed.finishedAtMs ?? Infinity) < (local.cutOffAt ?? 0))
     return exited(local, observed, context);

@@ -31,10 +31,13 @@ export type Target = { readonly stopSignal: string } & (
 
 /** A runtime's side. Ids are those of single containers, also within a pod. */
 export interface WatchdogTargets {
-  /** A directory that exists until the watchdog fires; null if the task is not guarded. */
-  permitOf(id: TaskId): string | null;
+  /**
+   * A directory that exists until the watchdog fires; null if the task is not guarded.
+   * @param firstTask the task that created the container. Its path leads there from `beforeStart` on.
+   */
+  permitOf(id: TaskId, firstTask?: TaskId): string | null;
   /** Records a container that is about to start. Throws if it must not. */
-  beforeStart(id: TaskId, target: Target): void;
+  beforeStart(id: TaskId, target: Target, firstTask?: TaskId): void;
   /** Records a container that runs, since a daemon without a watchdog may have started it. */
   found(id: TaskId, target: Target): void;
 }

@@ -4,6 +4,8 @@
  * Invariants:
  * - A container is known to a running watchdog before it starts.
  * - A permit that a watchdog has removed is never created again.
+ * - A kept container mounts the permit of its first task. That path becomes a link to the permit of a later
+ *   task, but only once the later task's watchdog knows the container.
  * - Without fenced tasks there is no process, and nothing is written.
  *
  * Calls are synchronous, so that a start cannot overtake them. Nothing is synced: the files matter only within one boot.
@@ -14,18 +16,23 @@ import {
   closeSync,
   constants,
   existsSync,
+  lstatSync,
   mkdirSync,
   openSync,
+  readdirSync,
   readFileSync,
+  readlinkSync,
   rmSync,
+  symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { constants as system, uptime } from 'node:os';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage, failedPrecondition, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import type { TaskId } from '../../model/ids.ts';
+import { isId, type TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { stopTimeMs } from '../../model/pod.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
@@ -127,18 +134,38 @@ export class ShellWatchdog implements Watchdog, WatchdogTargets {
   /** The permit stays until now, because the engine needs it to copy files out of the container. */
   forget(taskId: TaskId): void {
     this.release(taskId);
-    this.#attempt(() => rmSync(this.#path(taskId), { recursive: true, force: true }));
+    this.#attempt(() => {
+      if (!existsSync(this.#path(taskId))) return;
+      if (this.#heirOf(taskId) === null) rmSync(this.#path(taskId), { recursive: true, force: true });
+      for (const id of readdirSync(this.#directory).filter(isId)) {
+        const heir = this.#heirOf(id);
+        if (heir !== null && !existsSync(heir)) rmSync(this.#path(id), { recursive: true, force: true });
+      }
+    });
   }
 
-  permitOf(id: TaskId): string | null {
+  /** The directory of the task to whose permit this task's path leads; null if it is no link. */
+  #heirOf(taskId: string): string | null {
+    const path = this.#path(taskId, 'permit');
+    return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? dirname(readlinkSync(path)) : null;
+  }
+
+  permitOf(id: TaskId, firstTask?: TaskId): string | null {
     const guarded = this.#guarded.get(id);
-    return guarded === undefined ? null : this.#path(guarded.task.id, 'permit');
+    return guarded === undefined ? null : this.#path(firstTask ?? guarded.task.id, 'permit');
   }
 
-  beforeStart(id: TaskId, target: Target): void {
+  beforeStart(id: TaskId, target: Target, firstTask?: TaskId): void {
     // The watchdog goes in the opposite order, so either it sees the target or this sees that it has fired.
     this.#record(id, target);
     this.#requirePermit(id);
+    const [own, mounted] = [this.permitOf(id), this.permitOf(id, firstTask)];
+    if (own === null || mounted === null || own === mounted) return;
+    mkdirSync(dirname(mounted), { recursive: true });
+    // A recursive removal may skip a link that leads nowhere.
+    if (this.#heirOf(firstTask ?? id) === null) rmSync(mounted, { recursive: true, force: true });
+    else unlinkSync(mounted);
+    symlinkSync(own, mounted);
   }
 
   found(id: TaskId, target: Target): void {

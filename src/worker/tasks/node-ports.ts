@@ -16,6 +16,11 @@ const RANGE = { first: PROCESS_PORT_FIRST, last: PROCESS_PORT_LAST };
 /** An engine's errors for a port that it cannot bind. */
 const PORT_TAKEN = /port is already allocated|address already in use/;
 
+async function ifFree(ports: readonly PortMapping[]): Promise<readonly PortMapping[]> {
+  for (const { hostPort, protocol } of ports) if (!(await isPortFree(hostPort, protocol))) return [];
+  return ports;
+}
+
 export class NodePorts {
   readonly #random: Random;
   readonly #tasks: () => Iterable<Task>;
@@ -28,16 +33,20 @@ export class NodePorts {
     this.#tasks = tasks;
   }
 
-  /** The task's early ports. A pod that is partly created keeps those that it has. */
+  /**
+   * The task's early ports. A pod that is partly created keeps those that it has.
+   * @param kept the ports of the container that the task takes over.
+   */
   async choose(
     runtime: Runtime,
     task: Task,
     isOnHost: boolean,
     signal: AbortSignal,
+    kept: readonly PortMapping[] = [],
   ): Promise<readonly EarlyPort[]> {
     const configs = earlyPorts(task);
     if (configs.length === 0) return [];
-    const existing = (await runtime.inspect(task.id, signal))?.ports ?? [];
+    const existing = (await runtime.inspect(task.id, signal))?.ports ?? (await ifFree(kept));
     return await this.#lock.run(signal, async () => {
       const taken = this.#taken();
       const picked = new Map(existing.map(({ targetPort, hostPort }) => [targetPort, hostPort]));

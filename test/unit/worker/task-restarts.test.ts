@@ -10,6 +10,7 @@ import type { Observation, Operation, WorkerEvent } from '../../../src/worker/co
 import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
 import { unstartedTasks } from '../../../src/worker/core/resume.ts';
 import { makeTask } from '../../support/fixtures/worker.ts';
+import { advance } from '../../../src/worker/core/task-step.ts';
 
 /** The reconciler on an engine that answers at once. */
 class Node {
@@ -161,6 +162,39 @@ test('the node and the managers count the same attempts', () => {
     }
     assert.deepEqual([node.starts.length, node.status(task).state], [3, 'failed']);
     assert.equal(mayRestart({ ...task, status: node.status(task) }, 'ended'), false);
+  }
+});
+
+test('a reboot uses no attempt, and needs none', () => {
+  const task = kept({ maxAttempts: 1 });
+  const node = new Node(task);
+  for (const isReboot of [true, false, true, false]) {
+    assert.equal(node.status(task).state, 'running');
+    if (isReboot)
+      node.containers.set(task.id, {
+        ...(node.containers.get(task.id) as Observation),
+        wasInterrupted: true,
+      });
+    node.exit(task, 255);
+    node.pass(5_000);
+  }
+  assert.deepEqual([node.starts.length, node.status(task).state], [4, 'failed']);
+});
+
+test('a kept container that might still start is removed only if its task is fenced', () => {
+  for (const [spec, step] of [
+    [{}, 'status'],
+    [{ whenCutOff: 'stop' }, 'remove'],
+  ] as const) {
+    const task = makeTask({ spec });
+    const { tasks } = new Node(task).state;
+    const local = tasks.get(task.id) ?? assert.fail();
+    const observed = { ...(local.observed as Observation), phase: 'created', isInherited: true } as const;
+    const next = advance(
+      { ...local, observed, assigned: false, status: { ...local.status, state: 'starting' } },
+      { nowMs: 0, complete: true, leaving: false, tasks },
+    );
+    assert.equal(next?.kind === 'run' ? next.operation : next?.kind, step);
   }
 });
 

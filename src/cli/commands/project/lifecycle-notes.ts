@@ -1,8 +1,8 @@
 /** What `stop`, `start` and `restart` say where they differ from Compose. */
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
+import type { ClusterNode } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
-import { containersOf } from '../../../model/pod.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
 import { isLive } from '../../../model/task-state.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -15,6 +15,10 @@ function warn(cli: CliEnv, services: readonly ServiceView[], text: string): void
   if (names !== '') printError(cli, `warning: unlike under Compose, ${names} ${text}`);
 }
 
+export function keepsNoContainer({ description }: Pick<ClusterNode, 'description'>): boolean {
+  return (description.featureLevel ?? 0) < LEVEL_0_4;
+}
+
 /** Managers and nodes of earlier releases keep no container. */
 export async function warnOfNewContainers(
   cli: CliEnv,
@@ -23,7 +27,7 @@ export async function warnOfNewContainers(
 ): Promise<void> {
   const isOldCluster = (await clusterLevel(api)) < LEVEL_0_4;
   const nodes = await api.call('node.list', {});
-  const older = nodes.filter(({ description }) => (description.featureLevel ?? 0) < LEVEL_0_4);
+  const older = nodes.filter(keepsNoContainer);
   const affected = services.filter((service) => {
     const own = tasks.filter(({ serviceId, spec }) => serviceId === service.id && spec.runtime === 'docker');
     const current = own.some(isLive) ? own.filter(isLive) : own;
@@ -33,17 +37,6 @@ export async function warnOfNewContainers(
     cli,
     affected,
     'will start in new containers until all nodes are upgraded: files outside volumes and binds are not kept',
-  );
-}
-
-export function warnOfCopiedFiles(cli: CliEnv, services: readonly ServiceView[]): void {
-  const affected = services.filter(({ spec }) =>
-    containersOf(spec.task).some(({ secrets, configs }) => secrets.length + configs.length > 0),
-  );
-  warn(
-    cli,
-    affected,
-    'will keep the secrets, configs and sent files of the last "up"; after an edit, run "swarmd compose up"',
   );
 }
 

@@ -14,7 +14,7 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { runWithApi } from '../../connection/run.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
-import { noteSharers, warnOfCopiedFiles, warnOfNewContainers } from './lifecycle-notes.ts';
+import { noteSharers, warnOfNewContainers, keepsNoContainer } from './lifecycle-notes.ts';
 import { findDeclared } from './declared.ts';
 import { reportStopHooks } from './stop-hooks.ts';
 import { clusterLevel } from '../stack/managers.ts';
@@ -31,6 +31,8 @@ import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { unwrap } from '../../flags/values.ts';
+import { canRunAgain } from '../../../model/workload/in-place.ts';
+import { warnOfEditedFiles } from './edited-files.ts';
 
 export interface Flags {
   readonly force?: boolean;
@@ -44,7 +46,13 @@ export function registerVerb(
   run: Run,
   name: string,
   description: string,
-  work: (cli: CliEnv, api: ApiConnection, project: DeployedProject, flags: Flags) => Promise<number>,
+  work: (
+    cli: CliEnv,
+    api: ApiConnection,
+    project: DeployedProject,
+    flags: Flags,
+    command: SwarmdCommand,
+  ) => Promise<number>,
 ): SwarmdCommand {
   const command = compose.sub(name, description).argument(...SERVICES_ARGUMENT);
   if (name === 'start')
@@ -63,7 +71,7 @@ export function registerVerb(
     const services = project.services.filter(
       ({ spec, launch }) => (keys.length > 0 || !isOneOff(spec)) && !spec.selector && !launch,
     );
-    return await work(cli, api, { ...project, services }, command.opts<Flags>());
+    return await work(cli, api, { ...project, services }, command.opts<Flags>(), command);
   });
   return command;
 }
@@ -86,6 +94,7 @@ export async function requireLastingVolumes(
   const nodes = await api.call('node.list', {});
   const keepsTasks = (await clusterLevel(api)) >= LEVEL_0_4;
   const old = new Set<string>(nodes.filter(predatesProjects).map(({ id }) => id));
+  const beforeKeeping = new Set<string>(nodes.filter(keepsNoContainer).map(({ id }) => id));
   const affected = services.filter(({ id }) => tasks.some(({ serviceId }) => serviceId === id));
   const riskOf = ({ spec }: ServiceView, task: Task): string | null => {
     if (spec.task.runtime !== 'docker') return null;
@@ -103,7 +112,8 @@ export async function requireLastingVolumes(
     if (old.has(task.nodeId)) return 'its node has an earlier version';
     if (dropsTasks && spec.mode.kind === 'replicated' && isLive(task) && task.slot > spec.mode.replicas)
       return 'its replicas would get other numbers';
-    return isPod(spec.task) ? 'it is a pod' : null;
+    const staysWhole = stops && !dropsTasks && canRunAgain(spec.task) && !beforeKeeping.has(task.nodeId);
+    return isPod(spec.task) && !staysWhole ? 'it is a pod' : null;
   };
   for (const service of force ? [] : affected) {
     const [risk] = tasks.flatMap((task) =>
@@ -221,6 +231,7 @@ async function start(
   api: ApiConnection,
   project: DeployedProject,
   { waitTimeout }: Flags,
+  command: SwarmdCommand,
 ): Promise<number> {
   const { stack } = project;
   const wait =
@@ -232,7 +243,7 @@ async function start(
     (service) => isStartable(service, tasks) || (startsSlots && hasFinishedSlot(service, tasks)),
   );
   await warnOfNewContainers(cli, api, { services, tasks });
-  warnOfCopiedFiles(cli, services);
+  await warnOfEditedFiles(cli, api, command, services);
   for (const { id } of services) await startService(cli, api, id);
   return await awaitServices(cli, api, stack, services, { ...wait, earlierTasks: tasks });
 }

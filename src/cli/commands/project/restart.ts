@@ -20,8 +20,9 @@ import { clusterLevel } from '../stack/managers.ts';
 import { changeService, restarted, startService } from './change.ts';
 import { type DeployedProject, hasFinishedSlot, isStartable } from './deployed.ts';
 import { awaitServices, type Flags, inStartOrder, registerVerb, requireLastingVolumes } from './lifecycle.ts';
-import { warnOfCopiedFiles, warnOfNewContainers } from './lifecycle-notes.ts';
+import { warnOfNewContainers, keepsNoContainer } from './lifecycle-notes.ts';
 import { timeoutLabels } from './stop-timeout.ts';
+import { warnOfEditedFiles } from './edited-files.ts';
 
 /** How long a node may take to restart a container, beyond the container's time to stop. */
 const RESTART_WAIT_MS = 120_000;
@@ -38,6 +39,7 @@ async function restart(
   api: ApiConnection,
   project: DeployedProject,
   { force = false, deps = true, timeout }: Flags,
+  command: SwarmdCommand,
 ): Promise<number> {
   const { stack, all } = project;
   const labels = await timeoutLabels(api, stack, timeout);
@@ -57,7 +59,7 @@ async function restart(
   );
   await requireLastingVolumes(api, { ...project, services: replaced, tasks }, { force, stops: false });
   await warnOfNewContainers(cli, api, { services: chosen, tasks });
-  warnOfCopiedFiles(cli, services);
+  await warnOfEditedFiles(cli, api, command, services);
   const canConverge = (one: ServiceView): boolean =>
     !isInPlace(one) || isStartable(one, tasks) || !isHeld(one);
   for (let rest = services; rest.length > 0; ) {
@@ -119,7 +121,7 @@ async function inPlaceCheck(
 ): Promise<(service: ServiceView) => boolean> {
   if ((await clusterLevel(api)) < LEVEL_0_4) return () => false;
   const nodes = await api.call('node.list', {});
-  const older = nodes.filter(({ description }) => (description.featureLevel ?? 0) < LEVEL_0_4);
+  const older = nodes.filter(keepsNoContainer);
   const canRestart = (service: ServiceView): boolean =>
     liveTasks(service, tasks).every(
       (task) => keepsItsContainer(service, task) && !older.some(({ id }) => id === task.nodeId),

@@ -52,9 +52,6 @@ export async function keepWithData(
   { dryRun, withRegistryAuth, builds }: PlaceOptions,
 ): Promise<PlacedPlan> {
   const { name: stack } = loaded;
-  const query = inventoryQuery(stack, loaded.services);
-  // A node that does not answer is only searched for the volumes that the query names.
-  const ofBinds = bindUses(loaded).flatMap(({ path }) => volumesAbove(stack, path));
   const level = await clusterLevel(api);
   const [{ nodeId: here }, nodes, deployed, tasks, networks, pushed, found] = await Promise.all([
     api.call('info', {}),
@@ -63,7 +60,7 @@ export async function keepWithData(
     api.call('task.list', { service: null, node: null, stack }),
     api.call('network.list', { stack }),
     listPushed(api, imagesOfServices(loaded.services)),
-    takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }, level),
+    inventoryFor(api, loaded, level),
   ]);
   const { plan, lines, roots } = replaceBinds(loaded, {
     deployed: deployed.map(({ spec }) => spec),
@@ -109,6 +106,31 @@ export async function keepWithData(
     return withExactImages(withExactMounts(spec, images), images);
   });
   return { ...fitted.plan, services: exact, outdated: outdatedServices(known) };
+}
+
+function inventoryFor(
+  api: ApiConnection,
+  loaded: StackPlan,
+  level: number,
+): ReturnType<typeof takeInventory> {
+  const { name: stack } = loaded;
+  const query = inventoryQuery(stack, loaded.services);
+  // A node that does not answer is only searched for the volumes that the query names.
+  const ofBinds = bindUses(loaded).flatMap(({ path }) => volumesAbove(stack, path));
+  return takeInventory(api, { ...query, volumes: [...new Set([...query.volumes, ...ofBinds])] }, level);
+}
+
+/** The plan with the files that an `up` from a laptop would send. */
+export async function withSentFiles(api: ApiConnection, loaded: StackPlan): Promise<StackPlan> {
+  const level = await clusterLevel(api);
+  return replaceBinds(loaded, {
+    deployed: (await api.call('service.list', { stack: loaded.name })).map(({ spec }) => spec),
+    inventory: withoutStaleRecords(await inventoryFor(api, loaded, level)),
+    inactive: [],
+    reader: bindReader(),
+    isRemote: true,
+    hasBundles: level >= LEVEL_0_3,
+  }).plan;
 }
 
 /** An error for each service whose relative binds are on `node`, while one of its constraints excludes that node. */

@@ -4,6 +4,7 @@
  * - An address that a task, node or service holds is not allocated.
  * - The network and broadcast addresses are never allocated.
  * - The address of a terminated task is reused only when no other is free, least recently freed first.
+ *   The exception is the task that takes its container over.
  * - Tasks get addresses upward from the last one allocated; nodes and services get theirs from the top of the range.
  * - Only an explicitly requested address may lie outside the network's IP range, or be a reserved one.
  */
@@ -45,8 +46,10 @@ export class AddressPool {
     return this.#free;
   }
 
-  /** Allocates an address for a task; null if none is free. */
-  takeForTask(): number | null {
+  /** Allocates an address for a task, `preferred` if that is free; null if none is free. */
+  takeForTask(preferred: number | null = null): number | null {
+    if (preferred !== null && !this.#isHeld(preferred) && this.#isDynamic(preferred))
+      return this.#take(preferred);
     const { first, last } = this.#range;
     const count = last - first + 1;
     for (let step = 1; step <= count && this.#reusable === null; step++) {

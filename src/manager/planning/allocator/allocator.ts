@@ -26,6 +26,7 @@ import { findVirtualIpNeeds, allocateVirtualIps } from './virtual-ips.ts';
 import { unpublishedPorts, withRoutedPorts } from '../../../model/routes/task-ports.ts';
 import { overlayIndex } from '../../state/overlay-index.ts';
 import { availableAddresses } from './lasting-addresses.ts';
+import { keeperFor } from '../../state/kept-containers.ts';
 
 /** Status message of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';
@@ -93,7 +94,7 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
     if (!requested.ok) return requested;
     const missing = reasons.get(task.serviceId);
     return missing === undefined
-      ? takeAddresses(requested.value, pools, availableAddresses(view, task))
+      ? takeAddresses(requested.value, pools, availableAddresses(view, task), keeperFor(view, task)?.networks)
       : refuse(missing);
   };
   const taskActions = allocateTasks(waiting, addressesOf, portsOf, context.nowMs);
@@ -226,15 +227,17 @@ function takeAddresses(
   requested: readonly RequestedNetwork[],
   pools: ReadonlyMap<string, NetworkPool>,
   lasting: readonly NetworkAttachment[],
+  kept: readonly NetworkAttachment[] = NONE,
 ): Result<Task['networks']> {
   const taken: (NetworkAttachment & { readonly aliases: readonly string[] })[] = [];
   for (const { network, config } of requested) {
     const pool = pools.get(network.id);
+    const former = kept.find(({ networkId }) => networkId === network.id);
     const own = lasting.find(({ networkId }) => networkId === network.id);
     const attachment: Result<NetworkAttachment> =
       !isManaged(network) || config.namesOnly === true
         ? ok({ networkId: network.id, address: '' })
-        : ((own ? pool?.passOn(own) : pool?.allocateForTask(config)) ??
+        : ((own ? pool?.passOn(own) : pool?.allocateForTask(config, former)) ??
           refuse(`network ${network.spec.name} is gone`));
     if (attachment.ok) {
       taken.push({ ...attachment.value, aliases: config.aliases });

@@ -56,15 +56,16 @@ export class NetworkPool {
       this.#hostGateway = reserved;
   }
 
-  /** Allocates the address that a task requests, or any free one. */
+  /** Allocates the address that a task requests, or else its container's `former` address, or any free one. */
   allocateForTask(
     requested: Pick<NetworkAttachmentConfig, 'ipv4Address' | 'ipv6Address'>,
+    former?: NetworkAttachment,
   ): Result<NetworkAttachment> {
     const { ipv4Address, ipv6Address } = requested;
     const address =
       ipv4Address === undefined && ipv6Address === undefined
         ? this.#hasRoom(1)
-          ? this.#pool.takeForTask()
+          ? this.#pool.takeForTask(former && parseAttachmentAddress(former.address))
           : null
         : this.#exact(ipv4Address, ipv6Address);
     if (address === null) return refuse(this.#exhaustedReason());

@@ -5,13 +5,19 @@
  * - A slot has at most one marked task, and no later task of the slot has run.
  * - A container gets its mark only while the slot has no active task, or waits for a provider that has none.
  *   So a task that is replaced at once, as after a failed health check, passes nothing on.
- *   The exception is a restart after a dependency's update, for which the updater sets the mark.
+ *   One exception is a task that its node's drain or outage has ended, because its successor may wait for
+ *   that node. The other is a restart after a dependency's update, for which the updater sets the mark.
  */
 import type { Service, Task } from '../../../model/objects.ts';
-import { canPassOnContainer, containerIdOf, isKept } from '../../../model/slots/kept-container.ts';
+import {
+  canPassOnContainer,
+  containerIdOf,
+  isKept,
+  followsInterruption,
+} from '../../../model/slots/kept-container.ts';
 import type { Slot } from '../../../model/slots/slot.ts';
 import { isStoppedService } from '../../../model/stack/stopped.ts';
-import { hasRun, isDesired } from '../../../model/task-state.ts';
+import { hasRun, isDesired, isRecallable } from '../../../model/task-state.ts';
 import { fitsService, hasKeptContainers, keepsStoppedTasks } from '../../state/kept-containers.ts';
 import { needsRunning, providerNames } from '../../../model/placement/sharing.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
@@ -48,8 +54,12 @@ function lacksProvider(view: StateView, { spec: { task } }: Service): boolean {
 /** A task that took the container over and could not start it gets the mark next. */
 function keeperOf(service: Service, { tasks, active }: Slot, isWaiting: boolean): Task | undefined {
   const marked = tasks.filter(isKept).map(containerIdOf);
+  const isIdle = active.length === 0 || isWaiting;
+  const unprepared = active.filter((one) => followsInterruption(one) && containerIdOf(one) === '');
+  const isInterrupted = (task: Task): boolean =>
+    !isRecallable(task) && unprepared.some(({ origin }) => origin?.taskId === task.id);
   return tasks
     .slice(Math.max(0, tasks.findLastIndex(hasRun)))
-    .filter((task) => active.length === 0 || isWaiting || marked.includes(containerIdOf(task)))
+    .filter((task) => isIdle || isInterrupted(task) || marked.includes(containerIdOf(task)))
     .findLast((task) => !isDesired(task) && canPassOnContainer(task) && fitsService(service, task));
 }

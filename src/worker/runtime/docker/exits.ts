@@ -129,6 +129,24 @@ export class DockerExits {
     return exit.inferred;
   }
 
+  /**
+   * Whether a run has ended with its engine or its machine, whatever its exit code. Nobody sees the exit of a
+   * container in a power cut, and its run began before this daemon did, at `daemonSinceMs`.
+   */
+  wasInterrupted(
+    taskId: TaskId,
+    { State, Config }: Dockerode.ContainerInspectInfo,
+    daemonSinceMs: number,
+  ): boolean {
+    const exit = this.#exits.get(taskId);
+    if (State.Status !== 'exited' || exit?.isOwnStop === true) return false;
+    if (exit && hasStopSignal(exit.signals, (Config as { StopSignal?: string }).StopSignal)) return true;
+    if (exit?.exitCode !== undefined) return false;
+    return (
+      Date.parse(State.StartedAt) < daemonSinceMs || this.#engine.wasDownAt(Date.parse(State.FinishedAt))
+    );
+  }
+
   /** Uses new connections, which an engine that is shutting down refuses. */
   async #endedWithEngine(finishedAtMs: number, signal: AbortSignal): Promise<boolean> {
     const { changes } = this.#engine;

@@ -12,6 +12,7 @@ import type { Target, WatchdogTargets } from '../../fence/types.ts';
 import type { ContainerPlan } from './container-options.ts';
 import { hasProcess, seesProcessesOf } from './liveness.ts';
 import { historyOf } from './runs.ts';
+import { firstTaskOf } from './ownership.ts';
 
 export const PERMIT_TARGET = '/.swarmd-fence';
 
@@ -35,7 +36,7 @@ export class DockerFence {
   }
 
   withPermit(taskId: TaskId, plan: ContainerPlan, remapsUsers: boolean): ContainerPlan {
-    const permit = this.#watchdog?.permitOf(taskId) ?? null;
+    const permit = this.#watchdog?.permitOf(taskId, firstTaskOf(plan.body.Labels)) ?? null;
     if (permit === null) return plan;
     // A remapped user cannot access the data directory.
     this.#mountsPermits &&= !remapsUsers;
@@ -57,7 +58,7 @@ export class DockerFence {
   }
 
   beforeStart(taskId: TaskId, info: Dockerode.ContainerInspectInfo): void {
-    this.#watchdog?.beforeStart(taskId, targetOf(info));
+    this.#watchdog?.beforeStart(taskId, targetOf(info), firstTaskOf(info.Config.Labels));
   }
 
   observe(taskId: TaskId, info: Dockerode.ContainerInspectInfo): void {

@@ -9,18 +9,57 @@
 import type Dockerode from 'dockerode';
 import { parseId, type TaskId } from '../../../model/ids.ts';
 import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
+import type { Task } from '../../../model/objects.ts';
+import type { PodPlace, PodShape } from '../../types.ts';
+import { taskName } from '../../../model/task-template.ts';
+import { parseShape } from '../../core/pod.ts';
+import { POD_LABEL } from './container-options.ts';
 
 type Info = Dockerode.ContainerInspectInfo;
 type Labels = Readonly<Record<string, string>> | null | undefined;
 
 const UNSTARTED = /\.after-\d+$/;
 
+/** What follows the service and the slot in a name that {@link inheritedName} made. */
+const OWNER = /^(?<task>[a-z\d]+)(_.+\.(?<member>[a-z\d]{25}))?(\.after-\d+)?(\.partial)?$/;
+
+/** The task that created the container, or the first containers of its pod. */
+export function firstTaskOf(labels: Labels): TaskId | undefined {
+  return parseId<TaskId>(labels?.['com.docker.swarm.task.name']?.split('.').at(-1) ?? '') ?? undefined;
+}
+
+/** A sidecar or an init container also has its own id in the name, so that the engine can search for it. */
+export function inheritedName(task: Task, pod: PodPlace | undefined): string {
+  if (pod === undefined || pod.name === '') return taskName(task);
+  return `${taskName({ ...task, id: pod.shape.taskId })}_${pod.name}.${task.id}`;
+}
+
+/** The later task that the name shows, and the container's id within that task. */
+function heirOf(name: string | undefined, labels: Labels): { task: TaskId; member: string } | null {
+  const first = firstTaskOf(labels);
+  const slot = first && labels?.['com.docker.swarm.task.name']?.slice(0, -first.length);
+  const now = name?.replace(/^\//, '') ?? '';
+  if (!slot || !now.startsWith(slot)) return null;
+  const groups = OWNER.exec(now.slice(slot.length))?.groups;
+  const task = parseId<TaskId>(groups?.['task'] ?? '');
+  return task === null || task === first ? null : { task, member: groups?.['member'] ?? task };
+}
+
 /** Undefined for a container that is no task's. */
 export function taskOfContainer(name: string | undefined, labels: Labels): string | undefined {
-  const { [TASK_LABEL]: creator, 'com.docker.swarm.task.name': firstName = '' } = labels ?? {};
-  if (!creator || !firstName.endsWith(creator)) return creator;
-  const [slot, now] = [firstName.slice(0, -creator.length), name?.replace(/^\//, '') ?? ''];
-  return (now.startsWith(slot) ? parseId(now.slice(slot.length).replace(UNSTARTED, '')) : null) ?? creator;
+  const creator = labels?.[TASK_LABEL];
+  return creator && (heirOf(name, labels)?.member ?? creator);
+}
+
+/** The pod to which the container belongs now; null if none. */
+export function shapeOfContainer(name: string | undefined, labels: Labels): PodShape | null {
+  const shape = parseShape(labels?.[POD_LABEL], labels?.[TASK_LABEL] as TaskId);
+  return shape && { ...shape, taskId: heirOf(name, labels)?.task ?? shape.taskId };
+}
+
+/** A link adds a name of the form /other/alias. */
+export function ownName(names: readonly string[]): string | undefined {
+  return names.find((name) => name.lastIndexOf('/') <= 0);
 }
 
 export function taskOfListed({
@@ -30,11 +69,7 @@ export function taskOfListed({
   readonly Names: readonly string[];
   readonly Labels: Labels;
 }): string | undefined {
-  // A link adds a name of the form /other/alias.
-  return taskOfContainer(
-    Names.find((name) => name.lastIndexOf('/') <= 0),
-    Labels,
-  );
+  return taskOfContainer(ownName(Names), Labels);
 }
 
 export function isOfOtherTask(taskId: TaskId, { Name, Config }: Info): boolean {

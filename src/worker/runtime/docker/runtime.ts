@@ -34,8 +34,7 @@ import { DockerExits } from './exits.ts';
 import { GarbageCollector, type KeepTimes } from './garbage-collector.ts';
 import { rejoinNetworks, RevivedContainers } from './revival.ts';
 import { engineStatus } from './storage/helper.ts';
-import { misfitOf, newContainerText } from './takeover.ts';
-import { taskName } from '../../../model/task-template.ts';
+import { misfitOf, newContainerText, asFirstTask, findKept, portMisfit } from './takeover.ts';
 import {
   creatorOf,
   isInherited,
@@ -44,6 +43,8 @@ import {
   taskOfContainer,
   taskOfListed,
   unstartedSuffix,
+  firstTaskOf,
+  inheritedName,
 } from './ownership.ts';
 import { holderOf, memberId } from '../../core/pod.ts';
 import { EARLY_CHECKS_LABEL, EarlyChecks } from './early-checks.ts';
@@ -133,6 +134,7 @@ export class DockerRuntime implements Runtime {
   readonly kind = 'docker';
   readonly #options: DockerRuntimeOptions;
   readonly #clock: Clock;
+  readonly #sinceMs: number;
   readonly #engine: DockerEngine;
   readonly #containers: DockerContainers;
   readonly #exits: DockerExits;
@@ -163,6 +165,7 @@ export class DockerRuntime implements Runtime {
   constructor(options: DockerRuntimeOptions, dependencies: DockerRuntimeDependencies) {
     this.#options = options;
     this.#clock = dependencies.clock;
+    this.#sinceMs = this.#clock.nowMs();
     this.#pauses = new PauseTimes(this.#clock);
     this.#engine = new DockerEngine(options.engineHost, {
       ...dependencies,
@@ -296,10 +299,19 @@ export class DockerRuntime implements Runtime {
     const found = await this.#containers.find(task.id, signal);
     if (found?.partial === false && found.creator === task.id) return;
     if (found?.partial === true) await this.#containers.delete(found.id, signal);
-    const keptId = found?.partial === false ? found.id : task.inherits?.containerId;
+    const kept = await findKept(this.#containers, task, setup, signal);
+    const keptId = found?.partial === false ? found.id : kept.id;
     if (keptId !== undefined && (await this.#takeOver(task, keptId, setup, signal))) return;
-    const { storage, hosts, warnings } = await this.#plan(task, setup, signal);
-    const plan = this.#fence.withPermit(task.id, hosts.plan, this.#engine.remapsUsers);
+    if (kept.joins !== undefined && setup.pod !== undefined) {
+      // Its replacement has the same labels and files.
+      if (keptId !== undefined) await this.#containers.delete(keptId, signal);
+      // The engine creates a container only if its permit exists.
+      const holder = memberId(setup.pod.shape, holderOf(setup.pod.shape));
+      this.#fence.beforeStart(holder, await this.#required(holder, signal));
+    }
+    const { storage, hosts, warnings } = await this.#plan(...asFirstTask(task, setup, kept.joins), signal);
+    const name = kept.joins === undefined ? hosts.plan.name : inheritedName(task, setup.pod);
+    const plan = this.#fence.withPermit(task.id, { ...hosts.plan, name }, this.#engine.remapsUsers);
     const simple = plan.furtherNetworks.length === 0 && storage.fill === null && hosts.fill === undefined;
     let id: string;
     try {
@@ -374,8 +386,11 @@ export class DockerRuntime implements Runtime {
     if (isOwn && !isInherited(info)) return true;
     if (isUp(info)) throw new SwarmdError('CONFLICT', `container ${info.Name.slice(1)} has not stopped yet`);
     // A reboot or a prune may have removed what it mounts, and that is named after its first task.
-    const { hosts } = await this.#plan({ ...task, id: creatorOf(info) }, setup, signal);
-    const misfit = misfitOf(info.HostConfig, hosts.plan.body.HostConfig ?? {}, hosts.fill !== undefined);
+    const { hosts } = await this.#plan(...asFirstTask(task, setup, firstTaskOf(info.Config.Labels)), signal);
+    const { body } = this.#fence.withPermit(task.id, hosts.plan, this.#engine.remapsUsers);
+    const misfit =
+      misfitOf(info.HostConfig, body.HostConfig ?? {}, hosts.fill !== undefined) ??
+      portMisfit(info.Config.Labels, body.Labels);
     if (misfit !== null) {
       if (isOwn) await this.remove(task.id, signal);
       this.#addNotes(task.id, [warningNote(newContainerText(task, misfit))]);
@@ -387,7 +402,8 @@ export class DockerRuntime implements Runtime {
     // Only its last task keeps the id, so that the cache does not grow with each start.
     for (const [taskId, known] of this.#ids)
       if (known === id && isOfOtherTask(taskId, info)) this.#ids.delete(taskId);
-    if (!isOwn) await this.#containers.rename(id, taskName(task) + unstartedSuffix(info), signal);
+    if (!isOwn)
+      await this.#containers.rename(id, inheritedName(task, setup.pod) + unstartedSuffix(info), signal);
     this.#ids.set(task.id, id);
     return true;
   }
@@ -591,6 +607,7 @@ export class DockerRuntime implements Runtime {
       {
         ...this.#earlyChecks.apply(taskState(taskId, info, this.wasPaused(taskId, 0)), info),
         ...(note === '' ? {} : { note }),
+        ...(this.#exits.wasInterrupted(taskId, info, this.#sinceMs) && { wasInterrupted: true as const }),
         ...(isInherited(found) && { isInherited: true as const }),
       },
       info,

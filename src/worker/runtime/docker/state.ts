@@ -4,14 +4,15 @@ import type { TaskId } from '../../../model/ids.ts';
 import type { ContainerStatus, PortMapping } from '../../../model/objects.ts';
 import { REPORTED_PORTS_MAX } from '../../../model/network/expose.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
-import { PAUSE_IMAGE, parseShape } from '../../core/pod.ts';
+import { PAUSE_IMAGE } from '../../core/pod.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
-import { POD_LABEL, PORTS_LABEL } from './container-options.ts';
+import { PORTS_LABEL } from './container-options.ts';
 import type { EarlyPort, RuntimeTaskState } from '../../types.ts';
 import { historyOf } from './runs.ts';
 import { sharedMounts } from './shared.ts';
 import { HEALTH_RETRIES } from '../../core/health.ts';
 import { lastLines } from '../../core/probes.ts';
+import { shapeOfContainer } from './ownership.ts';
 
 /** Whether the container has processes. */
 export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
@@ -26,7 +27,7 @@ export function taskState(
   const { State } = info;
   const container = { containerId: info.Id, pid: State.Pid, ...lastingOf(info) };
   const mounts = sharedMounts(info);
-  const pod = podOf(taskId, info);
+  const pod = podOf(info);
   const restarts = pod.pod?.shape.restart !== undefined;
   const startedAtMs = Date.parse(State.StartedAt);
   const base = {
@@ -144,8 +145,8 @@ function portMappings(info: Dockerode.ContainerInspectInfo): PortMapping[] {
   return [...mappings.values()];
 }
 
-function podOf(taskId: TaskId, info: Dockerode.ContainerInspectInfo): Pick<RuntimeTaskState, 'pod'> {
-  const shape = parseShape(info.Config.Labels?.[POD_LABEL], taskId);
+function podOf(info: Dockerode.ContainerInspectInfo): Pick<RuntimeTaskState, 'pod'> {
+  const shape = shapeOfContainer(info.Name, info.Config.Labels);
   if (shape === null) return {};
   const volumes = info.Mounts.flatMap(({ Name, Destination }) =>
     Name ? [[Destination, Name] as const] : [],

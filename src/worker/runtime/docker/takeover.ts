@@ -2,6 +2,58 @@
 import type Dockerode from 'dockerode';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { NEW_CONTAINER, type TaskWithContainer } from '../../../model/slots/kept-container.ts';
+import type { TaskId } from '../../../model/ids.ts';
+import type { Labels } from '../../../model/meta.ts';
+import type { Task } from '../../../model/objects.ts';
+import { type DockerContainers, PARTIAL } from './containers.ts';
+import type { TaskSetup } from '../../types.ts';
+import { memberId, holderOf } from '../../core/pod.ts';
+import { firstTaskOf } from './ownership.ts';
+import { PORTS_LABEL } from './container-options.ts';
+
+interface Kept {
+  /** The container to take over. */
+  readonly id?: string | undefined;
+  /** The first task of the pod's holder, if that was taken over. A new member needs that task's volumes. */
+  readonly joins?: TaskId;
+}
+
+/** The managers name one container of a pod. Its holder is taken over first, and the others follow it. */
+export async function findKept(
+  containers: DockerContainers,
+  task: TaskWithContainer,
+  { pod }: TaskSetup,
+  signal: AbortSignal,
+): Promise<Kept> {
+  const named = task.inherits?.containerId;
+  if (pod === undefined) return { id: named };
+  if (pod.shape.hasPause) return {};
+  const holder = memberId(pod.shape, holderOf(pod.shape));
+  const known = task.id === holder ? named : (await containers.find(holder, signal))?.id;
+  if (known === undefined) return {};
+  const first = firstTaskOf((await containers.inspect(known, signal))?.Config.Labels);
+  if (first === undefined || first === pod.shape.taskId) return task.id === holder ? { id: known } : {};
+  const all = await containers.createdBy(memberId({ ...pod.shape, taskId: first }, pod.name), signal);
+  const found = all.find(({ Names }) => !Names.some((name) => name.endsWith(PARTIAL)));
+  return { id: found?.Id, ...(task.id !== holder && { joins: first }) };
+}
+
+/** A container's task and setup under the ids of `first`, after which its labels and mounts are named. */
+export function asFirstTask(task: Task, setup: TaskSetup, first: TaskId | undefined): [Task, TaskSetup] {
+  if (first === undefined) return [task, setup];
+  if (setup.pod === undefined) return [{ ...task, id: first }, setup];
+  const pod = { ...setup.pod, shape: { ...setup.pod.shape, taskId: first } };
+  return [
+    { ...task, id: memberId(pod.shape, pod.name) },
+    { ...setup, pod },
+  ];
+}
+
+/** Like {@link misfitOf}, for the ports that the node chooses. It chooses the same again if they are free. */
+export function portMisfit(had: Labels, wanted: Labels = {}): string | null {
+  const [was, is] = [had, wanted].map((labels) => (labels[PORTS_LABEL] ?? '').split(',').sort());
+  return deepEqual(was, is) ? null : 'has a port that another program has taken';
+}
 
 /**
  * What the container has that the node would now set differently; null if nothing. The managers have compared

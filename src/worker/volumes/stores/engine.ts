@@ -12,10 +12,8 @@ import { failedPrecondition, hasCode } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import type { Labels } from '../../../model/meta.ts';
-import { parseShape } from '../../core/pod.ts';
 import { requestText } from '../../images/engine.ts';
-import { taskOfListed } from '../../runtime/docker/ownership.ts';
-import { POD_LABEL } from '../../runtime/docker/container-options.ts';
+import { taskOfListed, ownName, shapeOfContainer } from '../../runtime/docker/ownership.ts';
 import { DockerContainers } from '../../runtime/docker/containers.ts';
 import { DockerEngine, engineAddress } from '../../runtime/docker/engine.ts';
 import { SUBPATHS_ROOT } from '../../runtime/docker/storage/host-mounts.ts';
@@ -74,7 +72,7 @@ function asUser(container: Container, volumes: readonly StoredVolume[]): VolumeU
   if (mounts.length === 0) return [];
   const subpaths = Mounts.filter(({ Source }) => Source.startsWith(`${SUBPATHS_ROOT}/`));
   const member = (taskOfListed(container) ?? '') as TaskId;
-  const taskId = parseShape(labels[POD_LABEL], member)?.taskId ?? member;
+  const taskId = shapeOfContainer(ownName(container.Names), labels)?.taskId ?? member;
   return [{ id, taskId, title: titleOf(container), writes: [...mounts, ...subpaths].some(({ RW }) => RW) }];
 }
 

@@ -216,7 +216,7 @@ test('a recreation that is refused discards no stopped container', async (t) => 
   assert.ok(!cli.interceptors.has('task.remove'));
 });
 
-test('stop, start and restart warn of copied files, and of managers that keep no container', async (t) => {
+test('stop, start and restart warn of edited files, and of managers that keep no container', async (t) => {
   const { cli, compose } = await project(t);
   await compose('up --no-wait');
   const warningsOf = (line: string): Promise<string> => {
@@ -229,11 +229,32 @@ test('stop, start and restart warn of copied files, and of managers that keep no
   assert.doesNotMatch(await warningsOf('stop web'), /warning/);
   cli.hidesLevel = true;
   assert.match(await warningsOf('stop web'), /app_web will start in new containers/);
-  assert.match(await warningsOf('restart web'), /new containers.*\n.*app_web will keep the secrets/);
+  assert.match(await warningsOf('restart web'), /new containers/);
+  assert.doesNotMatch(await warningsOf('restart web'), /differ/);
+  cli.env['SITE'] = 'two';
+  assert.match(await warningsOf('restart web'), /of app_web differ from your files/);
   cli.hidesLevel = false;
   editList<Task>(cli, 'task.list', () => []);
   await compose('stop web');
-  assert.match(await warningsOf('start web'), /app_web will keep the secrets/);
+  assert.match(await warningsOf('start web'), /of app_web differ from your files/);
+  await compose('up --no-wait');
+  await compose('stop web');
+  assert.doesNotMatch(await warningsOf('start web'), /differ/);
+});
+
+test('restart from a laptop warns of a sent file only after an edit', async (t) => {
+  const { cli, compose } = await project(t, 'services: {web: {image: a, volumes: ["./site:/site:ro"]}}');
+  writeFileSync(join(cli.cwd, 'site'), 'one');
+  await compose('up --no-wait -H ssh://server');
+  editList<Task>(cli, 'task.list', () => []);
+  await compose('stop');
+  for (const content of ['one', 'two']) {
+    writeFileSync(join(cli.cwd, 'site'), content);
+    cli.interceptors.set('service.update', () =>
+      Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'no')),
+    );
+    assert.equal(/app_web differ/.test(await compose('restart -H ssh://server', 1)), content === 'two');
+  }
 });
 
 test('stop names the sharers that go down too, and the next up shows a start', async (t) => {

@@ -31,6 +31,7 @@ function exitsWith(
 ): DockerExits {
   const engine = {
     call: (_what: string, _signal: AbortSignal, work: () => Promise<unknown>) => work(),
+    wasDownAt: () => false,
     changes: {
       info: () => Promise.resolve({ LiveRestoreEnabled: options.liveRestore }),
       getNetwork: () => ({ inspect: () => Promise.resolve({ Created: ENGINE_START }) }),
@@ -72,6 +73,19 @@ test('the next daemon knows of a stop signal that this one saw', async (t) => {
   const path = join(directory, 'events.log');
   exitsWith(['kill 15'], { path });
   assert.equal(await verdict(exitsWith([], { path, liveRestore: true }), BEFORE), STOPPED_FROM_OUTSIDE);
+});
+
+test('a failed run was interrupted if it got its stop signal, or ended unseen before this daemon', () => {
+  for (const [events, StartedAt, expected] of [
+    [['kill 15', 'die 143'], AFTER, true],
+    [[], BEFORE, true],
+    [[], AFTER, false],
+    [['die 255'], BEFORE, false],
+    [['stopping'], BEFORE, false],
+  ] as const) {
+    const info = { State: { Status: 'exited', StartedAt }, Config: {} } as Dockerode.ContainerInspectInfo;
+    assert.equal(exitsWith(events).wasInterrupted(TASK, info, Date.parse(ENGINE_START)), expected);
+  }
 });
 
 test('only a success outlives its pruned container', () => {

@@ -14,8 +14,9 @@ import { hasRun, type TaskState } from '../../../../../src/model/task-state.ts';
 import { SAFE_UPDATE_LABEL } from '../../../../../src/model/workload/safe-update.ts';
 import { KEEP_CONTAINER_LABEL } from '../../../../../src/model/workload/traits.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';
-import { makeTaskSpec } from '../../../../support/fixtures/planner.ts';
+import { makeTaskSpec, makeNetwork } from '../../../../support/fixtures/planner.ts';
 import { reportContainer } from '../../../../support/fixtures/volumes.ts';
+import { STOP_REASONS, storedStatus } from '../../../../../src/model/status/texts.ts';
 
 const labels = { [PROJECT_LABEL]: 'true' };
 const TASK = { ...makeTaskSpec(), runtime: 'docker' } as const;
@@ -108,6 +109,64 @@ test('a task that cannot start passes the container on, and one that is replaced
   project.report(project.up()[0], 'failed');
   project.advance(60_000);
   assert.notDeepEqual(project.containers(), before);
+});
+
+const PINNED = { ...TASK, placement: { ...TASK.placement, constraints: ['node.id==n1'] } };
+
+test('a service that waits for its node keeps its container through a drain and a reboot, and so does a sharer', () => {
+  const project = new Project({ task: PINNED });
+  const shares = [{ kind: 'network', service: project.service().spec.name }] as const;
+  project.create({ labels, task: { ...TASK, shares }, mode: replicas(1) }, 'side');
+  project.advance(60_000);
+  const both = (): string[] => project.containers([...project.up(), ...project.up('side')]);
+  const before = both();
+  for (const state of ['ready', 'down', 'ready'] as const) {
+    project.setNode('n1', state, 'drain');
+    project.advance(60_000);
+    assert.deepEqual(both(), []);
+  }
+  project.setNode('n1', 'ready', 'active');
+  project.advance(60_000);
+  assert.deepEqual([both(), before.length], [before, 2]);
+});
+
+test('a drain moves any other service, without a warning', () => {
+  const project = new Project();
+  project.setNode(project.up()[0].nodeId, 'ready', 'drain');
+  project.turn();
+  assert.equal(withKeptContainer(project.store, project.active()[0]).inherits, undefined);
+  project.advance(60_000);
+  assert.deepEqual([project.up().length, project.tasks().filter(isKept)], [1, []]);
+});
+
+test('a fenced service keeps its container through a stop and the end of its lease', () => {
+  const project = new Project({ task: { ...PINNED, whenCutOff: 'stop' } });
+  const before = project.containers();
+  project.change(stopped);
+  project.change(started);
+  const [{ id, status }] = project.up();
+  const patch = { status: storedStatus({ ...status, state: 'failed', error: STOP_REASONS.fence }) };
+  project.apply([{ kind: 'patch-task', id, patch, expect: null }]);
+  project.advance(60_000);
+  assert.deepEqual(project.containers(), before);
+});
+
+test('several replicas start with the addresses that they had', () => {
+  const project = new Project();
+  const network = makeNetwork('net');
+  project.apply([{ kind: 'create', table: 'network', object: network }]);
+  const task = { ...TASK, networks: [{ target: network.id, aliases: [] }] };
+  project.create({ labels, task, mode: replicas(3) }, 'web');
+  project.advance(60_000);
+  const addresses = (): string[] =>
+    project
+      .up('web')
+      .map(({ slot, networks }) => `${slot} ${networks[0].address}`)
+      .sort();
+  const before = addresses();
+  project.change(stopped, 'web');
+  project.change(started, 'web');
+  assert.deepEqual([addresses(), before.length], [before, 3]);
 });
 
 test('a changed service gets a new container', () => {

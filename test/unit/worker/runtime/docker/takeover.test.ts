@@ -7,8 +7,13 @@ import {
   startedName,
   taskOfContainer,
   unstartedSuffix,
+  inheritedName,
+  shapeOfContainer,
 } from '../../../../../src/worker/runtime/docker/ownership.ts';
-import { misfitOf } from '../../../../../src/worker/runtime/docker/takeover.ts';
+import { misfitOf, asFirstTask, portMisfit } from '../../../../../src/worker/runtime/docker/takeover.ts';
+import { splitPod } from '../../../../../src/worker/core/pod.ts';
+import { containerCreateOptions } from '../../../../../src/worker/runtime/docker/container-options.ts';
+import { makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
 
 const [FIRST, NEXT] = ['a'.repeat(25), 'b'.repeat(25)];
 const LABELS = { 'swarmd.task': FIRST, 'com.docker.swarm.task.name': `shop_db.1.${FIRST}` };
@@ -38,4 +43,26 @@ test('a container fits unless the engine has fixed something that is outdated', 
   assert.equal(misfitOf(had, { ...had, ...moved, NetworkMode: 'b', Mounts: [] }, true), null);
   for (const change of [moved, { Dns: ['10.0.0.9'] }, { Binds: [] }, { PidMode: 'container:c' }])
     assert.notEqual(misfitOf(had, { ...had, ...change }, false), null);
+});
+
+test('a container fits only with the ports that its variables name', () => {
+  const had = { 'swarmd.ports': '20417:80/tcp/dynamic' };
+  assert.equal(portMisfit(had, had), null);
+  assert.notEqual(portMisfit(had, { 'swarmd.ports': '20418:80/tcp/dynamic' }), null);
+});
+
+test('the members of a pod pass to the next task by their names', () => {
+  const first = makeTask();
+  const next = makeTask({ spec: { sidecars: [{ name: 'log_1', container: first.spec.container }] } });
+  for (const { task, pod } of splitPod(next)) {
+    const former = asFirstTask(task, { ...plainSetup, ...(pod && { pod }) }, first.id);
+    const { name, body } = containerCreateOptions(...former, { nodeId: 'n', clusterId: 'c' });
+    const owners = (one: string) => [
+      taskOfContainer(one, body.Labels),
+      shapeOfContainer(one, body.Labels)?.taskId,
+    ];
+    assert.deepEqual(owners(name), [former[0].id, first.id]);
+    for (const suffix of ['', '.after-5', '.partial'])
+      assert.deepEqual(owners(inheritedName(task, pod) + suffix), [task.id, next.id]);
+  }
 });
