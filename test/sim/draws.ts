@@ -253,6 +253,15 @@ const keptTheme: readonly Feature[] = [
   'drain',
   'stopDaemon',
 ];
+/** Containers are updated, rolled back and drained while they are paused, signalled or unhealthy. */
+const controlTheme: readonly Feature[] = [
+  'checkedData',
+  'signalTask',
+  'pauseTask',
+  'sicken',
+  'rollback',
+  'drain',
+];
 /** Nodes go down under tasks that wait for them. */
 export const graceTheme: readonly Feature[] = ['unreachableGrace', 'stopDaemon', 'rejoin'];
 /** Nodes go silent and return, under any features. */
@@ -295,6 +304,8 @@ export function mixDraws(seed: number): Partial<Draws> {
     ...(seed % 27 === 6 && { tasksPerIteration: 2 }),
     workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
     ...(seed % 40 === 18 && { theme: keptTheme }),
+    ...(seed % 40 === 26 && { theme: [...controlTheme, 'backup', 'backUp', 'restore'] }),
+    ...(seed % 40 === 27 && { theme: [...controlTheme, 'dependency', 'upOne'] }),
     ...(seed % 40 === 37 && { theme: anonymousTheme, workloadEveryMs: 1_000 }),
     faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
     ...(seed % 20 === 9 && outageDraws),

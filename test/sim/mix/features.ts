@@ -11,6 +11,16 @@ import {
 } from './service-settings.ts';
 import { dataActionNames } from './data-actions.ts';
 
+/** Only a theme draws these. */
+const themeActions: readonly ActionName[] = [
+  'stopAndStart',
+  'pressure',
+  'signalTask',
+  'pauseTask',
+  'sicken',
+  'upOne',
+];
+
 const actionNames = [
   'update',
   'reconfigure',
@@ -23,6 +33,10 @@ const actionNames = [
   'runJob',
   'removeTask',
   'restartTask',
+  'signalTask',
+  'pauseTask',
+  'sicken',
+  'upOne',
   'remove',
   'recreate',
   'deploy',
@@ -134,8 +148,7 @@ export function drawFeatures(dice: Dice, draws: Draws): Features {
     (movesData || !dataFeatures.includes(feature)) &&
     !controllerFeatures.includes(feature) &&
     !(feature in themeSettings) &&
-    feature !== 'stopAndStart' &&
-    feature !== 'pressure';
+    !themeActions.some((one) => one === feature);
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
     all.filter(
       (feature) =>

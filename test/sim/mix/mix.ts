@@ -5,7 +5,15 @@ import type { Container, EngineObserver } from '../world/runtime.ts';
 import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
 import { missingCopies, sharedImages } from './promises/images.ts';
-import { leftOneOffs, oneOffs, restartsInPlace, slowStarts, staysDone } from './promises/lifecycle.ts';
+import {
+  leftOneOffs,
+  misreportedPauses,
+  oneOffs,
+  restartsInPlace,
+  slowStarts,
+  staysDone,
+  unhealthyData,
+} from './promises/lifecycle.ts';
 import { nameProblems } from './promises/names.ts';
 import { neverEmpty } from './promises/never-empty.ts';
 import { noTrial } from './promises/no-trial.ts';
@@ -80,6 +88,7 @@ export class Mix {
       rollouts(this.ledger),
       withheld(this.ledger),
       restartsInPlace(this.ledger),
+      unhealthyData(this.ledger),
       keptData(this.ledger, this.#steps),
       goodCopies(this.ledger, this.#steps),
       ...[oneWriter, neverEmpty, stops, noTrial, quotas, oneOffs, staysDone, slowStarts, sharedImages].map(
@@ -119,6 +128,7 @@ export class Mix {
     const healed = healedState(this.ledger, state.store, clock.nowMs(), steadySinceMs);
     const problems = [
       ...leftOneOffs(state.store),
+      ...misreportedPauses(this.ledger, state.store),
       ...keptRemovals(state.store),
       ...underived(this.ledger, state.store, clock.nowMs()),
       ...unfinishedOperations(this.ledger, state.store, healed),

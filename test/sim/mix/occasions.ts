@@ -38,6 +38,8 @@ export const OCCASIONS = [
   'retried',
   'slowStart',
   'restartInPlace',
+  'paused',
+  'unhealthy.kept',
   'anonymousKept',
   'usedVolume',
   'volumeRemoved',

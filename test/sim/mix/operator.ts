@@ -2,6 +2,8 @@
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { Caller } from '../../../src/model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult, NodeView } from '../../../src/model/api.ts';
+import type { Task } from '../../../src/model/objects.ts';
+import type { TaskAction } from '../../../src/model/task-io.ts';
 import type { NodeSpec, ServiceSpec } from '../../../src/model/spec.ts';
 import type { StackDefinition } from '../../../src/model/stack/definition.ts';
 import { PIN, PROJECT_LABEL } from '../../../src/model/stack/project.ts';
@@ -144,11 +146,26 @@ export class Operator {
     runJob: (ref) => this.#call('service.run', { ref, replace: this.#dice.chance(500) }),
     removeTask: (name) => removeTask(this.#ledger, this.#call.bind(this), name, this.#anyCaller()),
     restartTask: async (service) => {
-      const tasks = await this.#call('task.list', { service, node: null, stack: null });
-      const task = this.#dice.pick(tasks.filter(isWanted));
+      const task = await this.#anyTask(service);
       if (task === undefined) return;
       this.#ledger.restartedTasks.add(task.id);
-      await this.#call('task.control', { ref: task.id, action: { kind: 'restart' } }, this.#anyCaller());
+      await this.#control(task, { kind: 'restart' });
+    },
+    signalTask: async (service) => {
+      const signal = this.#dice.oneOf('SIGHUP', 'SIGTERM', 'SIGKILL');
+      await this.#control(await this.#anyTask(service), { kind: 'signal', signal });
+    },
+    pauseTask: async (service) => {
+      const task = await this.#anyTask(service);
+      await this.#control(task, { kind: 'pause' });
+      if (this.#dice.chance(500)) return;
+      await this.#client.sleep(this.#dice.below(15_000));
+      await this.#control(task, { kind: 'unpause' });
+    },
+    sicken: async (service) => {
+      const task = await this.#anyTask(service);
+      const host = this.#machines().workers.find(({ nodeId }) => nodeId === task?.nodeId);
+      if (task !== undefined) host?.engine.sicken(task.id, this.#dice.below(15_000));
     },
     remove: (ref) => this.#call('service.remove', { ref }),
     recreate: async (ref) => {
@@ -160,6 +177,19 @@ export class Operator {
       const definition = this.#definition(200);
       for (const { name } of definition.services) this.#ledger.startedServices.add(name);
       return this.#apply({ definition, revision: null, retry: true }, this.#anyCaller());
+    },
+    // As `up --no-deps SERVICE`.
+    upOne: () => {
+      const name = this.#dice.oneOf(...IN_STACK);
+      const others = IN_STACK.filter((one) => one !== name);
+      const whole = this.#definition();
+      const services = whole.services.filter((one) => one.name === name);
+      const definition = { ...whole, services, disabledServices: others };
+      this.#ledger.startedServices.add(name);
+      return this.#apply(
+        { definition, revision: null, retry: true, skipDependencies: others },
+        this.#anyCaller(),
+      );
     },
     oneOff: (name) => this.#runOneOff(name),
     removeVolume: () => this.#removeVolume(),
@@ -231,6 +261,15 @@ export class Operator {
 
   #anyCaller(): Caller | undefined {
     return this.#dice.chance(250) ? DEPLOYER : undefined;
+  }
+
+  async #anyTask(service: string): Promise<Task | undefined> {
+    const tasks = await this.#call('task.list', { service, node: null, stack: null });
+    return this.#dice.pick(tasks.filter(isWanted));
+  }
+
+  async #control(task: Task | undefined, action: TaskAction): Promise<void> {
+    if (task !== undefined) await this.#call('task.control', { ref: task.id, action }, this.#anyCaller());
   }
 
   /** Creates the first objects, before any fault. */
@@ -337,7 +376,7 @@ export class Operator {
   }
 
   async #apply(
-    target: Pick<ApiParams<'stack.apply'>, 'definition' | 'revision' | 'retry'>,
+    target: Pick<ApiParams<'stack.apply'>, 'definition' | 'revision' | 'retry' | 'skipDependencies'>,
     caller?: Caller,
   ): Promise<void> {
     const options = { prune: this.#dice.chance(500), atomicTimeoutMs: maybe(this.#dice, 15_000) };

@@ -24,6 +24,7 @@ import { partTarget } from '../../../src/model/stack/bundle.ts';
 import type { BackupTarget } from '../../../src/model/volumes/objects.ts';
 import type { VolumePolicy } from '../../../src/model/volumes/policy.ts';
 import { SAFE_UPDATE_LABEL } from '../../../src/model/workload/safe-update.ts';
+import { REPLACE_UNHEALTHY_LABEL } from '../../../src/model/workload/unhealthy.ts';
 import { VIRTUAL_IP_LABEL } from '../../../src/model/network/lasting-addresses.ts';
 
 export const STACK = 'shop';
@@ -202,6 +203,14 @@ export const themeSettings = {
     labels: { ...OF_PROJECT, ...(dice.chance(100) && { [VIRTUAL_IP_LABEL]: 'true' }) },
     mode: { replicas: 1 },
     ...task({ networks: [{ target: PROJECT_NETWORK }] }),
+  }),
+  checkedData: (dice, { name }) => ({
+    labels: { ...OF_PROJECT, ...(dice.chance(300) && { [REPLACE_UNHEALTHY_LABEL]: 'true' }) },
+    mode: { replicas: 1 },
+    ...container({
+      healthCheck: { test: ['CMD', 'true'] },
+      mounts: [{ type: 'volume', source: `${name}-checked`, target: '/checked' }],
+    }),
   }),
   commonVolume: () =>
     volume({ source: 'common-plugin-{{.Task.Slot}}', target: SLOT_PATH, volume: { driver: 'san' } }),

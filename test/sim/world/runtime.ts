@@ -4,6 +4,7 @@ import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { Mount, RuntimeKind } from '../../../src/model/spec.ts';
 import { anonymousPrefix, isOfProject } from '../../../src/model/stack/project.ts';
+import type { ContainerAction } from '../../../src/model/task-io.ts';
 import {
   requireAnonymousVolumes,
   requireExistingVolumes,
@@ -35,6 +36,8 @@ export interface Container {
   mayRestart?: boolean;
   /** How its last run ended, if the same container has started again. lifecycle.ts judges that. */
   revivedAfter?: number | 'stop';
+  /** A user's signal has ended its last run. */
+  wasSignalled?: boolean;
   /** Set at the stop signal; resolves when it exits. */
   stopped?: Promise<void>;
 }
@@ -91,6 +94,9 @@ export function namedVolumes({
 
 /** How long a health check with the argument `slow` fails at first. */
 const SLOW_START_MS = 6_000;
+
+/** A pause stalls probes and hooks, so someone ends it on the engine after this time. Other pauses last. */
+const STALLING_PAUSE_MS = 20_000;
 
 const hangable: readonly FakeCall[] = ['prepare', 'create', 'start', 'stop', 'remove', 'inspect', 'list'];
 
@@ -201,6 +207,13 @@ export class Engine {
     return true;
   }
 
+  /** A container that has been healthy fails its health check for a while. */
+  sicken(id: TaskId, forMs: number): void {
+    if (this.#containers.get(id)?.isHealthy !== true) return;
+    this.#setHealth(id, 'unhealthy');
+    this.#time.after(forMs, null, `health ${id.slice(0, 5)}`, () => this.#makeHealthy(id));
+  }
+
   /** Makes one kind of call hang. */
   hang(): void {
     this.fake.hang(this.#dice.pick(hangable) ?? 'create');
@@ -222,9 +235,11 @@ export class Engine {
   runtime(owner: Process, kind: RuntimeKind = 'process'): Containers {
     const { fake } = this;
     const isOwn = (id: TaskId): boolean => (this.#containers.get(id)?.member.spec.runtime ?? kind) === kind;
-    const shown = (state: RuntimeTaskState | null): RuntimeTaskState | null => {
-      if (state === null || !isOwn(state.taskId)) return null;
-      const container = this.#containers.get(state.taskId);
+    const shown = (seen: RuntimeTaskState | null): RuntimeTaskState | null => {
+      if (seen === null || !isOwn(seen.taskId)) return null;
+      const container = this.#containers.get(seen.taskId);
+      const state: RuntimeTaskState =
+        seen.phase === 'exited' && container?.wasSignalled === true ? { ...seen, wasSignalled: true } : seen;
       if (container && namedVolumes(container).some(({ target }) => target === ANONYMOUS_PATH))
         return { ...state, container: { ...state.container, hasLastingVolumes: true } };
       const shape = container?.pod?.shape;
@@ -268,6 +283,9 @@ export class Engine {
           delete container.stopped;
         }),
       stop: (taskId, signal) => around('stop', () => fake.stop(taskId, signal)),
+      control: (taskId, action, signal) =>
+        around('inspect', () => fake.inspect(taskId, signal).then(() => this.#control(taskId, action))),
+      wasPaused: (taskId) => fake.isPaused(taskId),
       remove: (taskId, signal) => around('remove', () => fake.remove(taskId, signal)),
       inspect: (taskId, signal): Promise<RuntimeTaskState | null> =>
         around('inspect', () => fake.inspect(taskId, signal).then(shown)),
@@ -303,11 +321,29 @@ export class Engine {
     }
   }
 
+  /** Programs survive SIGHUP, and exit cleanly at SIGTERM. */
+  #control(id: TaskId, action: ContainerAction): void {
+    const container = this.running().find(({ member }) => member.id === id);
+    if (container === undefined) throw new SwarmdError('FAILED_PRECONDITION', 'the container is not running');
+    if (action.kind === 'signal') {
+      container.wasSignalled = action.signal !== 'SIGHUP';
+      if (container.wasSignalled) this.fake.exit(id, action.signal === 'SIGTERM' ? 0 : 137);
+      return;
+    }
+    this.fake.setPaused(id, action.kind === 'pause');
+    const { probes, hooks } = container.member.spec.container;
+    if ((probes ?? hooks) !== undefined)
+      this.#time.after(STALLING_PAUSE_MS, null, `unpause ${id.slice(0, 5)}`, () =>
+        this.fake.setPaused(id, false),
+      );
+  }
+
   #run(container: Container): void {
     const { id, spec } = container.member;
     const { healthCheck, command: [verb, workMs] = [] } = spec.container;
     container.isHealthy = healthCheck === undefined;
     container.mayRestart = false;
+    container.wasSignalled = false;
     this.observer?.started(container);
     for (const { source, readOnly } of namedVolumes(container))
       if (!readOnly) this.volumes.get(source)?.writers.add(container.taskId);

@@ -53,6 +53,7 @@ interface FakeTask {
   error: string;
   health: 'starting' | 'healthy' | 'unhealthy' | undefined;
   starts: number;
+  isPaused?: boolean;
   /** Only for a container that may run more than once. */
   run?: Pick<RuntimeTaskState, 'history' | 'startedAtMs' | 'finishedAtMs'>;
 }
@@ -116,6 +117,7 @@ export class FakeRuntime implements Runtime {
   exit(taskId: TaskId, exitCode: number, error = ''): void {
     const held = this.#held(taskId);
     held.phase = 'exited';
+    held.isPaused = false;
     held.exitCode = exitCode;
     held.error = error;
     held.run &&= { ...held.run, finishedAtMs: this.#clock.nowMs() };
@@ -125,6 +127,18 @@ export class FakeRuntime implements Runtime {
   setHealth(taskId: TaskId, health: 'starting' | 'healthy' | 'unhealthy'): void {
     this.#held(taskId).health = health;
     this.#emit(taskId);
+  }
+
+  /** Does nothing unless the task runs. */
+  setPaused(taskId: TaskId, isPaused: boolean): void {
+    const held = this.#tasks.get(taskId);
+    if (held?.phase !== 'running') return;
+    held.isPaused = isPaused;
+    this.#emit(taskId);
+  }
+
+  isPaused(taskId: TaskId): boolean {
+    return this.#tasks.get(taskId)?.isPaused === true;
   }
 
   /** Somebody else removes it. */
@@ -346,7 +360,11 @@ export class FakeRuntime implements Runtime {
 
 function stateOf(taskId: TaskId, held: FakeTask): RuntimeTaskState {
   const { phase, exitCode, error, health } = held;
-  const container = { containerId: held.containerId, pid: phase === 'running' ? 4_242 : 0 };
+  const container = {
+    containerId: held.containerId,
+    pid: phase === 'running' ? 4_242 : 0,
+    ...(held.isPaused === true && { paused: true as const }),
+  };
   return {
     taskId,
     phase,

@@ -4,6 +4,8 @@
  * - A slot that is done starts no task until its service is changed or retried.
  * - Only a project's container starts again, and only as its restart policy allows or after a stop by its node.
  * - A slow starter does not fail for its health check before that has passed.
+ * - A sole replica with data does not fail for its health check, unless its label asks for that.
+ * - The managers learn which containers are paused.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { Task } from '../../../../src/model/objects.ts';
@@ -12,6 +14,8 @@ import { isOfProject } from '../../../../src/model/stack/project.ts';
 import { UNHEALTHY_ERROR } from '../../../../src/model/status/texts.ts';
 import { KEEP_CONTAINER_LABEL } from '../../../../src/model/workload/traits.ts';
 import { SLOW_START_LABEL } from '../../../../src/model/workload/slow-start.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
+import { REPLACE_UNHEALTHY_LABEL } from '../../../../src/model/workload/unhealthy.ts';
 import { isWanted } from '../../model/state.ts';
 import { describeRun, type Ledger, type PromiseCheck } from '../ledger.ts';
 
@@ -118,4 +122,37 @@ export function slowStarts(ledger: Ledger): PromiseCheck {
       }
     },
   };
+}
+
+export function unhealthyData(ledger: Ledger): PromiseCheck {
+  const isSoleWithData = ({ mode, labels, task }: ServiceSpec): boolean =>
+    isOfProject({ labels }) &&
+    labels[SLOW_START_LABEL] === 'true' &&
+    mode.kind === 'replicated' &&
+    mode.replicas === 1 &&
+    task.container.mounts.some(({ type, readOnly }) => type === 'volume' && !readOnly);
+  return {
+    committed(_, changes) {
+      for (const { table, id, after } of changes) {
+        if (table !== 'task' || after?.status.error.includes(UNHEALTHY_ERROR) !== true) continue;
+        const { main, specs = [] } = ledger.records.get(id) ?? {};
+        if (main?.hasPassed !== true || !specs.every(isSoleWithData)) continue;
+        if (after.status.state !== 'failed') ledger.count('check.unhealthy.kept');
+        else if (specs.some(({ labels }) => labels[REPLACE_UNHEALTHY_LABEL] === 'true'))
+          ledger.count('check.unhealthy.replaced');
+        else ledger.breach(`unhealthy: task ${id.slice(0, 5)} has failed, although it alone has its data`);
+      }
+    },
+  };
+}
+
+export function misreportedPauses(ledger: Ledger, store: Store): string[] {
+  return ledger.runs().flatMap((run) => {
+    const task = store.get('task', run.container.member.id);
+    if (task === undefined || !isWanted(task)) return [];
+    const isPaused = run.machine.engine.fake.isPaused(task.id);
+    if (isPaused) ledger.count('check.paused');
+    if (isPaused === (task.status.container?.paused === true)) return [];
+    return `pause: ${describeRun(run)} ${isPaused ? 'is paused' : 'runs'}, but its status says otherwise`;
+  });
 }
