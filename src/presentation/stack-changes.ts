@@ -11,7 +11,11 @@ import { formatBytes, formatDuration } from '../model/quantities.ts';
 import type { RouteConfig } from '../model/routes/route.ts';
 import type { Mount, NetworkAttachmentConfig, PortConfig } from '../model/spec.ts';
 import type { FieldChange, ObjectChange, StackChanges } from '../model/stack/api.ts';
-import { STOP_LABELS, STOPPED_LABEL } from '../model/stack/stopped.ts';
+import { NO_START_LABEL, NOWHERE, STOP_LABELS, STOPPED_LABEL } from '../model/stack/stopped.ts';
+import { deepEqual } from '../base/deep-equal.ts';
+import { VIRTUAL_IP_LABEL } from '../model/network/lasting-addresses.ts';
+import { CONTAINER_NAME_LABEL } from '../model/stack/compose-names.ts';
+import { DEFAULT_RESTART_LABEL } from '../model/workload/one-shot.ts';
 
 /** Tasks named for one service; the rest are counted. */
 const RESTARTS_SHOWN_MAX = 8;
@@ -176,16 +180,29 @@ export function keyText(kind: string, { path }: FieldChange): string {
   return kind === 'service' ? composePath(path) : path.join('.');
 }
 
-/** The change without the labels that `stop` has left, unless nothing else differs. */
-export function withoutStopLabels(change: ObjectChange): ObjectChange {
-  const fields = change.fields.filter(
-    ({ path }) => path[0] !== 'labels' || !STOP_LABELS.includes(path[1] ?? ''),
-  );
-  return fields.length === 0 ? change : { ...change, fields };
+/** Labels that record a command or a default. No file has them. */
+const INTERNAL_LABELS = [...STOP_LABELS, DEFAULT_RESTART_LABEL];
+
+/** The change in the file's terms: a label that stands for a key becomes that key, and internal labels go. */
+export function withoutInternalLabels(change: ObjectChange): ObjectChange {
+  const fields = change.fields.flatMap((field): FieldChange[] => {
+    const [section, label = ''] = field.path;
+    if (field.path.at(-1) === 'constraints' && Array.isArray(field.old)) {
+      const old = field.old.filter((one) => one !== NOWHERE);
+      return deepEqual(old, field.new) ? [] : [{ ...field, old }];
+    }
+    if (section !== 'labels') return [field];
+    if (label === CONTAINER_NAME_LABEL) return [{ ...field, path: ['containerName'] }];
+    if (label === VIRTUAL_IP_LABEL)
+      return [{ path: ['endpoint', 'mode'], [field.new === undefined ? 'old' : 'new']: 'vip' }];
+    return INTERNAL_LABELS.includes(label) ? [] : [field];
+  });
+  return { ...change, fields };
 }
 
 function endsStop(fields: readonly FieldChange[]): boolean {
   const oldAt = (key: string): unknown => fields.find(({ path }) => path.join('.') === key)?.old;
+  if (oldAt(`labels.${NO_START_LABEL}`) !== undefined) return true;
   const count = oldAt(`labels.${STOPPED_LABEL}`);
   return count === 'global' || (count !== undefined && oldAt('mode.replicas') === 0);
 }

@@ -10,7 +10,7 @@ import {
   restartsText,
   fieldLines,
   shownChanges,
-  withoutStopLabels,
+  withoutInternalLabels,
 } from '../../presentation/stack-changes.ts';
 
 const MARKS = {
@@ -43,7 +43,7 @@ export function printDiff(cli: CliEnv, plan: StackChanges): void {
   };
   for (const change of manifestChanges(plan)) add(change);
   for (const change of shownChanges(plan.changes))
-    add(withoutStopLabels(change), change.kind === 'service' ? restartsText(change) : '');
+    add(withoutInternalLabels(change), change.kind === 'service' ? restartsText(change) : '');
   lines.push(
     hasChanges(plan)
       ? `${counts.create} to create, ${counts.update} to update, ${counts.remove} to remove`

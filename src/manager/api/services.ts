@@ -18,6 +18,8 @@ import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { credentialActions } from '../calls/credentials.ts';
+import { withDependencyStatus } from '../../model/status/dependency-status.ts';
+import { skipDependants } from '../planning/dependencies/restarts.ts';
 import { skipDependencies } from '../planning/orchestrator/hold.ts';
 import { startedAgain } from '../controllers/stacks/retries.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
@@ -86,7 +88,8 @@ export async function updateService(
   const { service, actions } =
     params.start === true ? startedAgain(context.view, next) : { service: next, actions: [] };
   const held = skipDependencies(context.view, service, params.skipDependencies);
-  return await replace(context, current, held, signal, [...credentials, ...actions]);
+  const sparing = skipDependants(context.view, current, held, params.skipDependants);
+  return await replace(context, current, sparing, signal, [...credentials, ...actions]);
 }
 
 /**
@@ -171,7 +174,7 @@ export async function runService(
         `the last run of service ${name} is still in progress; wait for it, or replace it: swarmd service run --replace ${name}`,
       );
     }
-    const object = withRun(service, context.nowMs());
+    const object = withDependencyStatus(withRun(service, context.nowMs()), { spared: undefined });
     return [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
   };
   await commitLatest(context, build, signal);

@@ -42,6 +42,7 @@ export const serviceContracts = {
         spec: ServiceSpec;
         start?: boolean;
         skipDependencies?: readonly string[];
+        skipDependants?: readonly string[];
       } & WithRegistryAuth &
         Keyed,
       ServiceView & Warned

@@ -19,6 +19,8 @@ export interface StackTarget {
   readonly retry?: boolean;
   /** With `retry`: the names of the services that this deployment does not wait for. */
   readonly skipDependencies?: readonly string[];
+  /** The services that `restart` in their dependencies does not restart after this deployment. */
+  readonly skipDependants?: readonly string[];
 }
 
 /** One changed setting. An absent value was not set, or is not set any more. */

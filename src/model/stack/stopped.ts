@@ -12,7 +12,7 @@ export const NO_START_LABEL = 'swarmd.no-start';
 export const STOP_LABELS: readonly string[] = [STOPPED_LABEL, NO_START_LABEL, STOP_TIMEOUT_LABEL];
 
 /** No node meets it, which stops a global service. */
-const NOWHERE = `node.labels.${STOPPED_LABEL}==true`;
+export const NOWHERE = `node.labels.${STOPPED_LABEL}==true`;
 
 /** The label alone does not tell, because `service scale` leaves it in place. */
 export function isStoppedService({ labels, mode, task }: ServiceSpec): boolean {

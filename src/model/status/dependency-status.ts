@@ -44,6 +44,8 @@ export interface DependencyStatus {
   readonly seen?: readonly { readonly service: string; readonly digest: string }[];
   /** The spec version of the last restart after an updated dependency. Older tasks are outdated. */
   readonly restartVersion?: number;
+  /** The dependants that restart neither after its last update nor after its rollback. From feature level 9. */
+  readonly spared?: readonly string[];
 }
 
 interface Versioned extends WithCanaries {
@@ -71,6 +73,11 @@ export function taskSpecsInUse(service: Versioned): readonly TaskSpec[] {
 /** Whether the service's new tasks wait instead of starting. */
 export function holdsNewTasks({ dependencyStatus }: Versioned): boolean {
   return dependencyStatus?.hold !== undefined && dependencyStatus.hold.released === undefined;
+}
+
+/** Whether the last update of `dependency` leaves the dependant of this name running. */
+export function spares(dependency: Versioned | undefined, name: string): boolean {
+  return dependency?.dependencyStatus?.spared?.includes(name) === true;
 }
 
 /** The service with `status`, of which undefined members are omitted, as is an empty status. */

@@ -103,6 +103,11 @@ const acmeSecrets = anyObject
   .optional();
 
 const stackName = string('The name of the stack.');
+const skipDependants = z
+  .array(z.string().max(256))
+  .max(DEPENDENCIES_MAX)
+  .describe('The services that do not restart after this change, although they depend on it with `restart`.')
+  .optional();
 const skipDependencies = z
   .array(z.string().max(256))
   .max(DEPENDENCIES_MAX)
@@ -128,6 +133,7 @@ const stackTarget = {
     .describe('Also run again the services whose tasks have ended for good, and resume paused updates.')
     .optional(),
   skipDependencies,
+  skipDependants,
 };
 
 const override = (about: string): z.ZodType<string | null> =>
@@ -250,6 +256,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       spec: spec('ServiceSpec'),
       registryAuth,
       skipDependencies,
+      skipDependants,
       once,
       start: z
         .boolean()

@@ -187,7 +187,7 @@ export class Operator {
       const definition = { ...whole, services, disabledServices: others };
       this.#ledger.startedServices.add(name);
       return this.#apply(
-        { definition, revision: null, retry: true, skipDependencies: others },
+        { definition, revision: null, retry: true, skipDependencies: others, skipDependants: others },
         this.#anyCaller(),
       );
     },
@@ -376,7 +376,10 @@ export class Operator {
   }
 
   async #apply(
-    target: Pick<ApiParams<'stack.apply'>, 'definition' | 'revision' | 'retry' | 'skipDependencies'>,
+    target: Pick<
+      ApiParams<'stack.apply'>,
+      'definition' | 'revision' | 'retry' | 'skipDependencies' | 'skipDependants'
+    >,
     caller?: Caller,
   ): Promise<void> {
     const options = { prune: this.#dice.chance(500), atomicTimeoutMs: maybe(this.#dice, 15_000) };

@@ -12,14 +12,14 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printWarnings } from '../../output/format.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 
-type ChangeOptions = Pick<ApiParams<'service.update'>, 'start' | 'skipDependencies'>;
+type ChangeOptions = Pick<ApiParams<'service.update'>, 'start' | 'skipDependencies' | 'skipDependants'>;
 
 export async function changeService(
   cli: CliEnv,
   api: ApiConnection,
   ref: string,
   edit: (spec: ServiceSpec) => ServiceSpec,
-  { start, skipDependencies }: ChangeOptions = {},
+  { start, skipDependencies, skipDependants }: ChangeOptions = {},
 ): Promise<void> {
   await retryOnConflict(async () => {
     const { spec: before, meta } = await api.call('service.inspect', { ref });
@@ -32,7 +32,7 @@ export async function changeService(
           ref,
           version: meta.version,
           spec,
-          ...compact({ start, skipDependencies }),
+          ...compact({ start, skipDependencies, skipDependants }),
         })
       ).warnings,
     );

@@ -23,6 +23,7 @@ import { engineHolds, oncePrinter } from '../../output/engine-holds.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { POLL_MS } from '../../wait.ts';
 import { plainDeployOptions } from '../stack/deploy-options.ts';
+import { requireUnpaused } from '../stack/paused.ts';
 import { waitForStack } from '../stack/wait.ts';
 import { type DeployedProject, hasFinishedSlot, isStartable, SERVICES_ARGUMENT } from './deployed.ts';
 import { INTERRUPTED, removeOneOff } from './one-off.ts';
@@ -245,6 +246,7 @@ async function start(
   await warnOfNewContainers(cli, api, { services, tasks });
   await warnOfEditedFiles(cli, api, command, services);
   for (const { id } of services) await startService(cli, api, id);
+  requireUnpaused(stack, namesOf(inStartOrder(project)), tasks);
   return await awaitServices(cli, api, stack, services, { ...wait, earlierTasks: tasks });
 }
 

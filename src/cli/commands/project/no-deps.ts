@@ -1,4 +1,4 @@
-/** `--no-deps`: the named services wait only for one another. */
+/** Keeps a command to its services: they wait only for one another, and restart only one another. */
 import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
@@ -15,6 +15,19 @@ export async function skippingOthers(
   const needed = new Set(specs.flatMap(({ dependsOn = [] }) => dependsOn.map(({ service }) => service)));
   const others = needed.difference(new Set(specs.map(({ name }) => name)));
   return others.size > 0 && (await clusterLevel(api)) >= LEVEL_0_4 ? { skipDependencies: [...others] } : {};
+}
+
+/** The option that leaves the stack's dependants outside `specs` running. Older managers would refuse it. */
+export async function sparingOthers(
+  api: ApiConnection,
+  stack: string,
+  specs: readonly ServiceSpec[],
+): Promise<Pick<DeployOptions, 'skipDependants'>> {
+  const own = new Set(specs.map(({ name }) => name));
+  const others = (await api.call('service.list', { stack })).flatMap(({ spec: { name, dependsOn = [] } }) =>
+    !own.has(name) && dependsOn.some(({ service, restart }) => restart && own.has(service)) ? name : [],
+  );
+  return others.length > 0 && (await clusterLevel(api)) >= LEVEL_0_4 ? { skipDependants: others } : {};
 }
 
 /** Later changes of a service must not wait either for a dependency that nothing starts. */

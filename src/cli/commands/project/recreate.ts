@@ -5,11 +5,12 @@ import type { ObjectChange } from '../../../model/stack/api.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { serviceFields } from '../../../stacks/plan/fields.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
 import { removeServices } from './remove.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { isStoppedService } from '../../../model/stack/stopped.ts';
+import { isStoppedService, started } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
 import { applyStack, plannedChanges } from '../stack/deployment.ts';
 import { waitForStack } from '../stack/wait.ts';
@@ -134,6 +135,16 @@ export async function deployMissing(
     plan.services,
     plan.services.map(({ name }) => name),
   );
+  const kept = names.flatMap((name) => byName.get(name) ?? []);
+  const scaled = (spec: ServiceSpec): ServiceSpec => {
+    const mode = plan.services.find(({ name }) => name === spec.name)?.mode;
+    if (mode?.kind !== 'replicated' || spec.mode.kind !== 'replicated' || spec.autoscale) return spec;
+    return { ...spec, mode: { ...spec.mode, replicas: mode.replicas } };
+  };
+  const laterChanges = kept.flatMap(({ id, spec }): ObjectChange[] => {
+    const fields = serviceFields(spec, scaled(started(spec)));
+    return fields.length === 0 ? [] : [{ kind: 'service', name: spec.name, action: 'update', id, fields }];
+  });
   const deployed = await applyStack(
     cli,
     api,
@@ -141,19 +152,14 @@ export async function deployMissing(
       plan,
       names.filter((name) => !byName.has(name)),
     ),
-    options,
+    { ...options, laterChanges },
   );
   if (deployed === null) return 0;
   const tasks = await api.call('task.list', { service: null, node: null, stack: plan.name });
   const changed = new Set(deployed.changed);
-  for (const service of names.flatMap((name) => byName.get(name) ?? [])) {
-    const mode = plan.services.find(({ name }) => name === service.spec.name)?.mode;
+  for (const service of kept) {
     const starts = !isJob(service.spec) && isStartable(service, tasks);
     if (starts) changed.add(service.spec.name);
-    const scaled = (spec: ServiceSpec): ServiceSpec => {
-      if (mode?.kind !== 'replicated' || spec.mode.kind !== 'replicated' || spec.autoscale) return spec;
-      return { ...spec, mode: { ...spec.mode, replicas: mode.replicas } };
-    };
     await (starts ? startService : changeService)(cli, api, service.id, scaled, options);
   }
   return await waitForStack(cli, api, { ...deployed, services: names, changed }, options);

@@ -11,7 +11,7 @@ import { hasRun, isLive } from '../../../model/task-state.ts';
 import { keepsItsContainer } from '../../../model/workload/in-place.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
-import { skippingOthers } from './no-deps.ts';
+import { skippingOthers, sparingOthers } from './no-deps.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
@@ -50,7 +50,12 @@ async function restart(
   // The managers restart the dependants of a service whose tasks are replaced.
   const updated = replaced.filter((service) => !isStartable(service, tasks));
   const unasked = withFollowers(all, updated).filter((service) => !project.services.includes(service));
-  if (!deps && unasked.length > 0)
+  const spared = await sparingOthers(
+    api,
+    stack,
+    chosen.map(({ spec }) => spec),
+  );
+  if (!deps && unasked.length > 0 && spared.skipDependants === undefined)
     throw failedPrecondition(
       `${unasked.map(({ spec }) => spec.name).join(', ')} would restart too, because of "restart: true" in depends_on; nothing was changed`,
     );
@@ -71,7 +76,10 @@ async function restart(
         [service, ...followed].map(({ spec }) => spec),
       );
       if (updated.includes(service))
-        await changeService(cli, api, service.id, (spec) => restarted(spec, labels), skipped);
+        await changeService(cli, api, service.id, (spec) => restarted(spec, labels), {
+          ...skipped,
+          ...spared,
+        });
       else if (isStartable(service, tasks) || hasFinishedSlot(service, tasks))
         await startService(cli, api, service.id, undefined, skipped);
     }

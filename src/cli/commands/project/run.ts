@@ -26,6 +26,7 @@ import { applyStack, reportWarnings } from '../stack/deployment.ts';
 import { warnOfOtherFiles } from '../stack/other-files.ts';
 import { TRAEFIK_FLAG } from '../stack/traefik-labels.ts';
 import { warnOfUnshared } from './binds/unshared.ts';
+import { sparingOthers } from './no-deps.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
@@ -142,6 +143,7 @@ async function prepare(
   let changes: readonly ObjectChange[] = [];
   await applyStack(cli, api, builds.length > 0 ? others : await keepBuiltImages(api, others), {
     ...options,
+    ...(await sparingOthers(api, plan.name, others.services)),
     quiet: true,
     retry: true,
     prune: flags.removeOrphans === true,

@@ -13,7 +13,7 @@ import { REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options
 import { deployStack, reportWarnings } from '../stack/deployment.ts';
 import { hintAtTraefikLabels, TRAEFIK_FLAG } from '../stack/traefik-labels.ts';
 import { createContainers } from './no-start.ts';
-import { skippingOthers, withoutAbsentDependencies } from './no-deps.ts';
+import { skippingOthers, sparingOthers, withoutAbsentDependencies } from './no-deps.ts';
 import { warnOfUnshared } from './binds/unshared.ts';
 import { nameOf, SERVICES_ARGUMENT } from './deployed.ts';
 import { type ProjectFlags, withProjectFlags, isOn } from './find-project.ts';
@@ -186,9 +186,10 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
       .filter((name) => (isForced && names.includes(name)) || whole.outdated?.has(name));
     const recreated = options.atomic ? [] : due;
     const renewed = flags.renewAnonVolumes === true ? withNewVolumes(cli, plan, names, options) : options;
+    const sparing = { ...renewed, ...(await sparingOthers(api, plan.name, plan.services)) };
     if (flags.start === false)
-      return await createContainers(cli, api, plan, flags.recreate ? recreated : null, renewed);
-    const ordered = { ...renewed, ...(await skippingOthers(api, plan.services)) };
+      return await createContainers(cli, api, plan, flags.recreate ? recreated : null, sparing);
+    const ordered = { ...sparing, ...(await skippingOthers(api, plan.services)) };
     const monitored = withMonitor(plan, ordered, recreated);
     const deploy = async (): Promise<number> => {
       if (!flags.recreate) return await deployMissing(cli, api, plan, monitored);

@@ -40,6 +40,10 @@ export interface DeployOptions {
   readonly retry?: boolean;
   /** The services that the deployment does not wait for. */
   readonly skipDependencies?: readonly string[];
+  /** The services that `restart` in their dependencies does not restart after this deployment. */
+  readonly skipDependants?: readonly string[];
+  /** What the command changes after the deployment. The diff shows it too. */
+  readonly laterChanges?: StackChanges['changes'];
   /** One line for the history. */
   readonly note?: string;
   /** The package that the files come from. */

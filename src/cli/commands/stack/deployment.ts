@@ -91,7 +91,7 @@ export async function targetOf(
   api: ApiConnection,
   plan: StackPlan,
   existing: readonly Service[],
-  { prune, withImages, package: from, retry, skipDependencies }: DeployOptions,
+  { prune, withImages, package: from, retry, skipDependencies, skipDependants }: DeployOptions,
 ): Promise<StackTarget> {
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, existing);
@@ -103,6 +103,7 @@ export async function targetOf(
     prune,
     ...(retries && { retry: true }),
     ...(skipDependencies && { skipDependencies }),
+    ...(skipDependants && { skipDependants }),
   };
   if (plan.manifests !== undefined)
     return { ...target, definition: null, manifests: withChoices(plan.manifests, services) };
@@ -194,12 +195,12 @@ export function warnOfPlan(cli: CliEnv, { warnings }: StackChanges): void {
 async function planTarget(
   api: ApiConnection,
   target: StackTarget,
-  { digest, check }: DeployOptions,
+  { digest, check, laterChanges = [] }: DeployOptions,
 ): Promise<StackChanges> {
   const plan = await api.call('stack.plan', target);
   if (digest !== undefined && digest !== plan.digest) throw planChanged(target.stack);
   check?.(plan);
-  return plan;
+  return { ...plan, changes: [...plan.changes, ...laterChanges] };
 }
 
 function planChanged(stack: string, cause?: unknown): SwarmdError {

@@ -20,6 +20,8 @@ import type { DeployOptions } from './deploy-options.ts';
 import { withSignal } from '../../connection/host.ts';
 import { FailureOutput } from '../../failure-output.ts';
 import { hasEnded, hasFailed, isLive } from '../../../model/task-state.ts';
+import { spares } from '../../../model/status/dependency-status.ts';
+import { isFrozen, requireUnpaused } from './paused.ts';
 import { warnOfOtherFiles } from './other-files.ts';
 import { reportTaskWarnings } from './task-warnings.ts';
 
@@ -57,7 +59,10 @@ export async function waitForStack(
   options: DeployOptions,
 ): Promise<number> {
   if (deployed === null) return 0;
+  const hasPaused = options.retry === true && (await checkPauses(api, deployed, deployed.changed));
   const exitCode = options.detach ? 0 : await waitForOutcome(cli, api, deployed, options);
+  if (hasPaused && exitCode === 0 && !options.detach && !cli.interrupt.aborted)
+    await checkPauses(api, deployed, new Set());
   if (deployed.hasSharedBundles === true || (!options.detach && options.retry === true))
     await reportTaskWarnings(cli, api, deployed, options.detach ? deployed.changed : undefined);
   if (deployed.hasSharedBundles === true && !cli.interrupt.aborted) {
@@ -68,6 +73,23 @@ export async function waitForStack(
   }
   if (deployed.hasRoutes === true) await reportRoutes(cli, api, { stack: deployed.stack }, options.quiet);
   return exitCode;
+}
+
+/** Throws for a paused container, unless the updates of `changing` may end it. Resolves to whether one is paused. */
+async function checkPauses(
+  api: ApiConnection,
+  { stack, services }: Deployed,
+  changing: ReadonlySet<string>,
+): Promise<boolean> {
+  const tasks = await api.call('task.list', { service: null, node: null, stack });
+  if (!tasks.some(isFrozen)) return false;
+  const ending = changing.union(new Set(restartedWith(await readStack(api, stack), changing)));
+  requireUnpaused(
+    stack,
+    services.filter((name) => !ending.has(name)),
+    tasks,
+  );
+  return true;
 }
 
 async function waitForOutcome(
@@ -139,9 +161,15 @@ export function restartedWith(
   changed: ReadonlySet<string>,
 ): string[] {
   const names = new Set(changed);
+  const isSpared = (name: string): boolean =>
+    changed.values().some((one) => spares(states.get(one)?.service, name));
   for (const cause of names)
     for (const [name, { service, tasks }] of states)
-      if (service.spec.dependsOn?.some((one) => one.restart && one.service === cause) && tasks.some(isLive))
+      if (
+        service.spec.dependsOn?.some((one) => one.restart && one.service === cause) &&
+        tasks.some(isLive) &&
+        !isSpared(name)
+      )
         names.add(name);
   return [...names.difference(changed)];
 }

@@ -27,6 +27,7 @@ import { credentialActions } from '../../calls/credentials.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
 import { cancelRemovals } from '../../planning/dependencies/networks.ts';
+import { skipDependants } from '../../planning/dependencies/restarts.ts';
 import type { DraftStore } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
 import { serviceStopWarnings } from '../../planning/forecast/stop-warnings.ts';
@@ -260,7 +261,7 @@ function writtenServices(
   view: StateView,
   context: DeploymentContext,
   plan: DeploymentPlan,
-  { definition, by }: DeploymentRequest,
+  { definition, by, skipDependants: spared }: DeploymentRequest,
 ): Map<string, Service> {
   const isRollback = definition === null;
   const nowMs = context.nowMs();
@@ -274,8 +275,13 @@ function writtenServices(
       written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
     }
   }
-  for (const [name, service] of written)
-    written.set(name, withTaskLevel(service, view.get('service', service.id), clusterLevel(view)));
+  for (const [name, service] of written) {
+    const before = view.get('service', service.id);
+    written.set(
+      name,
+      withTaskLevel(skipDependants(view, before, service, spared), before, clusterLevel(view)),
+    );
+  }
   return written;
 }
 

@@ -26,7 +26,7 @@ import { dependencyIndex } from '../../state/dependency-index.ts';
 import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { blockerOf, rollbacksOf, type Survey, withoutDeadlock } from './blockers.ts';
-import { currentDigests, owesRestart, restarted } from './restarts.ts';
+import { currentDigests, owesRestart, restarted, sparedInTurn } from './restarts.ts';
 
 /** How often one plan looks at a service. The next plan continues, because a changed service marks its watchers. */
 const VISITS_MAX = 4;
@@ -80,7 +80,8 @@ function nextState(survey: Survey, service: Service): Service {
   const fields = { service: service.spec.name };
   if (hold === undefined) {
     builder.notes.push({ message: 'restarting a service after an update of its dependency', fields });
-    return restarted(caughtUp(), builder.context.nowMs);
+    const spared = sparedInTurn(view, service);
+    return withDependencyStatus(restarted(caughtUp(), builder.context.nowMs), { spared });
   }
   if (blocker !== undefined) {
     builder.notes.push({ message: 'updating a service before a dependency that needs its place', fields });

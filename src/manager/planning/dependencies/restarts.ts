@@ -1,10 +1,16 @@
 /** Restarts a service after an update of a dependency that has `restart`. */
 import { hash } from 'node:crypto';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import type { Service } from '../../../model/objects.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
-import { type DependencyStatus, withDependencyStatus } from '../../../model/status/dependency-status.ts';
-import { taskEndpoint } from '../../../model/task-currency.ts';
+import {
+  type DependencyStatus,
+  spares,
+  withDependencyStatus,
+} from '../../../model/status/dependency-status.ts';
+import { runSameTasks, taskEndpoint } from '../../../model/task-currency.ts';
 import { withRun } from '../orchestrator/schedules.ts';
 import { canonicalText } from '../../../base/canonical-text.ts';
 import type { StateView } from '../../state/view.ts';
@@ -49,10 +55,39 @@ function seenBy({ dependencyStatus }: Service): ReadonlyMap<string, string> {
 
 /** Whether a dependency with `restart` was updated since the service's tasks were released. */
 export function owesRestart(view: StateView, service: Service): boolean {
-  if (service.dependencyStatus?.seen === undefined) return false;
+  return restartCauses(view, service).length > 0;
+}
+
+function restartCauses(view: StateView, service: Service): Service[] {
+  if (service.dependencyStatus?.seen === undefined) return [];
   const known = seenBy(service);
   const current = currentDigests(view, service) ?? [];
-  return current.some(({ service: name, digest }) => (known.get(name) ?? digest) !== digest);
+  return current
+    .filter(({ service: name, digest }) => (known.get(name) ?? digest) !== digest)
+    .flatMap(({ service: name }) => view.byName('service', name) ?? [])
+    .filter((dependency) => !spares(dependency, service.spec.name));
+}
+
+/** `after`, whose change from `before` does not restart the dependants `names`. */
+export function skipDependants(
+  view: StateView,
+  before: Service | undefined,
+  after: Service,
+  names: readonly string[] = [],
+): Service {
+  if (names.length === 0 || clusterLevel(view) < LEVEL_0_4) return after;
+  const isSame =
+    before !== undefined && digestOf(before) === digestOf(after) && runSameTasks(before.spec, after.spec);
+  return isSame ? after : withDependencyStatus(after, { spared: names });
+}
+
+/**
+ * The dependants that the service's due restart spares: those that all its causes spare. If `up app` updates
+ * db, app restarts after db, but a proxy that follows app was not named, and runs on.
+ */
+export function sparedInTurn(view: StateView, service: Service): DependencyStatus['spared'] {
+  const [first, ...others] = restartCauses(view, service);
+  return first?.dependencyStatus?.spared?.filter((name) => others.every((one) => spares(one, name)));
 }
 
 /** The service with all its tasks outdated, or the job with a new run. Its spec and its rollback target stay. */

@@ -22,6 +22,8 @@ import { laterThan } from '../../state/deadline.ts';
 import { abandoned, startingStatus, withCanaries } from './canary-changes.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { rejectionText, updateFailureText } from '../../../model/status/texts.ts';
+import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
+import { runSameTasks } from '../../../model/task-currency.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies or live files differ. */
@@ -109,7 +111,9 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, 
   const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
   if (!deepEqual(service.spec, spec)) {
-    const changed = holdChange(service, withSpec(service, spec, nowMs), 'update');
+    const held = holdChange(service, withSpec(service, spec, nowMs), 'update');
+    const changed =
+      isReturn || runSameTasks(service.spec, spec) ? held : withDependencyStatus(held, { spared: undefined });
     const keepsTarget = deepEqual(
       withoutStop(service.spec),
       withoutStop(keepScaledReplicas(spec, service.spec)),

@@ -9,7 +9,7 @@ import { normalize } from 'node:path/posix';
 import { type Duplex, PassThrough } from 'node:stream';
 import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../../../base/clock.ts';
-import { failedPrecondition } from '../../../base/errors.ts';
+import { failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import { INGRESS_ENGINE_PREFIX } from '../../../model/network/engine-names.ts';
 import { NETWORK_LABEL } from './container-options.ts';
@@ -64,7 +64,9 @@ export class DockerChannels {
   ): Promise<TaskChannel> {
     switch (purpose.kind) {
       case 'exec':
-        return await this.#exec(info.Id, purpose, signal);
+        return await this.#exec(info.Id, purpose, signal).catch((error: unknown) => {
+          throw hasCode(error, 'CONFLICT') ? execRefusal(info, error) : error;
+        });
       case 'attach':
         return await this.#attach(info, purpose, signal, onAbandoned);
       case 'copy-out':
@@ -306,6 +308,14 @@ export function rejectTmpfsPath(
 /** The initial terminal size, for engines that accept it with the command (25 and newer). */
 function consoleSize(size: TerminalSize | undefined): object {
   return size === undefined ? {} : { ConsoleSize: [size.rows, size.columns] };
+}
+
+/** The engine's own message has only the container's id. */
+function execRefusal({ Name, State }: Dockerode.ContainerInspectInfo, cause: unknown): SwarmdError {
+  const state = State.Paused
+    ? 'is paused; unpause it first'
+    : 'is not running; it has exited or is restarting';
+  return new SwarmdError('CONFLICT', `container ${Name.slice(1)} ${state}`, { cause });
 }
 
 interface ExecState {

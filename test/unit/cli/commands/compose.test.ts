@@ -588,3 +588,53 @@ test('a command also waits for the active dependants that it restarts', () => {
   ]);
   assert.deepEqual(restartedWith(states, new Set(['db'])), ['web', 'proxy']);
 });
+
+test('up spares the dependants that it was not asked for', async (t) => {
+  const { cli, compose } = await project(
+    t,
+    'services: {db: {image: "db:1$TAG"}, web: {image: a, links: [db]}}',
+  );
+  await compose('up --no-wait');
+  for (const [tag, words, spared] of [
+    ['a', 'db', ['app_web']],
+    ['b', 'web', undefined],
+    ['b', '--force-recreate db', ['app_web']],
+  ] as const) {
+    cli.env['TAG'] = tag;
+    await compose(`up --no-wait ${words}`);
+    assert.deepEqual(cli.node.log.store.byName('service', 'app_db')?.dependencyStatus?.spared, spared);
+  }
+});
+
+test('up and start fail while a container of their services stays paused', async (t) => {
+  const { cli, compose } = await project(t);
+  await compose('up --no-wait');
+  const container = { containerId: 'c', pid: 1, paused: true } as const;
+  const task = makeTask('t', { status: { state: 'running', container } });
+  editList<unknown>(cli, 'task.list', () => [
+    { ...task, serviceAnnotations: { name: 'app_db', labels: {} } },
+  ]);
+  for (const line of ['up', 'up --no-wait web', 'up --no-recreate', 'start'])
+    assert.match(await compose(line, 1), /cannot start a paused container.*unpause db"/);
+  await compose('up --no-wait cache');
+  await compose('up --no-wait --force-recreate db');
+});
+
+test('up shows what it scales and starts, without internal labels', async (t) => {
+  const text = (more: string) =>
+    `services: {a: {image: a}, b: {image: b, ${more}}, c: {image: c, deploy: {mode: global}}}`;
+  const { cli, compose } = await project(t, text(''));
+  await compose('up --no-wait');
+  assert.match(
+    await compose('up --no-wait --no-recreate --scale a=3'),
+    /replicas: 1 -> 3\n.*\n0 to create, 1 to/,
+  );
+  await compose('stop -t 1');
+  writeFileSync(
+    join(cli.cwd, 'app.yml'),
+    text('restart: always, container_name: bee, deploy: {endpoint_mode: vip}'),
+  );
+  const output = await compose('up --no-wait');
+  assert.match(output, /container_name: \(not set\) -> bee\n +deploy.endpoint_mode: \(not set\) -> vip/);
+  assert.doesNotMatch(output, /swarmd\./);
+});

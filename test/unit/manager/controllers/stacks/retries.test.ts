@@ -137,6 +137,23 @@ test('a skipped dependency does not hold that deployment, but holds the next', a
   assert.deepEqual(project.states('web'), ['shutdown', 'shutdown', 'running']);
 });
 
+test('a skipped dependant restarts neither in turn, later nor for a rollback, but after the next update', async () => {
+  const project = new Project(LEVEL_0_4);
+  const text = (image: string) =>
+    `db: {image: ${image}}, app: {image: a, links: [db]}, proxy: {image: a, links: [app]}, cron: {image: a, links: [db]}`;
+  const runs = () => ['app', 'proxy', 'cron'].map((key) => project.states(key).length);
+  await project.up(text('a'));
+  await project.up(text('b'), true, { skipDependants: ['shop_proxy', 'shop_cron'] });
+  await project.up(text('b'));
+  assert.deepEqual(runs(), [2, 1, 1]);
+  await project.apply({ stack: 'shop', definition: null, revision: 1, prune: false });
+  await project.run(40);
+  assert.deepEqual(runs(), [3, 1, 1]);
+  await project.up(text('c'));
+  await project.run(20);
+  assert.deepEqual(runs(), [4, 2, 2]);
+});
+
 test('a post_start that an earlier release ignored restarts nothing, and a new one does', async () => {
   const web = `image: a, deploy: {labels: [${PROJECT_LABEL}=true]}`;
   for (const [level, restarts] of [
