@@ -270,6 +270,8 @@ export interface Service {
   readonly specVersion: number;
   /** In a project, the feature level at which a deployment last changed its container. Absent below 9. */
   readonly taskLevel?: number;
+  /** In a project, the feature level at which a deployment created it. Absent below 9. */
+  readonly firstLevel?: number;
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
   /** The rights of the non-admin who last updated it, within which the leader continues or rolls back that update. */

@@ -25,7 +25,8 @@ export function keepIgnoredKeys(spec: ServiceSpec, found: Service): ServiceSpec 
 /** Records that a deployment has created the service or changed its container, with all keys. */
 export function withTaskLevel(service: Service, before: Service | undefined, taskLevel: number): Service {
   const isNew = !deepEqual(service.spec.task.container, before?.spec.task.container);
-  return isNew && taskLevel >= LEVEL_0_4 && isOfProject(service.spec) ? { ...service, taskLevel } : service;
+  if (!isNew || taskLevel < LEVEL_0_4 || !isOfProject(service.spec)) return service;
+  return { ...service, taskLevel, ...(before === undefined && { firstLevel: taskLevel }) };
 }
 
 /** Names the services that are `planned` without such keys, although they are `written` with them. */

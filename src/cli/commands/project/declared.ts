@@ -37,7 +37,8 @@ export async function findDeclared(
   const deployed = whole.all.map(({ spec }) => spec.name);
   const needsFiles =
     keys.length === 0 ? flags.file.length > 0 : keys.some((key) => !deployed.includes(`${stack}_${key}`));
-  const plan = needsFiles && !flags.file.includes('-') ? await planIfLoadable(findProject(cli, flags)) : null;
+  const plan =
+    needsFiles && !flags.file.includes('-') ? await planIfLoadable(findProject(cli, command)) : null;
   if (keys.length === 0 && plan === null) return whole;
   const declared = declaredNames(plan);
   const wanted =

@@ -10,7 +10,7 @@ import { groupSlots } from '../../../model/slots/slot.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { type ProjectFlags, projectName } from './find-project.ts';
+import { projectName } from './find-project.ts';
 import { hasStarted, keyOf } from '../../../model/stack/compose-names.ts';
 
 export { hasStarted, keyOf };
@@ -43,7 +43,7 @@ export async function findDeployed(
   command: SwarmdCommand,
   keys: readonly string[],
 ): Promise<DeployedProject> {
-  const stack = await projectName(cli, command.opts<ProjectFlags>());
+  const stack = await projectName(cli, command);
   const project = await readDeployed(api, stack);
   const names = project.all.map(({ spec }) => spec.name);
   const wanted = keys.length === 0 ? names : keys.map((key) => nameOf(stack, names, key));

@@ -46,8 +46,8 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
   const flags = command.opts<DownFlags>();
   if (flags.rmi !== undefined)
     printError(cli, 'warning: --rmi removes no image; see "swarmd image ls" for those that were built');
-  const project = await projectOf(cli, flags, flags.volumes === true);
-  const name = await projectName(cli, flags, project);
+  const project = await projectOf(cli, command, flags.volumes === true);
+  const name = await projectName(cli, command, project);
   const plan =
     project && flags.volumes === true
       ? await loadSources(cli, project.input, project.files)
@@ -72,10 +72,15 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
 }
 
 /** Null for a project that is only named: there is no compose file, or the command can do without it. */
-async function projectOf(cli: CliEnv, flags: ProjectFlags, deletesVolumes: boolean): Promise<Project | null> {
+async function projectOf(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  deletesVolumes: boolean,
+): Promise<Project | null> {
+  const flags = command.opts<ProjectFlags>();
   const isNamed = Boolean(flags.projectName ?? cli.env['COMPOSE_PROJECT_NAME']);
   if (isNamed && !deletesVolumes && flags.file.includes('-')) return null;
-  return await findProject(cli, flags).catch((error: unknown) => {
+  return await findProject(cli, command).catch((error: unknown) => {
     if (isNamed && (!deletesVolumes || (flags.file.length === 0 && hasCode(error, 'COMPOSE')))) return null;
     throw error;
   });

@@ -41,8 +41,26 @@ export function withProjectFlags(command: SwarmdCommand): SwarmdCommand {
 }
 
 /** Reads the project's files. Throws COMPOSE if there are none. */
-export async function findProject(cli: CliEnv, flags: ProjectFlags): Promise<Project> {
-  const { composeFile, directory, envFile } = await locate(cli, flags);
+export async function findProject(cli: CliEnv, command: SwarmdCommand): Promise<Project> {
+  const flags = command.opts<ProjectFlags>();
+  const isElsewhere = flags.projectDirectory !== undefined && flags.file.length === 0;
+  if (!isElsewhere && cli.env['PWD'] !== undefined) return await readProject(cli, flags);
+  let stdin: ReturnType<CliEnv['readStdin']> | undefined;
+  const once: CliEnv = { ...cli, readStdin: () => (stdin ??= cli.readStdin()) };
+  const { chooseReading } = await import('../../../compat/cli/former-scopes.ts');
+  return await chooseReading(cli, command, isElsewhere ? 'dotEnv' : 'pwd', (isFormer) =>
+    readProject(isFormer ? once : withPwd(once), flags, isFormer),
+  );
+}
+
+/** Files use `${PWD}`, which `sudo` and systemd do not set. */
+function withPwd(cli: CliEnv): CliEnv {
+  return { ...cli, env: { ...cli.env, PWD: cli.env['PWD'] ?? cli.cwd } };
+}
+
+/** @param isFormer read it as 0.3.0 did, and do not repeat the warnings of the present reading. */
+async function readProject(cli: CliEnv, flags: ProjectFlags, isFormer = false): Promise<Project> {
+  const { composeFile, directory, envFile } = await locate(cli, flags, isFormer);
   if (composeFile.length === 0)
     throw new SwarmdError(
       'COMPOSE',
@@ -75,12 +93,13 @@ interface Location {
   readonly envFile: readonly string[];
 }
 
-async function locate(cli: CliEnv, flags: ProjectFlags): Promise<Location> {
-  const composeFile = flags.file.length > 0 ? flags.file : await defaultFiles(cli, flags);
+async function locate(cli: CliEnv, flags: ProjectFlags, isFormer = false): Promise<Location> {
+  const base = isFormer ? cli.cwd : resolve(cli.cwd, flags.projectDirectory ?? '.');
+  const composeFile = flags.file.length > 0 ? flags.file : await defaultFiles(cli, flags, base, isFormer);
   const first = composeFile.find((file) => file !== '-');
   const directory = resolve(cli.cwd, flags.projectDirectory ?? dirname(first ?? '.'));
-  // The .env of the working directory counts only if no file is named, and then takes precedence.
-  const envFile = variableFiles(cli, flags, flags.file.length > 0 ? [directory] : [directory, cli.cwd]);
+  // The .env where the search begins counts only if no file is named, and then takes precedence.
+  const envFile = variableFiles(cli, flags, flags.file.length > 0 ? [directory] : [directory, base]);
   return { composeFile, directory, envFile };
 }
 
@@ -90,7 +109,7 @@ async function variablesIn(cli: CliEnv, envFile: readonly string[]): Promise<Loo
 
 /** The shell's variables, and below them those of the project's `.env`. It needs no compose file. */
 export async function projectVariables(cli: CliEnv, flags: ProjectFlags): Promise<Lookup> {
-  return await variablesIn(cli, (await locate(cli, flags)).envFile);
+  return await variablesIn(withPwd(cli), (await locate(withPwd(cli), flags)).envFile);
 }
 
 /** Whether a variable such as COMPOSE_REMOVE_ORPHANS is switched on. */
@@ -106,36 +125,42 @@ function readMode(path: string): number | undefined {
 /** Reads no more than the name, so that a project whose variables are missing can still be operated and removed. */
 export async function projectName(
   cli: CliEnv,
-  flags: ProjectFlags,
+  command: SwarmdCommand,
   found: Project | null = null,
 ): Promise<string> {
-  const named = flags.projectName ?? (cli.env['COMPOSE_PROJECT_NAME'] || undefined);
+  const named = command.opts<ProjectFlags>().projectName ?? (cli.env['COMPOSE_PROJECT_NAME'] || undefined);
   if (named !== undefined) return named;
   const { readStackName } = await import('../../../stacks/compose/load-stack.ts');
-  return readStackName((found ?? (await findProject(cli, flags))).input);
+  return readStackName((found ?? (await findProject(cli, command))).input);
 }
 
 /** The files that COMPOSE_FILE lists, or else the nearest compose file and its override. */
-async function defaultFiles(cli: CliEnv, flags: ProjectFlags): Promise<readonly string[]> {
+async function defaultFiles(
+  cli: CliEnv,
+  flags: ProjectFlags,
+  base: string,
+  isQuiet: boolean,
+): Promise<readonly string[]> {
   const start = resolve(cli.cwd, flags.projectDirectory ?? '.');
-  const environment = await variablesIn(cli, variableFiles(cli, flags, [cli.cwd]));
+  const environment = await variablesIn(cli, variableFiles(cli, flags, [base]));
   const listed = environment('COMPOSE_FILE') ?? '';
   if (listed !== '') return listed.split(environment('COMPOSE_PATH_SEPARATOR') || ':');
   for (let directory = start; ; directory = dirname(directory)) {
-    const main = preferredFile(cli, directory, DEFAULT_FILES);
-    if (main.length > 0) return [...main, ...preferredFile(cli, directory, OVERRIDE_FILES)];
+    const main = preferredFile(cli, directory, DEFAULT_FILES, isQuiet);
+    if (main.length > 0) return [...main, ...preferredFile(cli, directory, OVERRIDE_FILES, isQuiet)];
     if (directory === dirname(directory)) return [];
   }
 }
 
 /** The first of `names` that is in the directory, as a list of at most one. Warns of the others. */
-function preferredFile(cli: CliEnv, directory: string, names: readonly string[]): string[] {
+function preferredFile(cli: CliEnv, directory: string, names: readonly string[], isQuiet: boolean): string[] {
   const [chosen, ...others] = existingFiles(
     cli,
     names.map((name) => join(directory, name)),
   );
   if (chosen === undefined) return [];
-  if (others.length > 0) printError(cli, `warning: using ${chosen}, and not ${others.join(' or ')}`);
+  if (others.length > 0 && !isQuiet)
+    printError(cli, `warning: using ${chosen}, and not ${others.join(' or ')}`);
   return [chosen];
 }
 

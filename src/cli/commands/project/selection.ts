@@ -5,7 +5,7 @@ import type { SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { loadAnyFormat } from '../stack/manifests.ts';
 import { nameOf } from './deployed.ts';
-import { findProject, type Project, type ProjectFlags } from './find-project.ts';
+import { findProject, type Project } from './find-project.ts';
 
 export interface ProjectPlan extends StackPlan {
   /** The services of inactive profiles, which may share data with the others later. Absent if they do not load. */
@@ -26,7 +26,7 @@ export async function loadSelection(
   keys: readonly string[],
   isDeployed = false,
 ): Promise<Selection> {
-  const { input: whole, files } = await findProject(cli, command.opts<ProjectFlags>());
+  const { input: whole, files } = await findProject(cli, command);
   const input = keys.length === 0 ? whole : { ...whole, selected: keys };
   const plan = await loadAnyFormat(cli, command, input, files, isDeployed);
   const enabled = plan.services.map(({ name }) => name);

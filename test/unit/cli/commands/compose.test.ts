@@ -1,6 +1,6 @@
 /** `swarmd compose`, against managers that store stacks. No task runs. */
 import assert from 'node:assert/strict';
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -637,4 +637,28 @@ test('up shows what it scales and starts, without internal labels', async (t) =>
   const output = await compose('up --no-wait');
   assert.match(output, /container_name: \(not set\) -> bee\n +deploy.endpoint_mode: \(not set\) -> vip/);
   assert.doesNotMatch(output, /swarmd\./);
+});
+
+test('PWD and --project-directory follow Compose, except in a project of an earlier release', async (t) => {
+  const { cli } = await project(t);
+  mkdirSync(join(cli.cwd, 'sub'));
+  writeFileSync(
+    join(cli.cwd, 'sub/compose.yaml'),
+    'services: {a: {image: "$IMAGE", working_dir: $PWD/data}}',
+  );
+  writeFileSync(join(cli.cwd, 'sub/.env'), 'IMAGE=inner');
+  writeFileSync(join(cli.cwd, '.env'), 'IMAGE=outer');
+  const { log } = cli.node;
+  const service = () => log.store.byName('service', 'sub_a') ?? assert.fail();
+  const up = async (...flags: string[]) => {
+    const { stderr } = await cli.run('compose', ...flags, 'up', '--no-wait');
+    const { image, dir } = service().spec.task.container;
+    return [image.slice(0, 5), dir, stderr.includes('until "down"')];
+  };
+  for (const run of ['first', 'second'])
+    assert.deepEqual(await up('--project-directory', 'sub'), ['inner', `${cli.cwd}/data`, false], run);
+  const { firstLevel: _level, ...object } = service();
+  log.apply([{ kind: 'update', table: 'service', object, expect: object.meta.version }]);
+  assert.deepEqual(await up('--project-directory', 'sub'), ['outer', '/data', true]);
+  assert.deepEqual(await up('-f', 'sub/compose.yaml'), ['inner', '/data', true]);
 });
