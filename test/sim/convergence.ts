@@ -73,6 +73,7 @@ export function convergenceProblems(
     wasDeleted: () => false,
     couldNotMove: () => false,
     missedDeadline: () => false,
+    failedInPlace: () => false,
     specsOf: () => [],
   };
   for (const service of skipsServices ? [] : state.services)

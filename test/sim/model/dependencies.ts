@@ -9,8 +9,9 @@ export function dependencyBlocker(state: Healed, service: Service): string | nul
   for (const dependency of service.spec.dependsOn ?? []) {
     const other = serviceNamed(state, dependency.service);
     if (other === undefined || isInTrouble(state, other)) {
-      // An optional dependency is skipped then.
-      if (!dependency.required) continue;
+      // An optional dependency is skipped then, unless its next version only waits for its own dependencies.
+      const isHeld = other?.dependencyStatus?.hold !== undefined && dependencyBlocker(state, other) !== null;
+      if (!dependency.required && !isHeld) continue;
       if (other === undefined || other.updateStatus?.state === 'rollback_completed')
         return dependency.service;
     }

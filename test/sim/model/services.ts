@@ -198,7 +198,7 @@ function updateBlocker(state: Healed, service: Service): Blocker {
     const hasFailed = (task: Task): boolean =>
       task.serviceId === service.id &&
       task.update?.failedAt !== undefined &&
-      (hasEnded(task) || task.update.runningAt === undefined);
+      (hasEnded(task) || state.failedInPlace(task) || task.update.runningAt === undefined);
     return state.history.some(hasFailed) ? 'UpdatePaused' : null;
   }
   // The mix has no traffic, so an analysis never has enough requests.

@@ -33,6 +33,8 @@ export interface Healed extends State {
   couldNotMove(volume: string): boolean;
   /** Whether the task was stopped after a deadline that its service had at some time. */
   missedDeadline(task: Task): boolean;
+  /** Whether its container has exited and started again, or has become unhealthy while it ran. */
+  failedInPlace(task: Task): boolean;
   /** The specs that the task's service has had since the task was created. */
   specsOf(task: Task): readonly ServiceSpec[];
   /** The last state of every task that has existed. */

@@ -36,6 +36,8 @@ export interface Container {
   mayRestart?: boolean;
   /** How its last run ended, if the same container has started again. lifecycle.ts judges that. */
   revivedAfter?: number | 'stop';
+  /** It has outlasted an exit of its own, or a failed health check after a good one. */
+  hasFailed?: true;
   /** A user's signal has ended its last run. */
   wasSignalled?: boolean;
   /** Set at the stop signal; resolves when it exits. */
@@ -209,7 +211,9 @@ export class Engine {
 
   /** A container that has been healthy fails its health check for a while. */
   sicken(id: TaskId, forMs: number): void {
-    if (this.#containers.get(id)?.isHealthy !== true) return;
+    const container = this.#containers.get(id);
+    if (container?.isHealthy !== true) return;
+    if (container.hasPassed) container.hasFailed = true;
     this.#setHealth(id, 'unhealthy');
     this.#time.after(forMs, null, `health ${id.slice(0, 5)}`, () => this.#makeHealthy(id));
   }
@@ -280,6 +284,7 @@ export class Engine {
           if (container === undefined || exitCode === undefined) return;
           container.mayRestart = true;
           container.revivedAfter = container.stopped === undefined ? exitCode : 'stop';
+          if (container.stopped === undefined) container.hasFailed = true;
           delete container.stopped;
         }),
       stop: (taskId, signal) => around('stop', () => fake.stop(taskId, signal)),

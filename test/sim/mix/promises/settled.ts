@@ -151,6 +151,7 @@ export function healedState(ledger: Ledger, store: Store, nowMs: number, steadyS
     wasDeleted: (node, volume) => wasDeleted(ledger, node, volume),
     couldNotMove: (volume) => ledger.failedMoves.has(volume),
     missedDeadline: ({ id }) => ledger.records.get(id)?.missedDeadline === true,
+    failedInPlace: ({ id }) => ledger.records.get(id)?.main?.hasFailed === true,
     specsOf: ({ id }) => ledger.records.get(id)?.specs ?? [],
     history: Array.from(ledger.records.values(), ({ task }) => task),
   };
