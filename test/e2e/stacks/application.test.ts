@@ -302,7 +302,11 @@ test('pause, top, port and kill reach containers on all nodes', async () => {
   assert.match(await succeeds('compose', 'ls'), /teamnotes +paused\(3\), running\(1\)/);
   assert.match(await succeeds('compose', 'top', 'web'), /^web +3 .*httpd/m);
   assert.equal(await succeeds('compose', 'port', 'web', '80'), '0.0.0.0:8080\n');
-  await succeeds('compose', 'scale', '--no-deps', 'web=2');
+  assert.match((await swarmd('compose', 'start')).stderr, /cannot start a paused container/);
+  assert.match((await swarmd('compose', 'exec', 'web', 'true')).stderr, /_web\.\S+ is paused; unpause/);
+  await succeeds('compose', 'unpause', 'web');
+  assert.match(await succeeds('compose', 'scale', '--no-deps', 'web=2'), /replicas: 3 -> 2/);
+  await succeeds('compose', 'pause', 'web');
   assert.equal(await states(), 'paused 0\n'.repeat(2));
   await succeeds('compose', 'kill', 'web');
   assert.equal(await states(), 'exited 137\n'.repeat(2));

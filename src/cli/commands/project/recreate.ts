@@ -96,6 +96,12 @@ export async function recreate(
       for (const { kind, name, action, restarts = [] } of changes)
         if (kind === 'service' && (action === 'create' || restarts.length > 0)) untouched.delete(name);
     },
+    amend: (changes) =>
+      changes.map((one) =>
+        one.kind === 'service' && untouched.has(one.name)
+          ? { ...one, action: 'update', restarts: [one.name] }
+          : one,
+      ),
   });
   if (deployed === null) return 0;
   for (const name of untouched)
@@ -152,7 +158,7 @@ export async function deployMissing(
       plan,
       names.filter((name) => !byName.has(name)),
     ),
-    { ...options, laterChanges },
+    { ...options, amend: (changes) => [...changes, ...laterChanges] },
   );
   if (deployed === null) return 0;
   const tasks = await api.call('task.list', { service: null, node: null, stack: plan.name });

@@ -26,6 +26,8 @@ import { applyStack, reportWarnings } from '../stack/deployment.ts';
 import { warnOfOtherFiles } from '../stack/other-files.ts';
 import { TRAEFIK_FLAG } from '../stack/traefik-labels.ts';
 import { warnOfUnshared } from './binds/unshared.ts';
+import { requireUnpaused } from '../stack/paused.ts';
+import { replacedBy } from './recreate.ts';
 import { sparingOthers } from './no-deps.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
@@ -151,6 +153,12 @@ async function prepare(
   });
   for (const one of changes)
     if (one.action !== 'keep') printError(cli, `${one.action}d ${one.kind} ${one.name}`);
+  const replaced = replacedBy(changes);
+  requireUnpaused(
+    plan.name,
+    needed.slice(0, -1).filter((one) => !replaced.includes(one)),
+    await api.call('task.list', { service: null, node: null, stack: plan.name }),
+  );
   const existing = await api.call('service.list', { stack: plan.name });
   const own = [specOf(plan, name)];
   const services = await (flags.pull === 'always'

@@ -42,8 +42,8 @@ export interface DeployOptions {
   readonly skipDependencies?: readonly string[];
   /** The services that `restart` in their dependencies does not restart after this deployment. */
   readonly skipDependants?: readonly string[];
-  /** What the command changes after the deployment. The diff shows it too. */
-  readonly laterChanges?: StackChanges['changes'];
+  /** Adds to the diff what the command changes after the deployment. It runs after `check`. */
+  readonly amend?: (changes: StackChanges['changes']) => StackChanges['changes'];
   /** One line for the history. */
   readonly note?: string;
   /** The package that the files come from. */

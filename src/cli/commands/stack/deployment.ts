@@ -195,12 +195,12 @@ export function warnOfPlan(cli: CliEnv, { warnings }: StackChanges): void {
 async function planTarget(
   api: ApiConnection,
   target: StackTarget,
-  { digest, check, laterChanges = [] }: DeployOptions,
+  { digest, check, amend }: DeployOptions,
 ): Promise<StackChanges> {
   const plan = await api.call('stack.plan', target);
   if (digest !== undefined && digest !== plan.digest) throw planChanged(target.stack);
   check?.(plan);
-  return { ...plan, changes: [...plan.changes, ...laterChanges] };
+  return { ...plan, changes: amend?.(plan.changes) ?? plan.changes };
 }
 
 function planChanged(stack: string, cause?: unknown): SwarmdError {

@@ -609,12 +609,15 @@ test('up spares the dependants that it was not asked for', async (t) => {
 test('up and start fail while a container of their services stays paused', async (t) => {
   const { cli, compose } = await project(t);
   await compose('up --no-wait');
+  editList<ClusterNode>(cli, 'node.list', (all) =>
+    all.map((node) => ({ ...node, description: { ...node.description, featureLevel: 9 } })),
+  );
   const container = { containerId: 'c', pid: 1, paused: true } as const;
   const task = makeTask('t', { status: { state: 'running', container } });
   editList<unknown>(cli, 'task.list', () => [
     { ...task, serviceAnnotations: { name: 'app_db', labels: {} } },
   ]);
-  for (const line of ['up', 'up --no-wait web', 'up --no-recreate', 'start'])
+  for (const line of ['up', 'up --no-wait web', 'up --no-recreate', 'start', 'run web'])
     assert.match(await compose(line, 1), /cannot start a paused container.*unpause db"/);
   await compose('up --no-wait cache');
   await compose('up --no-wait --force-recreate db');
@@ -629,7 +632,9 @@ test('up shows what it scales and starts, without internal labels', async (t) =>
     await compose('up --no-wait --no-recreate --scale a=3'),
     /replicas: 1 -> 3\n.*\n0 to create, 1 to/,
   );
-  await compose('stop -t 1');
+  assert.match(await compose('up --no-wait --force-recreate b'), /restarts app_b\n0 to create, 1 to/);
+  editList(cli, 'task.list', () => []);
+  await compose('stop');
   writeFileSync(
     join(cli.cwd, 'app.yml'),
     text('restart: always, container_name: bee, deploy: {endpoint_mode: vip}'),
