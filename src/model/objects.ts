@@ -216,6 +216,13 @@ export interface LastingAddress extends NetworkAttachment {
   readonly isSpare?: true;
 }
 
+/** An address of a removed service, which the next service of that name gets if it is still free. */
+export interface FormerAddress extends LastingAddress {
+  readonly service: string;
+  readonly serviceId: ServiceId;
+  readonly isVirtual?: true;
+}
+
 /** A standalone container that is attached to an attachable network. */
 export interface AttachedContainer extends NetworkAttachment {
   /** Id on the node's engine. */
@@ -456,6 +463,8 @@ export interface Network {
   readonly subnet6?: string;
   /** VXLAN network identifier; 0 until allocated. */
   readonly vni: number;
+  /** Oldest first. Absent before feature level 9. */
+  readonly formerAddresses?: readonly FormerAddress[];
   /** Its stack was removed: it is deleted once the services have stopped in order. */
   readonly pendingDelete?: true;
 }

@@ -136,7 +136,10 @@ export const importRules: readonly ImportRule[] = [
   },
   // An address passes from a task to its successor.
   {
-    files: ['manager/planning/allocator/lasting-addresses.ts'],
+    files: [
+      'manager/planning/allocator/lasting-addresses.ts',
+      'manager/planning/allocator/former-addresses.ts',
+    ],
     mayImport: [...ORCHESTRATION, 'manager/planning/allocator/**'],
     pure: true,
   },

@@ -285,6 +285,7 @@ export class DirtySet implements Follower, Scope {
         if (change.after === null || change.before?.spec.disruptionBudget !== undefined)
           this.#markAffected(change.before ?? undefined);
         this.#markAddressHolders(change.before, change.after);
+        if (change.after === null) this.#markNamesake(change.before);
         this.allocation = true;
         break;
       case 'task':
@@ -331,6 +332,12 @@ export class DirtySet implements Follower, Scope {
     if (service === undefined) return;
     for (const id of this.#dependencies.affectedBy(service)) this.services.add(id);
     for (const id of this.#budgets.membersWith(service)) this.services.add(id);
+  }
+
+  /** The next service of its name gets the addresses of a removed service. */
+  #markNamesake(removed: Service | null): void {
+    const heir = this.#view.byName('service', removed?.spec.name ?? '');
+    if (heir !== undefined) this.services.add(heir.id);
   }
 
   /** No service retains an address while another service asks for it as a fixed one. */

@@ -48,9 +48,9 @@ function nextAddresses(view: StateView, service: Service): LastingAddress[] {
   const added = current.networks.filter(
     (one) =>
       !includesAddress(kept, one) &&
-      isDynamicOn(current, one) &&
+      isDynamicOn(current.spec, one) &&
       mayRetain(view, service, one) &&
-      kept.filter(({ networkId }) => networkId === one.networkId).length < limitOn(view, one),
+      hasRoomFor(view, kept, one),
   );
   return withOwners([...kept, ...added], [current]);
 }
@@ -64,12 +64,12 @@ function withOwners(addresses: readonly NetworkAttachment[], owners: readonly Ta
     );
 }
 
-function isDynamicOn({ spec }: Task, { networkId }: NetworkAttachment): boolean {
+export function isDynamicOn(spec: Task['spec'], { networkId }: NetworkAttachment): boolean {
   return spec.networks.some((one) => one.target === networkId && !hasStaticAddress(one) && !one.namesOnly);
 }
 
 /** A service frees an address when it leaves the network, or when any service asks for it as a fixed one. */
-function mayRetain(
+export function mayRetain(
   view: StateView,
   { spec }: Service,
   { networkId, address, address6 = '' }: NetworkAttachment,
@@ -79,6 +79,14 @@ function mayRetain(
     spec.task.networks.some(({ target }) => target === networkId) &&
     ![address, address6].some((one) => fixed.has(one.split('/')[0] ?? ''))
   );
+}
+
+export function hasRoomFor(
+  view: StateView,
+  kept: readonly LastingAddress[],
+  one: NetworkAttachment,
+): boolean {
+  return kept.filter(({ networkId }) => networkId === one.networkId).length < limitOn(view, one);
 }
 
 function limitOn(view: StateView, { networkId }: NetworkAttachment): number {
@@ -100,7 +108,7 @@ export function availableAddresses(view: StateView, task: Task): NetworkAttachme
     .filter((one) => !handsOverAddress(view, one, task))
     .flatMap(({ networks }) => networks);
   return service.lastingAddresses
-    .filter((one) => isDynamicOn(task, one) && !includesAddress(taken, one))
+    .filter((one) => isDynamicOn(task.spec, one) && !includesAddress(taken, one))
     .sort((a, b) => Number(a.isSpare === true) - Number(b.isSpare === true))
     .map(attachmentOf);
 }

@@ -7,7 +7,7 @@
  *   them.
  */
 import { tally, tallyIn } from '../../../base/tally.ts';
-import type { ClusterNode, NetworkAttachment, Service, Task } from '../../../model/objects.ts';
+import type { ClusterNode, Network, NetworkAttachment, Service, Task } from '../../../model/objects.ts';
 import { hasEnded, isTerminalState } from '../../../model/task-state.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Follower, StateView } from '../../state/view.ts';
@@ -52,7 +52,7 @@ export class NetworkLeases {
     return this.#held.has(address);
   }
 
-  /** Whether a terminated task still lists the address. */
+  /** Whether a terminated task still lists the address, or the network does for a removed service. */
   isFreed(address: number): boolean {
     return this.#freed.has(address);
   }
@@ -106,6 +106,11 @@ export class NetworkLeases {
     else this.#countOnNode(this.#tasksByNode, nodeId, by);
   }
 
+  /** Callers may remember the address of a removed service, so it is reused last. */
+  countFormer(address: number, by: 1 | -1): void {
+    tallyIn(this.#freed, address, Number.MAX_SAFE_INTEGER, by);
+  }
+
   countGateway(nodeId: string, address: number, by: 1 | -1): void {
     this.countHeld(address, by);
     this.#countOnNode(this.gateways, nodeId, by);
@@ -146,6 +151,7 @@ export class Leases implements Follower {
   constructor(view: StateView) {
     for (const node of view.all('node')) this.#countNode(node, 1);
     for (const service of view.all('service')) this.#countService(service, 1);
+    for (const network of view.all('network')) this.#countNetwork(network, 1);
     for (const task of view.all('task')) {
       for (const { networkId } of task.networks) {
         const tasks = this.#uncounted.getOrInsertComputed(networkId, () => []);
@@ -178,7 +184,14 @@ export class Leases implements Follower {
     } else if (table === 'service') {
       this.#countService(after, 1);
       this.#countService(before, -1);
+    } else if (table === 'network') {
+      this.#countNetwork(after, 1);
+      this.#countNetwork(before, -1);
     }
+  }
+
+  #countNetwork(network: Network | null, by: 1 | -1): void {
+    this.#each(network?.formerAddresses ?? [], (leases, address) => leases.countFormer(address, by));
   }
 
   #countTask(task: Task | null, by: 1 | -1): void {

@@ -80,6 +80,12 @@ export class NetworkPool {
     return ok(lasting);
   }
 
+  /** Allocates an address that a removed service had. False if it is not free. */
+  reclaim({ address }: NetworkAttachment): boolean {
+    const number = parseAttachmentAddress(address);
+    return number !== null && this.#hasRoom(1) && this.#pool.takeExactly(number) === 'taken';
+  }
+
   /** Allocates the requested or any free address to a standalone container, which already has a node. */
   allocateForContainer(requested: string | undefined): Result<NetworkAttachment> {
     const allocated = this.allocateForTask(requested === undefined ? {} : { ipv4Address: requested });

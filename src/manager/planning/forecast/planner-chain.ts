@@ -34,6 +34,7 @@ import { planRecalls } from '../orchestrator/recall.ts';
 import { planFormerHostnames } from '../replacement/hostnames.ts';
 import { planLastingAddresses } from '../allocator/lasting-addresses.ts';
 import { planLostAddresses } from '../orchestrator/lost-addresses.ts';
+import { planFormerAddresses } from '../allocator/former-addresses.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -70,6 +71,8 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'origins', plan: planVolumeOrigins },
   { name: 'recovery', plan: planRecovery },
   { name: 'launches', plan: planLaunches },
+  // Before the reaper deletes a removed service.
+  { name: 'former-addresses', plan: planFormerAddresses },
   { name: 'reaper', plan: planReaping },
   { name: 'networks', plan: planNetworkRemoval },
   { name: 'enforcer', plan: planEnforcement },

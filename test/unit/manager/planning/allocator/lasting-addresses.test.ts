@@ -142,3 +142,41 @@ test('a stopped service frees an address that another service fixes', () => {
   cluster.settle();
   assert.deepEqual(cluster.up('other').map(addressOf), [ipv4Address]);
 });
+
+test('the next service of its name gets the addresses of a removed one, although others came between', () => {
+  const { cluster, own, vip } = site();
+  const [address, { spec }] = [own(), cluster.service()];
+  for (const id of ['other', 'another']) {
+    cluster.remove();
+    cluster.advance(60_000);
+    cluster.create({ ...spec, name: id }, id);
+    cluster.advance(60_000);
+    cluster.create(spec);
+    assert.deepEqual([own(), bareAddress(cluster.service().endpoint.virtualIps[0].address)], [address, vip]);
+    assert.deepEqual(cluster.store.get('network', 'net').formerAddresses, []);
+  }
+});
+
+test("a removed service's address that another has taken stays with that one", () => {
+  const { cluster, own } = site();
+  const [address, { spec }] = [own(), cluster.service()];
+  cluster.remove();
+  cluster.advance(60_000);
+  cluster.create({ ...spec, name: 'fixed', task: onNetwork({ ipv4Address: address }) }, 'fixed');
+  cluster.create(spec);
+  assert.notEqual(own(), address);
+  assert.deepEqual(cluster.up('fixed').map(addressOf), [address]);
+});
+
+test('a service that is created while its namesake stops gets that address as a spare one', () => {
+  const { cluster, own } = site();
+  const [address, { spec }] = [own(), cluster.service()];
+  cluster.remove();
+  cluster.create(spec, 'next');
+  cluster.advance(60_000);
+  const spare = cluster.service('next').lastingAddresses.filter(({ isSpare }) => isSpare);
+  assert.deepEqual(
+    spare.map((one) => bareAddress(one.address)),
+    [address],
+  );
+});
