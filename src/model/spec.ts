@@ -180,6 +180,11 @@ export interface TaskSpec {
   /** Bumped to force an update with an unchanged spec. */
   readonly forceUpdate: number;
   /**
+   * Part of the names of a project's anonymous volumes, so a new value gives empty ones, and a rollback the
+   * former ones. A deployment that states none keeps it.
+   */
+  readonly volumeGeneration?: number;
+  /**
    * What a worker that is partitioned from all managers does with the task: `keep` (default) leaves it running; `stop`
    * stops it before the managers replace it, so that it never runs twice.
    */

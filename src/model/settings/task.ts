@@ -2,6 +2,7 @@
 import {
   CONTAINER_SETTINGS_LEVEL,
   LEVEL_0_3,
+  LEVEL_0_4,
   SHARING_LEVEL,
   WORKLOADS_LEVEL,
 } from '../../base/feature-level.ts';
@@ -113,6 +114,11 @@ export const taskSettings = {
     docker: true,
   },
   forceUpdate: { value: integer(0), access: 'safe', docker: true },
+  volumeGeneration: {
+    value: integer(1),
+    since: { level: LEVEL_0_4, name: 'renewing anonymous volumes', workers: true },
+    access: 'safe',
+  },
   whenCutOff: {
     value: choice('keep', 'stop'),
     flag: flag(

@@ -23,6 +23,13 @@ export function predatesProjects({ description }: ClusterNode): boolean {
   return (description.featureLevel ?? BASE_FEATURE_LEVEL) < LEVEL_0_3;
 }
 
+/** Whether a cluster at `clusterLevel` has `level` on its managers and on all nodes that are ready. */
+export function isUpgradedTo(level: number, clusterLevel: number, nodes: readonly ClusterNode[]): boolean {
+  const isOlder = ({ status, description }: ClusterNode): boolean =>
+    status.state === 'ready' && (description.featureLevel ?? BASE_FEATURE_LEVEL) < level;
+  return clusterLevel >= level && !nodes.some(isOlder);
+}
+
 /** How the constraint starts that keeps a service on one node. */
 export const PIN = 'node.id==';
 
@@ -64,6 +71,21 @@ const ANONYMOUS_VOLUME = /^(swarmd-anonymous-([^-]+)-\d+)-[0-9a-f]+$/;
 /** How the names of a slot's anonymous volumes start. A digest of the target follows. */
 export function anonymousPrefix({ serviceId, slot }: Pick<Task, 'serviceId' | 'slot'>): string {
   return `swarmd-anonymous-${serviceId}-${slot}`;
+}
+
+/** The digits of a target's digest. Those of the spec's `volumeGeneration` follow, if it has one. */
+export const TARGET_DIGEST_LENGTH = 12;
+
+export function generationSuffix({ volumeGeneration }: ServiceSpec['task']): string {
+  return volumeGeneration?.toString(16) ?? '';
+}
+
+/** Whether it is an anonymous volume that tasks of this spec do not mount, as after `up -V`. */
+export function isOfOtherGeneration(name: string, spec: ServiceSpec['task']): boolean {
+  const prefix = parseAnonymous(name)?.prefix;
+  return (
+    prefix !== undefined && name.slice(prefix.length + 1 + TARGET_DIGEST_LENGTH) !== generationSuffix(spec)
+  );
 }
 
 /** The service of an {@link anonymousPrefix}; null for any other name. */

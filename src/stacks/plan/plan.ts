@@ -20,6 +20,7 @@ import { replaceBridges } from './project/bridges.ts';
 import { isSentTo } from '../../model/stack/sent-files.ts';
 import { keepUnreadPolicies } from '../../compat/stacks/volume-policies.ts';
 import { withheldKeyWarnings } from './ignored-keys.ts';
+import { keepVolumeGenerations } from './project/volume-generations.ts';
 
 export interface PlanOptions {
   /** The services whose stated replica count replaces what autoscaling has chosen. */
@@ -64,7 +65,8 @@ export function planDeployment(
   if (guarded.problems.length > 0) return refuse(guarded.problems);
   const lost = isRevision ? [] : lostLabelRoutes(requested, existing.services);
   if (lost.length > 0) return refuse(lost);
-  const spanning = replaceBridges(guarded.definition, existing);
+  const withData = keepVolumeGenerations(guarded.definition, isRevision ? [] : existing.services);
+  const spanning = replaceBridges(withData, existing);
   const former = keepFormerValues(spanning.definition, existing.services);
   const payloads = formerPayloadsIn(requested, existing).filter(
     ({ object, data }) => object.spec.data === data,

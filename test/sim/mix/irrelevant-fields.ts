@@ -6,6 +6,7 @@ const below = (parent: string, names: string): string[] =>
   names.split(/\s+/).map((name) => `${parent}.${name}`);
 
 export const irrelevantFields: Readonly<Record<string, readonly string[]>> = {
+  "the operator's `up` sets it, and no recipe": ['service.task.volumeGeneration'],
   'only the runtime reads it, and every simulated engine supports it': [
     ...below(
       'container',

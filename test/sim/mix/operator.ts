@@ -54,6 +54,7 @@ export class Operator {
   readonly #dataActions: DataActions;
   #client!: Client;
   #isChoosing = false;
+  #upCount = 0;
 
   constructor(ledger: Ledger, machines: () => Machines, archive: Archive) {
     this.#dice = ledger.world.dice;
@@ -174,7 +175,16 @@ export class Operator {
     },
     deploy: () => this.#apply({ definition: this.#definition(), revision: null }),
     up: () => {
-      const definition = this.#definition(200);
+      const written = this.#definition(200);
+      const volumeGeneration = ++this.#upCount;
+      // As with -V.
+      const renews = volumeGeneration % 2 === 0 && this.#features.theme.includes('anonymousVolume');
+      const services = written.services.map((spec) =>
+        renews && spec.labels['swarmd.project'] === 'true' && spec.selector === undefined
+          ? { ...spec, task: { ...spec.task, volumeGeneration } }
+          : spec,
+      );
+      const definition = { ...written, services };
       for (const { name } of definition.services) this.#ledger.startedServices.add(name);
       return this.#apply({ definition, revision: null, retry: true }, this.#anyCaller());
     },

@@ -79,8 +79,11 @@ export function namedVolumes({
   member,
   pod,
 }: Pick<Container, 'member' | 'pod'>): (Mount & { readonly source: string })[] {
+  const generation = member.spec.volumeGeneration?.toString(16);
   const lasting =
-    isOfProject(member.serviceAnnotations) && pod === undefined ? `${anonymousPrefix(member)}-0` : '';
+    isOfProject(member.serviceAnnotations) && pod === undefined
+      ? `${anonymousPrefix(member)}-${generation ? '0'.repeat(12) + generation : 0}`
+      : '';
   const { image, mounts } = member.spec.container;
   const ofImage: Mount[] =
     image.includes(IMAGE_WITH_VOLUME) && !mounts.some(({ target }) => target === ANONYMOUS_PATH)
@@ -313,7 +316,9 @@ export class Engine {
         source.startsWith(anonymousPrefix(member)),
       )
     )
-      await requireAnonymousVolumes(member, (prefix) => Promise.resolve(this.volumes.has(`${prefix}-0`)));
+      await requireAnonymousVolumes(member, (prefix) =>
+        Promise.resolve(this.volumes.keys().some((name) => name.startsWith(`${prefix}-`))),
+      );
     await this.fake.create(member, setup, signal);
     if (this.fake.starts(member.id) > 0) return;
     const { pod } = setup;

@@ -1,5 +1,6 @@
 /** How `up` treats containers that exist: `--force-recreate`, `--no-recreate`, `-V` and `-t`. */
-import type { ServiceView } from '../../../model/api.ts';
+import { failedPrecondition } from '../../../base/errors.ts';
+import { LEVEL_0_4 } from '../../../base/feature-level.ts';
 import type { Labels } from '../../../model/meta.ts';
 import type { ObjectChange } from '../../../model/stack/api.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
@@ -8,7 +9,9 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { serviceFields } from '../../../stacks/plan/fields.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import type { DeployOptions } from '../stack/deploy-options.ts';
-import { removeServices } from './remove.ts';
+import { clusterLevel } from '../stack/managers.ts';
+import { isUpgradedTo } from '../../../model/stack/project.ts';
+import { withNewVolumes } from '../../../stacks/plan/project/volume-generations.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { isStoppedService, started } from '../../../model/stack/stopped.ts';
 import { isKept } from '../../../model/slots/kept-container.ts';
@@ -45,32 +48,24 @@ export function replacedBy(changes: readonly ObjectChange[]): string[] {
   return changes.filter(({ restarts = [] }) => restarts.length > 0).map(({ name }) => name);
 }
 
-/**
- * Removes those of `names` that may have anonymous volumes, just before the deployment creates them again.
- * Such volumes belong to a service, so the new service starts without them, and the old ones stay.
- */
-export function withNewVolumes(
+/** Gives the deployed services among `names` empty anonymous volumes, which also replaces their containers. */
+export async function renewVolumes(
   cli: CliEnv,
+  api: ApiConnection,
   plan: StackPlan,
   names: readonly string[],
-  options: DeployOptions,
-): DeployOptions {
-  if (options.dryRun || plan.manifests !== undefined) return options;
-  const stack = plan.name;
-  const withImages: DeployOptions['withImages'] = async (api, written, existing) => {
-    const specs = await options.withImages(api, written, existing);
-    await replacedServices(api, { ...plan, services: specs }, options);
-    const all = await api.call('service.list', { stack });
-    const tasks = await api.call('task.list', { service: null, node: null, stack });
-    const mayHaveAny = ({ id }: ServiceView): boolean => {
-      const containers = tasks.flatMap((task) => (task.serviceId === id && task.status.container) || []);
-      return containers.length === 0 || containers.some(({ hasLastingVolumes }) => hasLastingVolumes);
-    };
-    const services = all.filter((one) => names.includes(one.spec.name) && mayHaveAny(one));
-    await removeServices(cli, api, { stack, all, services });
-    return specs;
-  };
-  return { ...options, withImages };
+): Promise<StackPlan> {
+  if (names.length === 0) return plan;
+  const all = await api.call('service.list', { stack: plan.name });
+  const renewed = all.filter(({ spec }) => names.includes(spec.name));
+  if (
+    renewed.length > 0 &&
+    !isUpgradedTo(LEVEL_0_4, await clusterLevel(api), await api.call('node.list', {}))
+  )
+    throw failedPrecondition(
+      '-V needs all nodes upgraded; until then, run "swarmd compose rm --stop SERVICE" before "up"',
+    );
+  return { ...plan, services: plan.services.map((spec) => withNewVolumes(spec, renewed, cli.clock.nowMs())) };
 }
 
 /** Deploys, and restarts those of `names` that the deployment leaves running. */

@@ -1,4 +1,4 @@
-/** `compose rm`, and the removal of single services for it, `down SERVICE` and `up -V`. */
+/** `compose rm`, and the removal of single services for it and `down SERVICE`. */
 import type { ServiceView } from '../../../model/api.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';

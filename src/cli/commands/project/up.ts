@@ -18,7 +18,7 @@ import { warnOfUnshared } from './binds/unshared.ts';
 import { nameOf, SERVICES_ARGUMENT } from './deployed.ts';
 import { type ProjectFlags, withProjectFlags, isOn } from './find-project.ts';
 import { withOtherFlags } from './other-flags.ts';
-import { deployMissing, recreate, withNewVolumes, withTimeout } from './recreate.ts';
+import { deployMissing, recreate, renewVolumes, withTimeout } from './recreate.ts';
 import { STOP_TIMEOUT, timeoutLabels } from './stop-timeout.ts';
 import { projectOptionsOf } from './moved-tags.ts';
 import { INTERRUPTED } from './one-off.ts';
@@ -140,8 +140,8 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
     showDiff: true,
     retry: true,
   };
-  if (options.atomic && (flags.start === false || flags.renewAnonVolumes === true))
-    throw new UsageError('--atomic cannot be combined with --no-start or -V', fullName(command));
+  if (options.atomic && flags.start === false)
+    throw new UsageError('--atomic cannot be combined with --no-start', fullName(command));
   if (flags.renewAnonVolumes === true && !flags.recreate)
     throw new UsageError('-V and --no-recreate cannot be combined', fullName(command));
   if (flags.forceRecreate === true && options.atomic)
@@ -178,15 +178,16 @@ async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]):
           quiet: options.quiet || flags.quietBuild === true,
         })
       : await keepBuiltImages(api, placed);
-    const plan = await withSingleRun(api, built, attachment);
+    const renewed = flags.renewAnonVolumes === true && built.manifests === undefined ? names : [];
+    const plan = await renewVolumes(cli, api, await withSingleRun(api, built, attachment), renewed);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
     const isForced = flags.forceRecreate === true || flags.renewAnonVolumes === true;
     const due = plan.services
       .map(({ name }) => name)
+      .filter((name) => !renewed.includes(name))
       .filter((name) => (isForced && names.includes(name)) || whole.outdated?.has(name));
     const recreated = options.atomic ? [] : due;
-    const renewed = flags.renewAnonVolumes === true ? withNewVolumes(cli, plan, names, options) : options;
-    const sparing = { ...renewed, ...(await sparingOthers(api, plan.name, plan.services)) };
+    const sparing = { ...options, ...(await sparingOthers(api, plan.name, plan.services)) };
     if (flags.start === false)
       return await createContainers(cli, api, plan, flags.recreate ? recreated : null, sparing);
     const ordered = { ...sparing, ...(await skippingOthers(api, plan.services)) };

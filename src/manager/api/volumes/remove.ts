@@ -3,7 +3,7 @@ import { errorMessage, failedPrecondition, type SwarmdError, hasCode } from '../
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
-import { parseAnonymous, REMOVE_VOLUME_METHOD } from '../../../model/stack/project.ts';
+import { isOfOtherGeneration, parseAnonymous, REMOVE_VOLUME_METHOD } from '../../../model/stack/project.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { hasEnded, isLive, keepsRunning } from '../../../model/task-state.ts';
 import { keptFrom } from '../../../model/volumes/kept.ts';
@@ -70,6 +70,14 @@ function doesWithout(view: StateView, service: Service, name: string, nodeId: No
   );
 }
 
+/** Whether it is an anonymous volume that `up -V` has replaced. */
+function isSuperseded(view: StateView, name: string): boolean {
+  const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
+  if (service === undefined) return false;
+  const running = [...view.tasksOfService(service.id)].filter(isLive).map(({ spec }) => spec);
+  return [...taskSpecsInUse(service), ...running].every((one) => isOfOtherGeneration(name, one));
+}
+
 function operationsOn(view: StateView, name: string, nodeId: NodeId): VolumeOperation[] {
   return managedVolumesNamed(view, name)
     .flatMap(({ id }) => openOperationOf(view, id) ?? [])
@@ -83,7 +91,7 @@ function obstacleOf(view: StateView, name: string, nodeId: NodeId, isChosen: boo
       .volumeUses()(name)
       .filter(({ volume }) => fits(volume, name))
       .map(({ service }) => service),
-    view.get('service', parseAnonymous(name)?.serviceId ?? ''),
+    isSuperseded(view, name) ? undefined : view.get('service', parseAnonymous(name)?.serviceId ?? ''),
   ].find((one) => one?.pendingDelete === false && !(isChosen && doesWithout(view, one, name, nodeId)));
   if (user !== undefined) return `service ${user.spec.name} mounts it`;
   const open = operationsOn(view, name, nodeId).find((one) => !isRoutine(one));
@@ -141,7 +149,8 @@ export async function removeVolume(
     return operationsOn(view, name, nodeId).flatMap((one) => planFailure(view, one, fault, context.nowMs()));
   };
   await commitLatest(context, endRoutines, signal);
-  const records = [...view.all('volume')].filter(
+  // The slot's record also stands for its current anonymous volumes.
+  const records = (isSuperseded(view, name) ? [] : [...view.all('volume')]).filter(
     (one) => volumeName(one) === mountKey(name) && (holderOf(view, one)?.id ?? one.nodeId) === nodeId,
   );
   const managed = managedVolumesNamed(view, name).filter(

@@ -102,6 +102,7 @@ function comparable(spec: ServiceSpec, unversioned: ReadonlyMap<string, string>)
     task: {
       ...task,
       forceUpdate: 0,
+      volumeGeneration: 0,
       container: spec.autoUpdate === undefined ? container : { ...container, image: followedTag(spec) },
       placement: isPinned && placement.platforms.length > 1 ? { ...placement, platforms: [] } : placement,
     },

@@ -9,7 +9,7 @@ import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../model/spec.t
 import { hasHookCommands, withoutHookCommands } from '../../../model/workload/hook-commands.ts';
 import type { Network } from '../../../model/objects.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
-import { predatesProjects } from '../../../model/stack/project.ts';
+import { isUpgradedTo, predatesProjects } from '../../../model/stack/project.ts';
 import { isLive } from '../../../model/task-state.ts';
 import { keepBridges } from './bridges.ts';
 import type { ProjectFacts } from './members.ts';
@@ -123,11 +123,7 @@ function fitHookCommands(
   services: readonly ServiceSpec[],
   { level, nodes, deployed }: VersionFacts,
 ): { readonly services: readonly ServiceSpec[]; readonly warnings: readonly string[] } {
-  const hasOlder =
-    level < LEVEL_0_4 ||
-    nodes.some(
-      ({ status, description }) => status.state === 'ready' && (description.featureLevel ?? 0) < LEVEL_0_4,
-    );
+  const hasOlder = !isUpgradedTo(LEVEL_0_4, level, nodes);
   const hasHooks = ({ task }: ServiceSpec): boolean => containersOf(task).some(hasHookCommands);
   const known = new Set(deployed.flatMap(({ spec }) => (hasHooks(spec) ? spec.name : [])));
   const omitted = services.filter((spec) => hasOlder && hasHooks(spec) && !known.has(spec.name));

@@ -8,7 +8,12 @@ import { createHash } from 'node:crypto';
 import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
-import { anonymousPrefix, parseAnonymous } from '../../../model/stack/project.ts';
+import {
+  anonymousPrefix,
+  generationSuffix,
+  parseAnonymous,
+  TARGET_DIGEST_LENGTH,
+} from '../../../model/stack/project.ts';
 import { taskName } from '../../../model/task-template.ts';
 import { targetOf } from './mounts.ts';
 import { ANONYMOUS, type EngineVolume } from './volumes.ts';
@@ -54,7 +59,8 @@ export async function lastingMounts(
     (Target): Dockerode.MountSettings => ({ Type: 'volume', Source: '', Target }),
   );
   const mounts = [...Mounts, ...ofImage];
-  const nameOf = (mount: Dockerode.MountSettings): string => `${anonymousPrefix(task)}-${digestOf(mount)}`;
+  const nameOf = (mount: Dockerode.MountSettings): string =>
+    `${anonymousPrefix(task)}-${digestOf(mount)}${generationSuffix(task.spec)}`;
   const names = mounts.filter(isAnonymous).map(nameOf);
   if (names.length > 0) await requireAnonymousVolumes(task, (prefix) => hasData(engine, prefix, names));
   const lasting = mounts.map(async (mount): Promise<Dockerode.MountSettings[]> => {
@@ -78,7 +84,7 @@ function isAnonymous({ Type, Source, VolumeOptions }: Dockerode.MountSettings): 
 }
 
 function digestOf(mount: Dockerode.MountSettings): string {
-  return createHash('sha256').update(targetOf(mount)).digest('hex').slice(0, 12);
+  return createHash('sha256').update(targetOf(mount)).digest('hex').slice(0, TARGET_DIGEST_LENGTH);
 }
 
 /** An update may add a target, so not every one of `names` has to exist. */
@@ -103,7 +109,8 @@ async function lastingVolume(
   const existing = await engine.find(name);
   if (existing !== null) return dataNameOf(existing);
   const slot = taskName(task).slice(0, -task.id.length);
-  const adopted = (await engine.containers())
+  const earlier = task.spec.volumeGeneration === undefined ? await engine.containers() : [];
+  const adopted = earlier
     .filter(({ Labels }) => Labels['com.docker.swarm.task.name']?.startsWith(slot))
     // A container that never started has no data.
     .find(({ State }) => State !== 'created')

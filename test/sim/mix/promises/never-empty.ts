@@ -265,6 +265,10 @@ export function neverEmpty(ledger: Ledger): PromiseCheck {
         const volume = run.machine.engine.volumes.get(source);
         if (volume?.isLocal !== true || volume.isOutdated === true) continue;
         const key = target === SLOT_PATH ? source : `${source} of ${slotOf(run.record)}`;
+        // `up -V` gives up the slot's earlier anonymous volumes.
+        for (const [other, one] of target === ANONYMOUS_PATH ? written : [])
+          if (one.source !== source && one.source.startsWith(`${parseAnonymous(source)?.prefix}-`))
+            written.delete(other);
         const last = written.get(key);
         if (!isRequired(run.record, target === SLOT_PATH)) {
           written.delete(key);

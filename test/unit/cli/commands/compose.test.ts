@@ -200,6 +200,35 @@ test('create holds a job only if it is new or changed, and rm spares a held serv
   assert.equal(await compose('rm -f'), '');
 });
 
+test('-V is one update of the same service, which later deployments keep and a rollback undoes', async (t) => {
+  const { cli, compose } = await project(t);
+  const state = async (): Promise<unknown[]> => {
+    const { id, spec } = cli.node.log.store.byName('service', 'app_db');
+    return [id, spec.task.volumeGeneration];
+  };
+  await compose('up --no-wait -V');
+  const first = await state();
+  assert.match(await compose('up --no-wait -V', 1), /-V needs all nodes upgraded/);
+  const [node] = cli.node.log.store.all('node');
+  const object = { ...node, description: { ...node.description, featureLevel: 9 } };
+  cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  cli.interceptors.set('stack.apply', () => Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'no')));
+  await compose('up --no-wait -V db', 1);
+  await compose('up --no-wait -V web');
+  assert.deepEqual(await state(), [first[0], undefined]);
+  const generations = new Set([first[1]]);
+  for (const rollback of ['stack rollback -d app', 'service rollback -d app_db']) {
+    await compose('up --no-wait --force-recreate -V db');
+    const renewed = await state();
+    generations.add(renewed[1]);
+    await compose('up --no-wait');
+    assert.deepEqual(await state(), renewed);
+    await cli.run(...rollback.split(' '));
+    assert.deepEqual(await state(), first);
+  }
+  assert.equal(generations.size, 3);
+});
+
 test('a recreation that is refused discards no stopped container', async (t) => {
   const { cli, compose } = await project(t);
   await compose('up --no-wait db');

@@ -25,6 +25,7 @@ function routeChanges({ routes: before = [] }: ServiceSpec, { routes: after = []
 /** Names for the fields whose own would not be clear. */
 const FIELD_NAMES: Readonly<Record<string, string>> = {
   forceUpdate: 'forced restart',
+  volumeGeneration: 'anonymous volumes',
   endpoint: 'ports',
   update: 'update settings',
   rollback: 'rollback settings',

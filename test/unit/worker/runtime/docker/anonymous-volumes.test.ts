@@ -8,6 +8,7 @@ import {
 } from '../../../../../src/worker/runtime/docker/anonymous-volumes.ts';
 import type { EngineVolume } from '../../../../../src/worker/runtime/docker/volumes.ts';
 import { current, database } from '../../../../support/fixtures/volumes.ts';
+import { isOfOtherGeneration } from '../../../../../src/model/stack/project.ts';
 
 const task = current(database());
 
@@ -70,4 +71,24 @@ test('volumes that had data are not created again, but an update may add or drop
   assert.deepEqual(await guarded(), []);
   await lastingMounts(engine, task, {}, ['/data']);
   assert.equal((await guarded('/data', '/new')).length, 2);
+});
+
+test('each generation has its own volumes, and a new one adopts none', async () => {
+  const Labels = { 'com.docker.swarm.task.name': taskName(task) };
+  const Mounts = [{ Name: 'c'.repeat(64), Destination: '/data' }];
+  const engine = anEngine([{ State: 'running', Labels, Mounts }]);
+  const specOf = (volumeGeneration?: number) => ({ ...task.spec, volumeGeneration });
+  const sources: string[] = [];
+  for (const generation of [undefined, 1, 17, 1, undefined])
+    sources.push(
+      (await lastingMounts(engine, { ...task, spec: specOf(generation) }, {}, ['/data']))[0].Source,
+    );
+  assert.deepEqual(
+    sources.map((one) => sources.indexOf(one)),
+    [0, 1, 2, 1, 0],
+  );
+  assert.deepEqual(
+    [undefined, 1, 17].map((one) => isOfOtherGeneration(sources[2], specOf(one))),
+    [true, true, false],
+  );
 });
