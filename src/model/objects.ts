@@ -342,6 +342,8 @@ export interface ContainerStatus {
   readonly containerId: string;
   readonly pid: number;
   readonly exitCode?: number;
+  /** Its host name, once it has started. Nodes before feature level 9 report none. */
+  readonly hostname?: string;
   /** It mounts anonymous volumes that the next task of its slot takes over. */
   readonly hasLastingVolumes?: true;
   /** `task.control` has paused it. The short pause of a backup is not reported. */

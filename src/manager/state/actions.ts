@@ -29,6 +29,7 @@ export const patchableMembers = [
   'activeSince',
   'outage',
   'kept',
+  'hostname',
 ] as const satisfies (keyof Task)[];
 
 export type TaskPatch = Partial<Pick<Task, (typeof patchableMembers)[number]>>;

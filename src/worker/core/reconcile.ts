@@ -247,7 +247,17 @@ function needsDraining(status: TaskStatus, task: Task): boolean {
 function differs(a: TaskStatus, b: TaskStatus): boolean {
   const factsOf = (one: TaskStatus): unknown[] => {
     const { state, error, healthy, ports, portFaults, container, members } = one;
-    return [state, error, healthy, ports, portFaults, announcesVolumes(one), container?.containerId, members];
+    return [
+      state,
+      error,
+      healthy,
+      ports,
+      portFaults,
+      announcesVolumes(one),
+      container?.containerId,
+      container?.hostname,
+      members,
+    ];
   };
   return JSON.stringify(factsOf(a)) !== JSON.stringify(factsOf(b));
 }

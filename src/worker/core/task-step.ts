@@ -83,6 +83,8 @@ function settle(local: LocalTask, context: StepContext): Advance | null {
       return local.observed === null
         ? { kind: 'status', local: resumed(local, context.nowMs) }
         : { kind: 'run', operation: 'remove' };
+    const named = withLateHostname(local, local.observed);
+    if (named !== null) return { kind: 'status', local: named };
     // A task that could not be stopped has since exited by itself.
     return local.stuck === null ? null : { kind: 'record', local: { ...local, stuck: null } };
   }
@@ -90,6 +92,17 @@ function settle(local: LocalTask, context: StepContext): Advance | null {
   return !context.leaving && lendsVolumes(local.id, context.tasks)
     ? null
     : { kind: 'run', operation: 'remove' };
+}
+
+/** An earlier release has reported the task's end, but not the host name that its slot is to keep. */
+function withLateHostname(local: LocalTask, observed: Observation | null): LocalTask | null {
+  const { task, status } = local;
+  const hostname = observed?.container.hostname;
+  if (hostname === undefined || status.container === undefined || status.container.hostname !== undefined)
+    return null;
+  if (task === null || task.hostname !== undefined || !traitsOf(task.serviceAnnotations).keepsHostname)
+    return null;
+  return { ...local, status: { ...status, container: { ...status.container, hostname } } };
 }
 
 function bringDown(local: LocalTask, observed: Observation | null, context: StepContext): Advance | null {

@@ -314,3 +314,15 @@ test("a job's pod waits for an image that cannot be pulled, and any other task i
   job.builds();
   assert.equal(job.pending, 'start');
 });
+
+test("the host name of a project's task is reported even if an earlier release has reported its end", () => {
+  const worker = new Worker();
+  const container = { containerId: 'c', pid: 0, exitCode: 0 };
+  const status = { ...worker.task.status, state: 'shutdown', container } as const;
+  const serviceAnnotations = { name: 'db', labels: { [PROJECT_LABEL]: 'true' } };
+  worker.task = { ...worker.task, serviceAnnotations, status };
+  worker.want('shutdown');
+  const named = { ...container, hostname: 'fedcba987654' };
+  worker.done('inspect', { phase: 'exited', container: named });
+  assert.deepEqual([worker.status, worker.pending], [{ ...status, container: named }, null]);
+});

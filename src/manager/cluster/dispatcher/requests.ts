@@ -171,6 +171,7 @@ const containerStatus = openObject<ContainerStatus>({
   containerId: text,
   pid: amount,
   exitCode: ifValid(z.int()),
+  hostname: ifValid(text),
   hasLastingVolumes: ifValid(z.literal(true)),
   paused: ifValid(z.literal(true)),
 });

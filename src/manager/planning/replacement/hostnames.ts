@@ -10,17 +10,18 @@ import type { Service, Task, VolumeLocation } from '../../../model/objects.ts';
 import { networkProvider } from '../../../model/placement/sharing.ts';
 import { byCreation, placeOf } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
-import { hasRun, keepsRunning } from '../../../model/task-state.ts';
+import { compareTaskStates, hasRun, keepsRunning } from '../../../model/task-state.ts';
 import { hasPlaceholder } from '../../../model/variables/node-ports.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { clusterLevel } from '../../state/feature-levels.ts';
+import { clusterLevel, reportedLevel } from '../../state/feature-levels.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import {
   eachService,
   finishPlan,
   newPlanBuilder,
+  patchTask,
   type PlanBuilder,
   updateService,
 } from '../orchestrator/plan-builder.ts';
@@ -31,11 +32,14 @@ type Place = Pick<Task, 'slot' | 'nodeId'>;
 /** Narrower than in `earlyHostname`, which 0.3.0 has fixed: a database's socket must not cost the name. */
 const ENGINE_SOCKET = /(?:docker|podman)[^/]*\.sock$/;
 
+/** The start of a container's or a task's id. */
+const DEFAULT_HOSTNAME = new RegExp(`^[0-9a-z]{${HOSTNAME_LENGTH}}$`);
+
 function keepsHostnames(view: StateView, { spec }: Service): boolean {
   return traitsOf(spec).keepsHostname && !isJob(spec) && clusterLevel(view) >= LEVEL_0_4;
 }
 
-/** A program with the engine's socket keeps its container's id, by which it may ask the engine about itself. */
+/** A program with the engine's socket may take its host name for the start of its container's id. */
 function needsHostname(view: StateView, spec: TaskSpec): boolean {
   const { runtime, container, networks } = spec;
   if (runtime !== 'docker' || container.hostname !== undefined || networkProvider(spec) !== undefined)
@@ -66,8 +70,27 @@ export function lastingHostname(
     : {};
 }
 
-/** The host name that its node gave a task without one. The rules are those of 0.3.0, and must not change. */
-function nameFromNode(view: StateView, task: Task): string | undefined {
+/** The name under which the task ran; undefined if it tells nothing new. */
+function nameOf(view: StateView, service: Service, task: Task): string | undefined {
+  const { id, hostname, status, nodeId } = task;
+  const { hostname: reported, containerId = '' } = status.container ?? {};
+  // Others resolve the name, so a node must not choose it freely.
+  if (reported !== undefined) return DEFAULT_HOSTNAME.test(reported) ? reported : hostname;
+  if (hostname !== undefined) return hostname;
+  const recorded = service.formerHostnames?.[placeOf(task)];
+  if (recorded === undefined) return likelyName(view, task);
+  const node = view.get('node', nodeId);
+  const isOfTask = id.startsWith(recorded) || containerId.startsWith(recorded);
+  return isOfTask || node === undefined || reportedLevel(node) >= LEVEL_0_4
+    ? undefined
+    : likelyName(view, task);
+}
+
+/**
+ * Stands in for the report of a node that still runs 0.3.0, in case the task is replaced meanwhile. It is
+ * wrong for a container in another's network namespace, and on a kernel without nft's socket match.
+ */
+function likelyName(view: StateView, task: Task): string | undefined {
   const { id, spec, networks, nodeId, status } = task;
   const isPaired =
     usesNodeKernel(spec.engineRuntime) &&
@@ -93,10 +116,11 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
       const task = namingTask(tasks);
       if (task === undefined || !needsHostname(view, task.spec)) continue;
       const known = slotHostname(service, task);
-      // The node's description may change later, but not the name that it gave.
-      if ([task.id, task.status.container?.containerId].some((id) => id?.startsWith(known))) continue;
-      const name = task.hostname ?? nameFromNode(view, task);
-      if (name && name !== known) found[key] = name;
+      const hostname = nameOf(view, service, task) || known;
+      if (hostname !== known) found[key] = hostname;
+      for (const next of tasks)
+        if (!isAssigned(next) && next.hostname !== hostname && needsHostname(view, next.spec))
+          patchTask(builder, next, { hostname });
     }
     if (Object.keys(found).length > 0)
       updateService(builder, { ...service, formerHostnames: { ...service.formerHostnames, ...found } });
@@ -104,9 +128,16 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
   return finishPlan(builder);
 }
 
-/** A successor that was created before its predecessor's name was known may have started with its own. */
+function isAssigned({ nodeId, status }: Task): boolean {
+  return nodeId !== '' && compareTaskStates(status.state, 'assigned') >= 0;
+}
+
+/**
+ * The task whose name the slot keeps. A successor that reached its node before its predecessor's name was
+ * known may have written data under its own. Among tasks without a lasting name, the one that serves counts.
+ */
 function namingTask(oldestFirst: readonly Task[]): Task | undefined {
-  const newest = oldestFirst.at(-1);
+  const newest = oldestFirst.findLast(isAssigned);
   if (newest?.hostname !== undefined) return newest;
   const started = oldestFirst.filter(hasRun);
   return started.find(keepsRunning) ?? started.at(-1);

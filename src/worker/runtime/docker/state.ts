@@ -25,7 +25,7 @@ export function taskState(
   wasPaused = false,
 ): RuntimeTaskState {
   const { State } = info;
-  const container = { containerId: info.Id, pid: State.Pid, ...lastingOf(info) };
+  const container = { containerId: info.Id, pid: State.Pid, ...hostnameOf(info), ...lastingOf(info) };
   const mounts = sharedMounts(info);
   const pod = podOf(info);
   const restarts = pod.pod?.shape.restart !== undefined;
@@ -82,6 +82,11 @@ function healthOf(
   if (FailingStreak < (Retries || HEALTH_RETRIES)) return hasPassed ? 'healthy' : 'starting';
   const checkedAfterMs = Date.parse(Log?.at(-1)?.Start ?? '') - Date.parse(State.StartedAt);
   return wasPaused && !hasPassed && checkedAfterMs < StartPeriod / 1e6 ? 'starting' : 'unhealthy';
+}
+
+/** A container in the network namespace of another gets that one's name when it starts. */
+function hostnameOf({ Config, State }: Dockerode.ContainerInspectInfo): Pick<ContainerStatus, 'hostname'> {
+  return Config.Hostname && Date.parse(State.StartedAt) > 0 ? { hostname: Config.Hostname } : {};
 }
 
 /** A sharer also mounts the volumes of other services. */

@@ -7,6 +7,7 @@ import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeNetwork, makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
+import { planFormerHostnames } from '../../../../../src/manager/planning/replacement/hostnames.ts';
 
 function deploy(cluster: FakeCluster, spec = {}, networks = [makeNetwork('a')]): FakeCluster {
   cluster.apply(networks.map((object) => ({ kind: 'create', table: 'network', object })));
@@ -87,4 +88,78 @@ test('a name from before the upgrade outlasts the service, with its volume', () 
     cluster.create(spec);
     assert.deepEqual(namesIn(cluster), ['0123456789ab']);
   }
+});
+
+const REAL = 'fedcba987654';
+
+function reportName(cluster: FakeCluster, id: string, hostname?: string): void {
+  const { nodeId, status } = cluster.store.get('task', id);
+  const container = { containerId: '0123456789abcdef', pid: 7, exitCode: 0, ...(hostname && { hostname }) };
+  cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, container } }]);
+  cluster.settle();
+}
+
+/** The managers are upgraded, and the task's node has yet to report its name. */
+function halfUpgraded(): { cluster: FakeCluster; id: string } {
+  const cluster = deploy(new FakeCluster());
+  const [{ id }] = cluster.up();
+  reportName(cluster, id);
+  cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  cluster.settle();
+  return { cluster, id };
+}
+
+test('the name that the node reports replaces the assumed one, if it is a default name', () => {
+  for (const [reported, kept] of [
+    [REAL, REAL],
+    ['db', '0123456789ab'],
+  ]) {
+    const { cluster, id } = halfUpgraded();
+    reportName(cluster, id, reported);
+    assertLasting(cluster, [kept]);
+  }
+});
+
+test('a successor that waits for a drained node gets the name that the node reports meanwhile', () => {
+  const { cluster, id } = halfUpgraded();
+  const nodes = [...cluster.store.all('node')];
+  for (const node of nodes) cluster.setNode(node.id, 'ready', 'drain');
+  cluster.advance(600_000);
+  reportName(cluster, id, REAL);
+  for (const node of nodes) cluster.setNode(node.id, 'ready', 'active');
+  assert.deepEqual(namesIn(cluster), [REAL]);
+});
+
+test('of two tasks in a slot, the one whose data is current gives the name', () => {
+  const OTHER = 'aaaaaaaaaaaa';
+  for (const [older, newer, hasOwnName, expected] of [
+    ['running', 'running', false, REAL],
+    ['running', 'failed', false, REAL],
+    ['failed', 'running', false, OTHER],
+    ['failed', 'failed', false, OTHER],
+    ['failed', 'ready', false, REAL],
+    ['failed', 'pending', true, REAL],
+    ['failed', 'assigned', true, OTHER],
+  ]) {
+    const { cluster, id } = halfUpgraded();
+    const task = cluster.store.get('task', id);
+    const having = (state, hostname) => {
+      const run = { running: { pid: 7 }, failed: { pid: 0, exitCode: 1 } }[state];
+      const status = { ...task.status, state, container: run && { containerId: 'c', hostname, ...run } };
+      return { ...task, status };
+    };
+    const next = { ...having(newer, OTHER), id: 'zz', ...(hasOwnName && { hostname: OTHER }) };
+    cluster.apply([
+      { kind: 'update', table: 'task', object: having(older, REAL), expect: task.meta.version },
+      { kind: 'create', table: 'task', object: next },
+    ]);
+    cluster.apply(planFormerHostnames(cluster.store, { nowMs: 0 }).actions);
+    assert.deepEqual(cluster.service().formerHostnames, { 1: expected }, `${older}, ${newer}`);
+  }
+});
+
+test('a container that a later task has taken over still gives the name', () => {
+  const cluster = deploy(currentCluster());
+  reportName(cluster, cluster.up()[0].id, REAL);
+  assertLasting(cluster, [REAL]);
 });
