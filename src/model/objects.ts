@@ -275,10 +275,12 @@ export interface Service {
   readonly spec: ServiceSpec;
   /** Incremented when a user changes the spec, but not by autoscaling. Tasks carry the value they were created from. */
   readonly specVersion: number;
-  /** In a project, the feature level at which a deployment last changed its container. Absent below 9. */
-  readonly taskLevel?: number;
   /** In a project, the feature level at which a deployment created it. Absent below 9. */
   readonly firstLevel?: number;
+  /** In a project: it was deployed with the keys that 0.3.0 ignored, so a difference in them is an edit. */
+  readonly hasAllKeys?: true;
+  /** Its spec has got such keys without an update, and the specs of its tasks have yet to follow. */
+  readonly adoptsKeys?: true;
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
   /** The rights of the non-admin who last updated it, within which the leader continues or rolls back that update. */

@@ -19,7 +19,6 @@ import type { IdsByName } from './resolve.ts';
 import { replaceBridges } from './project/bridges.ts';
 import { isSentTo } from '../../model/stack/sent-files.ts';
 import { keepUnreadPolicies } from '../../compat/stacks/volume-policies.ts';
-import { withheldKeyWarnings } from './ignored-keys.ts';
 import { keepVolumeGenerations } from './project/volume-generations.ts';
 
 export interface PlanOptions {
@@ -125,10 +124,6 @@ export function planDeployment(
       ...whole.warnings,
       ...needed.notes,
       ...kept.warnings,
-      ...withheldKeyWarnings(
-        definition.services,
-        kept.changes.map(({ spec }) => spec),
-      ),
     ],
   });
 }

@@ -265,22 +265,51 @@ test('a changed subnet is refused before it stops the tasks with fixed addresses
 
 const MARKED = `deploy: {labels: [${PROJECT_LABEL}=true]}`;
 
-test('domainname applies, but alone it restarts no service of an earlier release', async () => {
-  const cluster = await deployed(project(`services: {old: {image: a, ${MARKED}}}`));
+/** A service of 0.3.0 in an upgraded cluster. `up` tells whether its first task stays. */
+async function upgraded(earlier = '') {
+  const file = (keys: string) => project(`services: {old: {image: a, ${earlier} ${MARKED}, ${keys}}}`);
+  const cluster = await deployed(file(''));
+  for (const node of [...cluster.store.all('node')]) {
+    const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } };
+    applyAll(cluster.store, [{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  }
   applyAll(cluster.store, [{ kind: 'raise-level', level: LEVEL_0_4 }]);
-  const domainsAfter = async (keys: string): Promise<unknown[]> => {
-    await cluster.apply(project(`services: {old: {${keys}, ${MARKED}}, new: {${keys}, ${MARKED}}}`));
-    return ['shop_old', 'shop_new'].map((name) => cluster.service(name).spec.task.container.domainname);
+  const [{ id }] = running(cluster, 'shop_old');
+  const up = async (keys: string) => {
+    const { warnings } = await cluster.apply(file(keys));
+    await cluster.run(30);
+    const tasks = running(cluster, 'shop_old');
+    const has = tasks.every(({ spec }) => JSON.stringify(spec).includes('a.test'));
+    return { stays: tasks.some((one) => one.id === id), has, warns: /next container/.test(warnings.join()) };
   };
-  assert.deepEqual(await domainsAfter('image: a, domainname: ""'), [undefined, undefined]);
-  assert.deepEqual(await domainsAfter('image: a, domainname: a.test'), [undefined, 'a.test']);
-  const scaled = project(`services: {old: {image: a, domainname: a.test, scale: 2, ${MARKED}}}`);
-  const { changes, warnings } = await cluster.apply(scaled);
-  assert.match(warnings.join(), /shop_old is not restarted only to apply its domainname/);
-  const diff = JSON.stringify(changes);
-  assert.deepEqual([diff.includes('replicas'), diff.includes('domainname')], [true, false]);
-  assert.deepEqual(await domainsAfter('image: b, domainname: a.test'), ['a.test', 'a.test']);
-});
+  return { cluster, up };
+}
+
+for (const [key, earlier] of [
+  ['domainname: a.test'],
+  ['pre_stop: [{command: a.test}]'],
+  ['post_start: [{command: a.test}]', 'x-domainname: x.test,'],
+]) {
+  test(`${key} restarts no service of an earlier release, and its next container has it`, async () => {
+    for (const first of [key, `${key}, scale: 2`]) {
+      const { cluster, up } = await upgraded(earlier);
+      assert.deepEqual(await up(first), { stays: true, has: true, warns: true });
+      assert.deepEqual(await up(`${key}, scale: 3`), { stays: true, has: true, warns: false });
+      await cluster.update('shop_old', (spec) => ({ ...spec, task: { ...spec.task, forceUpdate: 1 } }));
+      assert.deepEqual(await up(key), { stays: false, has: true, warns: false });
+    }
+  });
+
+  test(`${key} applies at once with another change, or if it is known to be an edit`, async () => {
+    const applied = { stays: false, has: true, warns: false };
+    assert.deepEqual(await (await upgraded(earlier)).up(`${key}, user: other`), applied);
+    for (const first of [earlier ? '' : 'domainname: ""', key.replace('a.test', 'b.test')]) {
+      const { up } = await upgraded(earlier);
+      assert.equal((await up(first)).stays, true);
+      assert.deepEqual(await up(key), applied);
+    }
+  });
+}
 
 test('endpoint_mode: vip asks for the virtual IP', () => {
   const { services } = load('services: {a: {image: a}, b: {image: a, deploy: {endpoint_mode: vip}}}');

@@ -64,7 +64,8 @@ import { secretWarnings } from './volume-secrets.ts';
 import { withRollbackWarnings } from '../../../model/status/texts.ts';
 import { leftAnonymousWarnings } from '../../planning/update/anonymous-warnings.ts';
 import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy-warnings.ts';
-import { withTaskLevel } from '../../../stacks/plan/ignored-keys.ts';
+import { adoptionWarnings, withKeysAdopted } from './adopted-keys.ts';
+import { withFirstLevel } from '../../../stacks/plan/ignored-keys.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 
 export interface DeploymentContext {
@@ -135,13 +136,16 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   // A removed service ends every chain that leads to it.
   const removed = plan.removed.map(({ spec }) => ({ ...spec, dependsOn: [] }));
   requireNoCycle(view, [...removed, ...plan.definition.services]);
-  const updated = writtenServices(view, context, plan, request);
+  const updated = writtenServices(context, plan, request);
   const retried =
     request.retry === true
       ? retriedServices(view, plan, updated, context.nowMs(), request.skipDependencies)
       : new Map<string, Service>();
-  const written = new Map(Array.from(updated, ([name, service]) => [name, retried.get(name) ?? service]));
-  const retries = [...retried].flatMap(([name, object]): Action[] =>
+  const all = [
+    ...withKeysAdopted(view, plan, new Map([...updated, ...retried]), request.definition === null),
+  ];
+  const written = new Map(all.filter(([name, { adoptsKeys }]) => updated.has(name) || adoptsKeys));
+  const retries = all.flatMap(([name, object]): Action[] =>
     written.has(name) ? [] : [{ kind: 'update', table: 'service', object, expect: object.meta.version }],
   );
   if (request.retry === true) retries.push(...retriedSlots(view, plan));
@@ -158,6 +162,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     changes: describeChanges(view, plan, updated, pruned, retried),
     warnings: [
       ...plan.warnings,
+      ...adoptionWarnings(written.values()),
       ...followWarnings(view, request),
       ...serviceStopWarnings(view, [...written.values()], plan.removed),
       ...left,
@@ -216,8 +221,11 @@ function withRenewals(
   retries: readonly Action[],
 ): Action[] {
   const auths = new Map(Object.entries(registryAuth));
+  const written = new Set(actions.map((one) => one.kind === 'update' && one.object.id));
   const renewals = plan.services.flatMap((one) =>
-    one.kind === 'unchanged' ? credentialActions(view, one.existing, auths.get(one.spec.name) ?? null) : [],
+    one.kind === 'unchanged' && !written.has(one.existing.id)
+      ? credentialActions(view, one.existing, auths.get(one.spec.name) ?? null)
+      : [],
   );
   renewals.push(...retries);
   const stack = view.get('stack', name);
@@ -258,7 +266,6 @@ function restored(view: StateView, stack: string, number: number | null): StackD
 
 /** The services that the plan creates or updates, by name. */
 function writtenServices(
-  view: StateView,
   context: DeploymentContext,
   plan: DeploymentPlan,
   { definition, by, skipDependants: spared }: DeploymentRequest,
@@ -275,12 +282,11 @@ function writtenServices(
       written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
     }
   }
+  const { view } = context;
   for (const [name, service] of written) {
     const before = view.get('service', service.id);
-    written.set(
-      name,
-      withTaskLevel(skipDependants(view, before, service, spared), before, clusterLevel(view)),
-    );
+    const dated = before === undefined ? withFirstLevel(service, clusterLevel(view)) : service;
+    written.set(name, skipDependants(view, before, dated, spared));
   }
   return written;
 }

@@ -35,6 +35,7 @@ import { planFormerHostnames } from '../replacement/hostnames.ts';
 import { planLastingAddresses } from '../allocator/lasting-addresses.ts';
 import { planLostAddresses } from '../orchestrator/lost-addresses.ts';
 import { planFormerAddresses } from '../allocator/former-addresses.ts';
+import { planAdoptedKeys } from '../update/adopted-keys.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -59,6 +60,8 @@ const place: Planner = (view, context) => {
 
 /** The planners in the order of one iteration: clean up, orchestrate, allocate, schedule. */
 export const planners: readonly NamedPlanner[] = [
+  // Before all that ask whether a task is up to date.
+  { name: 'adopted-keys', plan: planAdoptedKeys },
   // Before any task gets a successor.
   { name: 'former-hostnames', plan: planFormerHostnames },
   // Before all that ask whether a task is up.
