@@ -65,10 +65,12 @@ export function checkConfinement({ caller, view, changes, others }: Proposal): S
   return refusalOf(caller, [...changes.flatMap((change) => findingsOf(judge, change)), ...patches]);
 }
 
-/** Removing a task does no more than scaling down and up, so a locked service allows it too. */
+/** Removing a task or reopening its slot is like scaling down and up, so a locked service allows it too. */
 function patchFindings(view: StateView, caller: Caller, action: Action): Finding[] {
-  const isRemoval = action.kind === 'patch-task' && deepEqual(Object.keys(action.patch), ['removedAt']);
-  const task = isRemoval ? view.get('task', action.id) : undefined;
+  const isRenewal =
+    action.kind === 'patch-task' &&
+    (deepEqual(Object.keys(action.patch), ['removedAt']) || deepEqual(action.patch, { finished: false }));
+  const task = isRenewal ? view.get('task', action.id) : undefined;
   if (task === undefined) return problem('a task', 'is changed only through its service');
   const owner = view.get('service', task.serviceId)?.spec ?? task.serviceAnnotations;
   return outOfScope(caller, `task ${task.id}`, stackOf(owner));

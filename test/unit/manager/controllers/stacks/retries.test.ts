@@ -2,6 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_3, LEVEL_0_4 } from '../../../../../src/base/feature-level.ts';
+import { checkConfinement } from '../../../../../src/manager/admission/confinement.ts';
+import { proposalOf } from '../../../../../src/manager/admission/proposal.ts';
+import { startedAgain } from '../../../../../src/manager/controllers/stacks/retries.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
 import { ONE_SHOT_MS_MAX } from '../../../../../src/model/workload/one-shot.ts';
 import type { TaskStatus } from '../../../../../src/model/objects.ts';
@@ -164,6 +167,18 @@ test('a post_start that an earlier release ignored restarts nothing, and a new o
     await project.up(`web: {${web}}`);
     assert.deepEqual(await project.up(`web: {${web}, post_start: [{command: warm}]}`), restarts);
   }
+});
+
+test('a deployer may start an ended replica in its own stacks only', async () => {
+  const project = new Project(LEVEL_0_4);
+  await project.up('seed: {image: once}');
+  const { actions } = startedAgain(project.store, project.service('shop_seed'));
+  const refusal = (stack: string) => {
+    const caller = { name: 'ci', role: 'deployer', stacks: [stack], via: 'socket', from: 'test' } as const;
+    return checkConfinement(proposalOf(project.store, caller, actions))?.message ?? '';
+  };
+  assert.equal(refusal('shop'), '');
+  assert.match(refusal('other'), /outside the stacks other/);
 });
 
 test('a data container does not run again', async () => {
