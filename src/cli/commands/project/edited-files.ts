@@ -24,7 +24,7 @@ export async function warnOfEditedFiles(
   const flags = command.opts<ProjectFlags>();
   const specs = services.map(({ spec }) => spec).filter((spec) => filesOf(spec).length > 0);
   if (specs.length === 0 || flags.file.includes('-')) return;
-  const project = findProject(cli, flags);
+  const project = findProject(cli, command);
   const active = await planIfLoadable(project);
   const loaded = active?.disabledServices.length
     ? ((await planIfLoadable(
