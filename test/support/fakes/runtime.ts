@@ -183,8 +183,14 @@ export class FakeRuntime implements Runtime {
   async create(task: TaskWithContainer, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     await this.#enter('create', task.id, signal);
     if (this.#tasks.has(task.id)) return;
+    // Of a pod, it takes over only the member that the managers name.
     const kept =
-      task.inherits && this.#tasks.values().find((one) => one.containerId === task.inherits?.containerId);
+      task.inherits &&
+      this.#tasks
+        .values()
+        .find(
+          (one) => one.containerId === task.inherits?.containerId && one.setup.pod?.name === setup.pod?.name,
+        );
     if (kept?.phase === 'running') throw new SwarmdError('CONFLICT', 'the container has not stopped yet');
     if (kept !== undefined) this.#tasks.delete(kept.task.id);
     this.#tasks.set(task.id, {
