@@ -17,8 +17,9 @@ import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
 import { crashingMember, lastExitOf, wholeMember } from '../model/status/restarts.ts';
 import { isGlobal } from '../model/workload/service-mode.ts';
-import { isOverdue } from '../model/workload/slow-start.ts';
+import { isOverdue, isLate, SLOW_START_MS } from '../model/workload/slow-start.ts';
 import { updatePolicy } from '../model/workload/update-policy.ts';
+import { portProblem } from '../model/status/port-wait.ts';
 
 /** Failures in one slot, or of one container that restarts in place, that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
@@ -26,8 +27,8 @@ export const SLOT_FAILURES_MAX = 5;
 export const UNSCHEDULABLE_MS = 60_000;
 /** The same limit for a task that has started but is not ready. */
 export const NOT_READY_MS = 600_000;
-/** The same limit for a slow starter, from when its health check has used up its retries. */
-export const SLOW_START_MS = 120_000;
+/** The managers undo a safe update whose task is late, so the command waits this much longer for that. */
+const VERDICT_MS = 10_000;
 
 /** How long a dependency must have failed. The managers may not yet have seen the change that repairs it. */
 export const DEPENDENCY_FAILED_MS = 2_000;
@@ -39,13 +40,13 @@ export class ProgressDeadline {
   readonly #endedBefore: ReadonlySet<string>;
   readonly #failures = new Map<string, Set<string>>();
   #stuckSince: number | null = null;
-  readonly #slowStartMs: number;
+  readonly #isHealthAwaited: boolean;
   #done = -1;
   #dependency = { state: 'waiting', since: 0 };
 
   /** `tasks` are the service's tasks when the wait begins. */
   constructor(tasks: readonly Task[], isHealthAwaited = false) {
-    this.#slowStartMs = isHealthAwaited ? 0 : SLOW_START_MS;
+    this.#isHealthAwaited = isHealthAwaited;
     this.#endedBefore = new Set(tasks.filter(endedEarly).map((task) => task.id));
   }
 
@@ -103,6 +104,7 @@ export class ProgressDeadline {
       );
     const isQueued = awaitsRoom(service, tasks);
     return this.#stuckBecause(
+      service,
       isQueued ? own.filter(({ status }) => status.state !== 'pending') : own,
       done,
       nowMs,
@@ -126,16 +128,24 @@ export class ProgressDeadline {
     return last;
   }
 
-  #stuckBecause(own: readonly Task[], done: number, nowMs: number): Problem | null {
-    const stuck = own.filter((task) => deadlineMs(task, this.#slowStartMs) !== null);
+  #stuckBecause(service: ServiceView, own: readonly Task[], done: number, nowMs: number): Problem | null {
+    const isJudged = isUpdating(service.updateStatus) && updatePolicy(service).undoesFailure;
+    const limitOf = (task: Task): number | null =>
+      deadlineMs(
+        task,
+        this.#isHealthAwaited && isOverdue(task) ? 0 : SLOW_START_MS + (isJudged ? VERDICT_MS : 0),
+      );
+    const stuck = own.filter((task) => limitOf(task) !== null);
     const isJobRunning = own.some((task) => isRunningJobTask(task));
     if (stuck.length === 0 || isJobRunning || done !== this.#done) this.#stuckSince = null;
     this.#done = done;
     if (stuck.length === 0 || isJobRunning) return null;
     this.#stuckSince ??= nowMs;
     const waited = nowMs - this.#stuckSince;
-    const expired = stuck.find((task) => waited >= (deadlineMs(task, this.#slowStartMs) ?? 0));
-    return expired === undefined ? null : taskProblem(expired, expired.status.error);
+    const expired = stuck.find((task) => waited >= (limitOf(task) ?? 0));
+    return expired === undefined
+      ? null
+      : taskProblem(expired, expired.status.error || portProblem(expired.status));
   }
 }
 
@@ -183,7 +193,7 @@ function isRunningJobTask({ jobIteration, status: { state } }: Task): boolean {
 /** How long the task may stay blocked; null if it is not blocked. */
 function deadlineMs(task: Task, slowStartMs: number): number | null {
   const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
-  if (blocked === undefined) return null;
+  if (blocked === undefined) return isDesired(task) && isLate(task) && !isOverdue(task) ? slowStartMs : null;
   if (blocked.reason !== 'NotReady') return UNSCHEDULABLE_MS;
   return isOverdue(task) ? slowStartMs : NOT_READY_MS;
 }

@@ -24,6 +24,7 @@ import { hasEnded, isLive, isUnreachable, isUp } from '../model/task-state.ts';
 import { policyFor } from '../model/workload/update-policy.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { formatDuration } from '../model/quantities.ts';
+import { portProblem } from '../model/status/port-wait.ts';
 
 export const POLL_MS = 200;
 const FAST_POLL_MS = 50;
@@ -79,6 +80,8 @@ export type WaitOutcome =
   | (Problem & {
       readonly kind: 'rolled-back' | 'paused' | 'rollback-paused' | 'timeout' | 'failing';
       readonly output?: readonly string[];
+      /** A rollback that the service's settings did not ask for, which fails the command like a pause. */
+      readonly isUnasked?: true;
     })
   /** It waits for a dependency whose own outcome has the cause. */
   | (Problem & { readonly kind: 'blocked' })
@@ -91,7 +94,7 @@ export function exitCodeOf(outcome: WaitOutcome, strict: boolean): number {
     case 'interrupted':
       return 0;
     case 'rolled-back':
-      return strict ? 1 : 0;
+      return strict || outcome.isUnasked === true ? 1 : 0;
     default:
       return 1;
   }
@@ -164,6 +167,7 @@ async function pollUntilOutcome(
   const stability = new StabilityWindow();
   let deadline: ProgressDeadline | null = null;
   let rollbackCause: Problem | null = null;
+  let undoesFailure: boolean | undefined;
   let knownFailures: ReadonlySet<string> | null = null;
   try {
     for (;;) {
@@ -181,6 +185,7 @@ async function pollUntilOutcome(
         return { kind: 'converged', isScheduled: true };
       }
       if (service.updateStatus?.state === 'rollback_started') rollbackCause = view.interruption;
+      undoesFailure ??= policyFor(service.spec, 'update').undoesFailure;
       const earlier = options.isUntouched === true ? tasks : [];
       knownFailures ??= new Set(earlier.filter(survivesFailure).map(({ id }) => id));
       const survived = survivedFailure(result, knownFailures);
@@ -189,7 +194,8 @@ async function pollUntilOutcome(
       if (ended !== null) {
         const what = ended.kind === 'rolled-back' ? 'rolled back' : `service ${name} paused`;
         screen.show(view, `${what}: ${ended.message}`);
-        return ended;
+        const isOwn = options.before?.startedAt !== service.updateStatus?.startedAt;
+        return ended.kind === 'rolled-back' && undoesFailure && isOwn ? { ...ended, isUnasked: true } : ended;
       }
       if (service.canaryStatus?.state === 'ready') {
         screen.show(view, `verify: the canaries of service ${name} are ready`);
@@ -246,7 +252,9 @@ export function pollDelayMs(waitedMs: number, readMs: number): number {
 
 /** A failed hook or health check fails the command that started its task, unless a rollback is to follow. */
 function survivedFailure({ service, tasks }: PollResult, known: ReadonlySet<string>): WaitOutcome | null {
-  const isUndone = service.updateStatus !== undefined && service.spec.update.failureAction === 'rollback';
+  const { failureAction, undoesFailure } = policyFor(service.spec, 'update');
+  const { state } = service.updateStatus ?? {};
+  const isUndone = undoesFailure ? state === 'updating' : state !== undefined && failureAction === 'rollback';
   const task = tasks.find((one) => survivesFailure(one) && isUpToDate(service, one) && !known.has(one.id));
   if (task === undefined || isUndone) return null;
   const unhealthy = `service ${service.spec.name} does not stay healthy: ${task.status.error}`;
@@ -417,15 +425,16 @@ function convergedText({ view, service, tasks }: PollResult): string {
   return tasks.some(({ status }) => status.state === 'running') ? 'running' : 'completed';
 }
 
-/** What the service waits for, if that may take long: a dependency, a volume, a node or a check. */
-function longWait({ service, tasks }: PollResult): string | undefined {
+/** What the service waits for, if that may take long: a dependency, a volume, a node, a port or a check. */
+function longWait(result: PollResult): string | undefined {
+  const { service, tasks } = result;
   const held = tasks
     .filter((task) => isLive(task) && !(isGlobal(service) && isUnreachable(task)))
     .flatMap(conditionsOf)
     .find(({ reason }) =>
       ['AwaitingVolume', 'Claimed', 'Unschedulable', 'NodeDown', 'Retrying'].includes(reason),
     );
-  return (service.dependencyStatus?.wait ?? held)?.message ?? checkAmong(tasks);
+  return (service.dependencyStatus?.wait ?? held)?.message ?? portWait(result) ?? checkAmong(tasks);
 }
 
 function checkAmong(tasks: readonly Task[]): string | undefined {
@@ -436,8 +445,8 @@ function checkAmong(tasks: readonly Task[]): string | undefined {
 function portWait({ service, tasks }: PollResult): string | undefined {
   return tasks
     .filter((task) => isLive(task) && isUpToDate(service, task))
-    .flatMap(conditionsOf)
-    .find(({ reason }) => reason === 'AwaitingPort')?.message;
+    .map(({ status }) => (status.state === 'starting' ? portProblem(status) : ''))
+    .find((text) => text !== '');
 }
 
 /** The line for a service whose tasks are all up, and only have to be monitored. */
@@ -477,10 +486,7 @@ export async function waitForServices(
       const options = optionsOf(ref);
       let converged = '';
       const onPoll = (result: PollResult): void => {
-        const wait =
-          longWait(result) ??
-          portWait(result) ??
-          (options.announcesStart === true ? startText(result) : undefined);
+        const wait = longWait(result) ?? (options.announcesStart === true ? startText(result) : undefined);
         converged = convergedText(result);
         if (!options.quiet) progress.update(ref, wait ?? pendingText(result), wait !== undefined);
       };

@@ -319,6 +319,8 @@ export interface TaskUpdateMark {
   readonly startedAt: number;
   /** When the task was first seen running and healthy. */
   readonly runningAt?: number;
+  /** In a safe update, when the task was first seen late for its health check or its routed ports. */
+  readonly lateAt?: number;
   /** When the task was counted as a failure of the update. */
   readonly failedAt?: number;
 }

@@ -57,7 +57,8 @@ function updateLine(kind: 'update' | 'rollback', spec: ServiceSpec): Line {
   const parallelism = policy.parallelism === 0 ? 'all at once' : `${policy.parallelism} at a time`;
   const delay = config.delayMs === 0 ? '' : `, ${formatDuration(config.delayMs)} between`;
   const isPatient = policy.awaitsAvailability && policy.failureAction !== 'rollback';
-  const onFailure = isPatient ? 'wait' : `${policy.failureAction} (ratio ${policy.maxFailureRatio})`;
+  const action = policy.undoesFailure ? 'rollback' : policy.failureAction;
+  const onFailure = isPatient ? 'wait' : `${action} (ratio ${policy.maxFailureRatio})`;
   const watch = `monitor ${formatDuration(policy.monitorMs)}, on failure ${onFailure}`;
   return line(serviceSettings[kind], `${limitsText(policy) ?? parallelism}${delay}${order}, ${watch}`);
 }

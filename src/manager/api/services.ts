@@ -123,7 +123,7 @@ export function updatedService(
   const renumbering = ordinalProblem(current.spec, spec);
   if (renumbering !== null) throw failedPrecondition(renumbering);
   requireFreePorts(view, spec, current.id);
-  return startUpdate(current, spec, context.nowMs());
+  return startUpdate(current, spec, context.nowMs(), false, view.tasksOfService(current.id));
 }
 
 async function rollbackService(

@@ -7,7 +7,7 @@ import { isPod } from '../../model/pod.ts';
 import { byCreation } from '../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
-import { hasRun, holdsPlace, isDesired, mayHaveStarted } from '../../model/task-state.ts';
+import { hasRun, holdsPlace, isDesired, isServing, mayHaveStarted } from '../../model/task-state.ts';
 import { classifyMount, isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
@@ -17,6 +17,7 @@ import type { StateView } from './view.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
 import { holderOf, placedAt } from './volume-locations.ts';
 import { lastMovedFirst, liveVolumes } from './managed-volumes.ts';
+import { updatesSafely } from '../../model/workload/safe-update.ts';
 
 /** The nodes that have anonymous volumes of the task's slot. */
 export function anonymousHolders(view: StateView, task: Task): readonly ClusterNode[] {
@@ -76,9 +77,21 @@ function declaresLasting({ serviceAnnotations, spec }: Task): boolean {
 export function passesOnAnonymous(view: StateView, spec: ServiceSpec, task: Task): boolean {
   if (!traitsOf(spec).keepsAnonymousVolumes || isPod(spec.task)) return false;
   return (
-    !hadContainer(task) ||
+    !(hadContainer(task) || (updatesSafely(spec) && hasWitness(view, task))) ||
     task.spec.container.mounts.some(isAnonymousVolume) ||
     anonymousHolders(view, task).length > 0
+  );
+}
+
+/**
+ * Whether another container tells that a task without one passes on no volumes: a container of the same
+ * version, or of an earlier version that the task has yet to replace.
+ */
+function hasWitness(view: StateView, task: Task): boolean {
+  const tells = (one: Task): boolean =>
+    one.specVersion === task.specVersion || (one.specVersion < task.specVersion && isServing(one));
+  return tasksOfSlot(view, anonymousPrefix(task)).some(
+    (one) => tells(one) && hadContainer(one) && !hasLastingVolumes(one),
   );
 }
 

@@ -28,6 +28,8 @@ import { type BudgetGroups, budgetGroups } from './budget-groups.ts';
 import { waitingTasks } from './waiting-tasks.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import { hasStaticAddress } from '../../model/workload/exclusivity.ts';
+import { isLate } from '../../model/workload/slow-start.ts';
+import { listensOnLoopback } from '../../model/workload/safe-update.ts';
 
 /** Whether a task change may give a planner work. Most intermediate states before RUNNING do not. */
 function isRelevant(before: Task, after: Task): boolean {
@@ -49,6 +51,9 @@ function isRelevant(before: Task, after: Task): boolean {
       (is.container?.hasLastingVolumes === true || traitsOf(after.serviceAnnotations).keepsHostname)) ||
     mayPassOnContainer(before, after) ||
     was.error !== is.error ||
+    // Either may fail a safe update.
+    (after.update !== undefined &&
+      (isLate(before) !== isLate(after) || listensOnLoopback(was) !== listensOnLoopback(is))) ||
     // An old task stops once its successor is prepared, or turns out to need its place.
     (after.delayedStart !== undefined && is.state === 'pending' && was.message !== is.message) ||
     (after.desiredState === 'ready' && is.state === 'ready' && was.state !== 'ready') ||

@@ -12,7 +12,7 @@ import type { Annotations, PortConfig } from '../spec.ts';
 import { hasEnded, isLive, isServing } from '../task-state.ts';
 import { traitsOf } from '../workload/traits.ts';
 import { isOneOff, originOf } from './one-off.ts';
-import { containerIdOf } from '../slots/kept-container.ts';
+import { containerIdOf, isKept } from '../slots/kept-container.ts';
 
 /** A service's `container_name`. It is a label of the service, so adding it replaces no task. */
 export const CONTAINER_NAME_LABEL = 'swarmd.container-name';
@@ -80,7 +80,7 @@ export function composeLabels({ task, service }: ProjectContainer): Labels {
 
 /**
  * The task that stands for each replica. In a start-first update that is the old task, as long as it serves.
- * Otherwise it is the newest that has started, or that will start, or else the last.
+ * Otherwise it is the newest that has started, or that will start, or that is kept, or else the last.
  */
 export function currentTasks<T extends Task>(tasks: readonly T[]): T[] {
   const slots = Map.groupBy(tasks, replicaKey);
@@ -90,6 +90,7 @@ export function currentTasks<T extends Task>(tasks: readonly T[]): T[] {
       history.find(isServing) ??
       history.findLast(hasStarted) ??
       history.findLast(isLive) ??
+      history.find(isKept) ??
       history.at(-1) ??
       []
     );

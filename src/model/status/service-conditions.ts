@@ -48,6 +48,7 @@ import { rolloutStall } from './rollout-status.ts';
 import { pendingCause } from './task-origin.ts';
 import { isGlobal, isJob } from '../workload/service-mode.ts';
 import { placeOf } from '../slots/slot.ts';
+import { portProblem } from './port-wait.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -527,8 +528,9 @@ function updateConditions(service: Service, tasks: readonly Task[]): UpdateCondi
 }
 
 /** A task's error, or that it exited by itself; '' if neither. */
-function endOf({ id, status: { state, error } }: Task): string {
-  return state === 'complete' ? `task ${id.slice(0, 12)} ended, with exit code 0` : error;
+function endOf({ id, status }: Task): string {
+  if (status.state === 'complete') return `task ${id.slice(0, 12)} ended, with exit code 0`;
+  return status.error || portProblem(status);
 }
 
 function portConditions({ endpoint, spec }: Service, nodes: readonly ClusterNode[]): PortCondition[] {

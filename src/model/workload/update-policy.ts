@@ -8,7 +8,7 @@ import type { ServiceSpec, UpdateConfig } from '../spec.ts';
 import { overlapObstacle } from './exclusivity.ts';
 import { isZero, resolveCount } from './rollout-limits.ts';
 import type { TaskCount } from './rollout.ts';
-import { updatesSafely } from './safe-update.ts';
+import { updatesSafely, PAUSE_LABEL } from './safe-update.ts';
 
 /** How many slots change at a time, and in which order. */
 interface Pace {
@@ -58,6 +58,10 @@ interface Failures {
   readonly countsRestarts: boolean;
   /** Whether a new task that routers cannot reach counts as failed, and replaces no old task. */
   readonly needsRoutablePorts: boolean;
+  /** Whether the update rolls back in place of a pause, if that brings back a version that works. */
+  readonly undoesFailure: boolean;
+  /** Whether a pause stops the new tasks that have an old task serving beside them. */
+  readonly withdrawsOnPause: boolean;
 }
 
 /** Which slots the update reaches, and what becomes of the old tasks meanwhile. */
@@ -139,6 +143,8 @@ function resolveFailures({ rollout }: ServiceSpec, config: UpdateConfig): Failur
     awaitsAvailability: isRollout,
     countsRestarts: !isRollout,
     needsRoutablePorts: false,
+    undoesFailure: false,
+    withdrawsOnPause: false,
   };
 }
 
@@ -169,18 +175,21 @@ function resolveScope({ identity, rollout, mode }: ServiceSpec, { overlaps }: Pa
  * slot waits as long, or else every slot would have two tasks at once.
  */
 function resolveSafeUpdate(
-  { mode }: ServiceSpec,
-  { delayMs, monitorMs }: UpdateConfig,
+  { mode, labels, canary }: ServiceSpec,
+  { delayMs, monitorMs, failureAction }: UpdateConfig,
 ): Partial<UpdatePolicy> {
   return {
     settlingMs: monitorMs,
     restMs: Math.max(delayMs, monitorMs),
     needsRoutablePorts: true,
+    undoesFailure: failureAction === 'pause' && canary === undefined && labels[PAUSE_LABEL] !== 'true',
+    withdrawsOnPause: true,
     ...(mode.kind === 'replicated' && { keepsOldTasks: true, guardsOldVersion: true }),
   };
 }
 
-function resolvePolicy(spec: ServiceSpec, config: UpdateConfig): UpdatePolicy {
+function resolvePolicy(spec: ServiceSpec, kind: 'update' | 'rollback'): UpdatePolicy {
+  const config = spec[kind];
   const pace = resolvePace(spec, config);
   const isSafe = pace.overlaps && pace.pacing === 'parallelism' && updatesSafely(spec);
   return {
@@ -189,6 +198,7 @@ function resolvePolicy(spec: ServiceSpec, config: UpdateConfig): UpdatePolicy {
     ...resolveFailures(spec, config),
     ...resolveScope(spec, pace),
     ...(isSafe && resolveSafeUpdate(spec, config)),
+    ...(kind === 'rollback' && { undoesFailure: false }),
   };
 }
 
@@ -201,7 +211,7 @@ const resolved = {
 /** The policy of the spec's updates, or of its rollbacks, whatever the service is doing now. */
 export function policyFor(spec: ServiceSpec, kind: 'update' | 'rollback'): UpdatePolicy {
   let policy = resolved[kind].get(spec);
-  if (policy === undefined) resolved[kind].set(spec, (policy = resolvePolicy(spec, spec[kind])));
+  if (policy === undefined) resolved[kind].set(spec, (policy = resolvePolicy(spec, kind)));
   return policy;
 }
 

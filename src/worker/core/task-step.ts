@@ -41,8 +41,10 @@ import { isPod } from '../../model/pod.ts';
 import { mayStartSlowly } from '../../model/workload/slow-start.ts';
 import { sharedBundles } from '../../model/stack/sent-files.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
-import { updatesSafely } from '../../model/workload/safe-update.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
+import { updatesSafely, mustListen } from '../../model/workload/safe-update.ts';
+import { portProblem } from '../../model/status/port-wait.ts';
+import { lastExitOf } from '../../model/status/restarts.ts';
 
 type Change = Extract<Advance, { kind: 'status' | 'record' }>;
 
@@ -124,12 +126,24 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
       error: local.task.eviction,
     });
   if (local.verdict === null) {
+    const error = updateFailure(local);
+    if (error !== '') return withStatus(local, context, 'failed', { message: 'failed', error });
     const note = observed?.stopWarning === undefined ? '' : ` (${warningNote(observed.stopWarning)})`;
     return withStatus(local, context, 'shutdown', { message: `shutdown${note}`, error: '' });
   }
   const code = observed?.container.exitCode ?? 0;
   const error = code === 0 ? `task: ${local.verdict}` : `task: non-zero exit (${code}): ${local.verdict}`;
   return withStatus(local, context, 'failed', { message: 'failed', error });
+}
+
+/** Why the task failed the safe update that stops it, which a plain shutdown would erase; else ''. */
+function updateFailure(local: LocalTask): string {
+  const { task, status } = local;
+  if (task?.update?.failedAt === undefined || !updatesSafely(task.serviceAnnotations)) return '';
+  const member = memberOf(local);
+  const { exitCode = 0, isOutOfMemory = false } = (member && lastExitOf(member)) ?? {};
+  if (exitCode === 0 || status.error === '') return status.error || portProblem(status);
+  return `task: non-zero exit (${exitCode})${isOutOfMemory ? ': out of memory' : ''}`;
 }
 
 function bringUp(local: LocalTask, seen: Observation | null, context: StepContext): Advance | null {
@@ -314,11 +328,9 @@ function awaitPorts(local: LocalTask, { health }: Observation, context: StepCont
   // A liveness probe passes until it has failed, so it does not show that the task can take requests.
   const hasOnlyLiveness = liveness !== undefined && (readiness ?? startup) === undefined;
   const isRouted = task.endpointSpec?.routedPorts !== undefined;
-  // Neither a health check nor the end of the wait may let such a task replace one that serves.
-  const mustListen = isRouted && updatesSafely(task.serviceAnnotations);
-  if (health !== undefined && !mustListen && !(hasOnlyLiveness && isRouted)) return null;
+  if (health !== undefined && !mustListen(task) && !(hasOnlyLiveness && isRouted)) return null;
   if (listenRounds === 0) return { kind: 'run', operation: 'listen' };
-  if (closedPorts.length === 0 || (listenRounds >= LISTEN_ROUNDS_MAX && !mustListen)) return null;
+  if (closedPorts.length === 0 || (listenRounds >= LISTEN_ROUNDS_MAX && !mustListen(task))) return null;
   const message = `${AWAITS_PORT_MESSAGE} ${closedPorts.join(', ')}`;
   if (status.message === message) return { kind: 'run', operation: 'listen' };
   return { kind: 'status', local: { ...local, status: { ...status, message, at: context.nowMs } } };

@@ -9,6 +9,7 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import type { Task } from '../../model/objects.ts';
 import { ownPortOf } from '../../model/variables/node-ports.ts';
 import type { RuntimeTaskState } from '../types.ts';
+import { mustListen } from '../../model/workload/safe-update.ts';
 
 /** The accept queue length of each listening port in a process's network namespace; null if unknown. */
 export type ReadListeners = (pid: number) => Promise<ReadonlyMap<number, number> | null>;
@@ -17,6 +18,8 @@ type ReadCpuWait = (pid: number) => Promise<number>;
 
 /** How long to wait for a task to listen on its TCP ports. Routed ports and starved tasks get more rounds. */
 export const LISTEN_WAIT_MS = 10_000;
+/** A round for a port that is awaited without limit. The user learns of the wait only between rounds. */
+const REPORT_WAIT_MS = 3_000;
 /** How long a stopping task gets to drain its accept queues. */
 export const ACCEPT_WAIT_MS = 5_000;
 const POLL_MIN_MS = 10;
@@ -90,6 +93,13 @@ export class TaskSockets {
   ): Promise<{ readonly missing: number[]; readonly isStarved: boolean }> {
     const ports = portsOf(task, state);
     const { pid } = state.container;
+    if (mustListen(task)) {
+      const routed = task.endpointSpec?.routedPorts?.map((port) => listenPortOf(task, state, port)) ?? [];
+      const closed = await this.#until(REPORT_WAIT_MS, state, signal, (found) =>
+        routed.filter((port) => !found.has(port)),
+      );
+      if (closed.length > 0) return { missing: closed, isStarved: false };
+    }
     const beforeMs = await this.#cpuWaitMs(pid);
     const missing = await this.#until(LISTEN_WAIT_MS, state, signal, (found) =>
       ports.filter((port) => !found.has(port)),

@@ -36,6 +36,7 @@ import { recoveredData } from './promises/recovered-data.ts';
 import { doubtOf } from '../../../src/manager/state/volume-doubts.ts';
 import type { Store, StoreContents } from '../../../src/manager/state/store.ts';
 import { replicaIdentities } from './promises/addresses.ts';
+import { safeUpdates } from './promises/safe-updates.ts';
 
 /** The events under faults, unless a run says otherwise. */
 export const MIX_EVENTS = 4_000;
@@ -86,6 +87,7 @@ export class Mix {
       leftovers(this.ledger),
       replicaIdentities(this.ledger),
       rollouts(this.ledger),
+      safeUpdates(this.ledger),
       withheld(this.ledger),
       restartsInPlace(this.ledger),
       unhealthyData(this.ledger),

@@ -12,6 +12,7 @@ export const OCCASIONS = [
   'startAfterRecovery',
   'volumeKept',
   'updateStop',
+  'safeUpdate',
   'updateUnpullable',
   'engineLost',
   'budget.drain',

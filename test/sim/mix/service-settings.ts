@@ -23,8 +23,8 @@ import { SLOW_START_LABEL } from '../../../src/model/workload/slow-start.ts';
 import { partTarget } from '../../../src/model/stack/bundle.ts';
 import type { BackupTarget } from '../../../src/model/volumes/objects.ts';
 import type { VolumePolicy } from '../../../src/model/volumes/policy.ts';
-import { SAFE_UPDATE_LABEL } from '../../../src/model/workload/safe-update.ts';
 import { REPLACE_UNHEALTHY_LABEL } from '../../../src/model/workload/unhealthy.ts';
+import { SAFE_UPDATE_LABEL, PAUSE_LABEL } from '../../../src/model/workload/safe-update.ts';
 import { VIRTUAL_IP_LABEL } from '../../../src/model/network/lasting-addresses.ts';
 
 export const STACK = 'shop';
@@ -452,8 +452,8 @@ export const serviceSettings = {
     mode: { replicas: 1 },
     ...task({ restart: { condition: 'on-failure' } }),
   }),
-  safeUpdate: () => ({
-    labels: { ...OF_PROJECT, [SAFE_UPDATE_LABEL]: 'true' },
+  safeUpdate: (_dice, { name }) => ({
+    labels: { ...OF_PROJECT, [SAFE_UPDATE_LABEL]: 'true', [PAUSE_LABEL]: String(name.endsWith('b')) },
     update: { order: 'start-first' },
   }),
   newContainers: () => ({ labels: { [KEEP_CONTAINER_LABEL]: 'false' } }),

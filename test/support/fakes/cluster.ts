@@ -111,7 +111,7 @@ export class FakeCluster {
 
   update(change: (spec: ServiceSpec) => ServiceSpec, id = 'svc'): void {
     const service = this.service(id);
-    this.setService(startUpdate(service, change(service.spec), this.nowMs));
+    this.setService(startUpdate(service, change(service.spec), this.nowMs, false, this.tasks(id)));
   }
 
   /** Changes the image, so that every task must change. */

@@ -402,6 +402,24 @@ test("a project's routed task must listen, however healthy, and its drain is lef
   assert.equal(bench.pending.get(task.id)?.operation, 'stop');
 });
 
+test('a task that is stopped for failing a safe update keeps the reason', () => {
+  const bench = new Bench();
+  const task = makeTask({
+    serviceAnnotations: { name: 'web', labels: { [SAFE_UPDATE_LABEL]: 'true' } },
+    endpointPorts: [{ protocol: 'tcp', targetPort: 80, publishedPort: 0, publishMode: 'ingress' }],
+    endpointSpec: { mode: 'vip', ports: [], routedPorts: [80] },
+  });
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create', 'start');
+  const portFaults = [{ port: 80, cause: 'wrong-port', listensOn: ['[::]:81'] }] as const;
+  const observed = { ...(bench.held.get(task.id) as Observation), closedPorts: [80], portFaults };
+  bench.pending.delete(task.id);
+  bench.feed({ kind: 'done', taskId: task.id, operation: 'listen', observed });
+  bench.assign({ ...task, desiredState: 'shutdown', update: { startedAt: 1, failedAt: 2 } });
+  done(bench, task.id, 'listen', 'stop');
+  assert.equal(bench.last(task.id)?.error, 'waiting for it to listen on port 80; it is bound to [::]:81');
+});
+
 test('a task with a health check is RUNNING only when healthy, and is stopped when unhealthy', () => {
   const bench = new Bench();
   const task = makeTask({ container: { healthCheck: { test: ['CMD', 'true'] } } });

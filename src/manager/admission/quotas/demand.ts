@@ -111,7 +111,8 @@ function runningAmounts(live: readonly Task[], slots: number): QuotaAmounts {
 /** The previous spec keeps its room while a failure of the update would restore it, so that this is never refused. */
 function rollbackAmounts(view: StateView, service: Service, live: readonly Task[]): QuotaAmounts {
   const { spec, previousSpec, updateStatus } = service;
-  if (previousSpec === undefined || policyFor(spec, 'update').failureAction !== 'rollback') return NOTHING;
+  const { failureAction, undoesFailure } = policyFor(spec, 'update');
+  if (previousSpec === undefined || (failureAction !== 'rollback' && !undoesFailure)) return NOTHING;
   if (spec.mode.kind !== 'replicated' && spec.mode.kind !== 'global') return NOTHING;
   const isUpdating =
     updateStatus === undefined

@@ -65,7 +65,10 @@ function actionsOf(
   for (const service of following) {
     const step = decideAutoUpdate(view, service, found, waiting);
     const status = service.autoUpdateStatus ?? { rejected: [], problem: '' };
-    const next = step.kind === 'update' ? startUpdate(service, step.spec, context.nowMs()) : service;
+    const next =
+      step.kind === 'update'
+        ? startUpdate(service, step.spec, context.nowMs(), false, view.tasksOfService(service.id))
+        : service;
     const problem = step.kind === 'update' ? automaticRefusal(view, service, next, accepted) : step.problem;
     let object: Service;
     if (problem === null) {

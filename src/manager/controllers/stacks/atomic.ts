@@ -35,6 +35,7 @@ import { awaitsPromotion } from '../../../model/canary/status.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { isOverdue } from '../../../model/workload/slow-start.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
+import { failedTaskIn } from '../../../model/status/texts.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
 const CRASHES_MAX = 3;
@@ -63,7 +64,7 @@ export function atomicVerdict(
     const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));
     const failure = lostEveryNode(view, service, before.get(service.spec.name))
       ? 'its new placement leaves it no eligible node'
-      : failureOf(service, rollout, tasks, since);
+      : failureOf(view, service, rollout, tasks, since);
     if (failure !== null && !before.has(service.spec.name)) {
       const endedAt = tasks.find((task) => isOverdue(task) || (hasFailed(task) && task.finished === true))
         ?.meta.updatedAt;
@@ -140,6 +141,7 @@ function lostEveryNode(view: StateView, service: Service, old: ServiceSpec | und
 }
 
 function failureOf(
+  view: StateView,
   service: Service,
   { state }: RolloutVerdict,
   all: readonly Task[],
@@ -155,7 +157,8 @@ function failureOf(
     const cause = all.findLast((task) => hasFailed(task) || task.update?.failedAt !== undefined);
     return `${message}${cause?.status.state === 'complete' ? ': it ended with exit code 0' : reasonOf(cause)}`;
   }
-  if (isRollback(service.updateStatus) && startedAt >= since) return 'its update was rolled back';
+  if (isRollback(service.updateStatus) && startedAt >= since)
+    return `its update was rolled back${reasonOf(view.get('task', failedTaskIn(message ?? '') ?? ''))}`;
   const ends = new Map<string, number>();
   for (const task of all) {
     if (task.specVersion !== service.specVersion || task.meta.createdAt < since) continue;

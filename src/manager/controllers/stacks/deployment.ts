@@ -278,8 +278,10 @@ function writtenServices(
     if (change.kind === 'create')
       written.set(spec.name, serviceOf(newId<ServiceId>(context.random), spec, nowMs));
     else if (change.kind === 'update') {
-      const updated = withUpdater(change.existing, startUpdate(change.existing, spec, nowMs, isRollback), by);
-      written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
+      const { existing } = change;
+      const next = startUpdate(existing, spec, nowMs, isRollback, context.view.tasksOfService(existing.id));
+      const updated = withUpdater(existing, next, by);
+      written.set(spec.name, isRollback ? withRejectedDigest(existing, updated) : updated);
     }
   }
   const { view } = context;

@@ -24,6 +24,7 @@ import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, patchTask } from './plan-builder.ts';
 import { slotsOf } from './slots.ts';
+import { wasWithdrawn } from '../../../model/slots/withdrawn.ts';
 
 export function planKeptContainers(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -58,8 +59,10 @@ function keeperOf(service: Service, { tasks, active }: Slot, isWaiting: boolean)
   const unprepared = active.filter((one) => followsInterruption(one) && containerIdOf(one) === '');
   const isInterrupted = (task: Task): boolean =>
     !isRecallable(task) && unprepared.some(({ origin }) => origin?.taskId === task.id);
+  const hasTakenOver = (task: Task): boolean =>
+    hasRun(task) && !tasks.some((earlier) => wasWithdrawn(service, task, earlier));
   return tasks
-    .slice(Math.max(0, tasks.findLastIndex(hasRun)))
+    .slice(Math.max(0, tasks.findLastIndex(hasTakenOver)))
     .filter((task) => isIdle || isInterrupted(task) || marked.includes(containerIdOf(task)))
     .findLast((task) => !isDesired(task) && canPassOnContainer(task) && fitsService(service, task));
 }

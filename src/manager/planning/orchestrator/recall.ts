@@ -47,6 +47,7 @@ import {
 import { isRunning, withRunResumed } from './schedules.ts';
 import { stopTimeMs } from '../../../model/pod.ts';
 import { isServed } from '../../state/last-endpoints.ts';
+import { wasWithdrawn } from '../../../model/slots/withdrawn.ts';
 
 /** A stand-in that serves stays this long after the node's return, which may have been a reboot. */
 const REPORT_MS = 5_000;
@@ -96,6 +97,7 @@ function slotMates(view: StateView, service: Service, task: Task): Task[] {
       one !== task &&
       one.desiredState !== 'remove' &&
       one.jobIteration === task.jobIteration &&
+      !wasWithdrawn(service, one, task) &&
       !isGuardedFrom(service, task, one) &&
       !isGuardedFrom(service, one, task),
   );

@@ -18,6 +18,7 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { updatePolicy } from '../../../model/workload/update-policy.ts';
+import { isUpToDate } from '../../../model/task-currency.ts';
 
 interface Entry {
   readonly slot: Slot;
@@ -56,6 +57,11 @@ export function keepOrder(view: StateView, service: Service, slots: readonly Slo
     canarySlotsOf(view, service).flatMap(({ number, active }) => (active.length > 0 ? number : [])),
   );
   const ordered = placementOrder(view, service, slots);
+  // The slots that a failed update has added have only its version.
+  if (service.updateStatus?.state === 'rollback_started' && updatePolicy(service).guardsOldVersion) {
+    const rank = ({ active }: Slot): number => Number(active.some((task) => isUpToDate(service, task)));
+    ordered.sort((a, b) => rank(b) - rank(a));
+  }
   return ordered.sort((a, b) => Number(tried.has(b.number)) - Number(tried.has(a.number)));
 }
 

@@ -39,7 +39,8 @@ export function inheritance(
     slot: task.slot,
     nodeId: isGlobal(service) ? task.nodeId : '',
     ...(restarts && { restarts }),
-    ...(isAwaited && (rules[cause].keepsUpdate || staysOnTrial) && { update }),
+    ...(isAwaited &&
+      (rules[cause].keepsUpdate || staysOnTrial) && { update: { startedAt: update.startedAt } }),
     ...(passesOnTurn(task) && { awaitsTurn: true }),
     ...(reason && originOf(builder, view, service, task, reason)),
   };

@@ -45,7 +45,7 @@ export function failureAction(
   const task = assertDefined(progress.lastFailed, 'an update that counts failures knows one').id;
   const fields = { service: service.spec.name, task, failures: progress.failures, slots };
   const rollback = isRollback(status);
-  if (policy.failureAction === 'rollback' && !rollback) {
+  if ((policy.failureAction === 'rollback' || policy.undoesFailure) && !rollback) {
     const rolledBack = automaticRollback(service, task, builder.context.nowMs);
     if (rolledBack !== null) {
       const next = rollBackOrPause(view, service, rolledBack, {

@@ -17,7 +17,7 @@ import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builde
 import { survivesFailure } from '../../../model/workload/unhealthy.ts';
 import { byCreation, slotKey } from '../../../model/slots/slot.ts';
 import { isCreatedByUpdate } from '../orchestrator/slots.ts';
-import { isOverdue } from '../../../model/workload/slow-start.ts';
+import { isOverdue, isLate, SLOW_START_MS } from '../../../model/workload/slow-start.ts';
 import { crashingMember } from '../../../model/status/restarts.ts';
 import { waitIn } from '../../../model/status/texts.ts';
 import { listensOnLoopback } from '../../../model/workload/safe-update.ts';
@@ -48,14 +48,23 @@ function endedByItself(task: Task): boolean {
  * When the task counts as failed unless it progresses towards RUNNING. A pull's reports extend the deadline.
  * @param turnAt see {@link turnOf}.
  */
-function startDeadline(task: Task, turnAt: number, context: PlanContext): number {
-  const { meta } = task;
+function startDeadline(
+  task: Task,
+  { lateAt }: TaskUpdateMark,
+  policy: UpdatePolicy,
+  turnAt: number,
+  context: PlanContext,
+): number {
+  const { meta, spec } = task;
+  if (lateAt !== undefined) return surelyDueAt(lateAt, SLOW_START_MS, context);
   const since = Math.max(
     meta.createdAt,
     isWithWorker(task) ? meta.updatedAt : (task.prepull?.at ?? 0),
     Math.min(turnAt, context.nowMs),
   );
-  return surelyDueAt(since, UPDATE_START_DEADLINE_MS, context);
+  // Unlike a pause, a rollback would end a start that the file allows to take longer.
+  const allowedMs = policy.undoesFailure ? (spec.container.healthCheck?.startPeriodMs ?? 0) : 0;
+  return surelyDueAt(since, UPDATE_START_DEADLINE_MS + allowedMs, context);
 }
 
 function isWithWorker({ status }: Task): boolean {
@@ -128,12 +137,17 @@ function nextMark(
   if (mark.runningAt === undefined) {
     if (isUp(task) && !hasExited) return { ...mark, runningAt: nowMs };
     const stuck =
-      isActive(task) && (nowMs >= startDeadline(task, turnAt, context) || (!isPatient && isOverdue(task)));
-    return hasExited || stuck ? { ...mark, failedAt: nowMs } : mark;
+      isActive(task) &&
+      (nowMs >= startDeadline(task, mark, policy, turnAt, context) || (!isPatient && isOverdue(task)));
+    if (hasExited || stuck) return { ...mark, failedAt: nowMs };
+    return policy.undoesFailure && mark.lateAt === undefined && isLate(task)
+      ? { ...mark, lateAt: nowMs }
+      : mark;
   }
   if (!hasExited) return mark;
   const ranMs = task.meta.updatedAt - mark.runningAt;
-  return ranMs <= policy.monitorMs ? { ...mark, failedAt: nowMs } : mark;
+  // A version that crashes a little later must not go on to replace the remaining old tasks.
+  return ranMs <= policy.monitorMs || policy.undoesFailure ? { ...mark, failedAt: nowMs } : mark;
 }
 
 /**
@@ -185,7 +199,7 @@ export function readProgress(
       wakeBy(builder, outcomeAt + policy.restMs);
     } else if (isActive(task) && !ending.has(task.id) && !hasEnded(task)) {
       busy++;
-      wakeBy(builder, startDeadline(task, turnAt, builder.context));
+      wakeBy(builder, startDeadline(task, next, policy, turnAt, builder.context));
     }
   }
   return { attempted, busy, resting, failures: failed.size, failed, lastFailed, lastOutcomeAt };

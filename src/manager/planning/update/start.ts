@@ -9,7 +9,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { keepScaledReplicas } from '../../../model/autoscale.ts';
 import { withRejectedDigest } from '../../../model/follow/auto-update.ts';
 import { joinTimes } from '../../../model/network/name-claims.ts';
-import type { Service } from '../../../model/objects.ts';
+import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import { taskSpecOf } from '../../../model/workload/identity.ts';
 import { isJob, isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -25,6 +25,8 @@ import { rejectionText, updateFailureText } from '../../../model/status/texts.ts
 import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
 import { lastingPart } from '../../../model/workload/live-files.ts';
+import { isOnTrial } from './good-version.ts';
+import { updatesSafely } from '../../../model/workload/safe-update.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies or live files differ. */
 function rerun({ jobRuns, ...plain }: Service, spec: ServiceSpec, nowMs: number): Service {
@@ -82,13 +84,14 @@ export function resumesFailure({ spec: before, updateStatus }: Service, spec: Se
 }
 
 /** Scaling or resuming an unfinished update keeps its rollback target. Otherwise a rollback would restore the failing spec. */
-function withOpenTarget(service: Service, changed: Service): Service {
+function withOpenTarget(service: Service, changed: Service, tasks: Iterable<Task>): Service {
   const { spec, previousSpec, updateStatus } = service;
   const continues =
     updateStatus?.state === 'updating'
       ? isScaling(spec, changed.spec)
       : resumesFailure(service, changed.spec);
-  if (!continues || previousSpec === undefined || isRestart(service)) return changed;
+  if (previousSpec === undefined || isRestart(service)) return changed;
+  if (!continues) return isOnTrial(service, tasks) ? withFormerOf(service, changed) : changed;
   return withFormerOf(
     { ...service, previousSpec: { ...previousSpec, mode: withoutStop(changed.spec).mode } },
     changed,
@@ -105,8 +108,15 @@ function isRestart({ dependencyStatus, specVersion }: Service): boolean {
  * and anything else is left as it is, including an update in progress. A scheduled job runs now only if forced. The
  * caller must check that mode and name are unchanged.
  * @param isReturn the spec is that of an earlier revision of its stack.
+ * @param tasks the service's, which show whether its previous spec still serves.
  */
-export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, isReturn = false): Service {
+export function startUpdate(
+  current: Service,
+  spec: ServiceSpec,
+  nowMs: number,
+  isReturn = false,
+  tasks: Iterable<Task> = [],
+): Service {
   // The same settings, spelled differently by a Docker client, do not trigger an update.
   const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
@@ -120,7 +130,7 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, 
     );
     const next = withCanaries(
       service,
-      keepsTarget ? withFormerOf(service, changed) : withOpenTarget(service, changed),
+      keepsTarget ? withFormerOf(service, changed) : withOpenTarget(service, changed, tasks),
       nowMs,
       isReturn,
     );
@@ -147,6 +157,8 @@ function restoredSpec(previous: ServiceSpec, current: ServiceSpec): ServiceSpec 
 /** The service as rolled back to its previous spec. The two specs swap, so a second rollback undoes the first. */
 export function startRollback(service: Service, nowMs: number): Result<Service> {
   if (service.previousSpec === undefined) {
+    // A script may follow a failed `up` with a rollback, which the managers have done already.
+    if (updatesSafely(service.spec) && isRollback(service.updateStatus)) return ok(service);
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
   }
   const spec = restoredSpec(service.previousSpec, service.spec);

@@ -39,6 +39,7 @@ import { readProgress, type UpdateProgress } from './progress.ts';
 import { prepullSlot } from './slot-step.ts';
 import { takeSteps } from './steps.ts';
 import { clearSlots, withLeftovers } from './waiting-successors.ts';
+import { undoesFailure, withdrawNewTasks } from './good-version.ts';
 
 /** Plans the next step of every update. Runs after the orchestrators, which fill slots and restart tasks. */
 export function planUpdates(view: StateView, context: PlanContext): Plan {
@@ -67,7 +68,7 @@ function isUniform(view: StateView, service: Service): boolean {
 
 function planService(builder: PlanBuilder, view: StateView, service: Service): void {
   const status = service.updateStatus;
-  if (isPaused(status)) return;
+  if (isPaused(status)) return withdrawNewTasks(builder, view, service);
   if (!isUpdating(status) && isUniform(view, service)) return;
   const isDirty = dirtyCheck(view, service);
   const slots = updatableSlots(view, service);
@@ -128,8 +129,9 @@ function runUpdate(
   );
   const census: Census = { builder, view, service, slots, isDirty, ending };
   const tasks = view.tasksOfService(service.id);
-  const progress = readProgress(builder, service, status, policy, tasks, ending, mayComplete(census, status));
-  const stopped = failureAction(builder, view, service, status, policy, progress);
+  const terms = { ...policy, undoesFailure: undoesFailure(census) };
+  const progress = readProgress(builder, service, status, terms, tasks, ending, mayComplete(census, status));
+  const stopped = failureAction(builder, view, service, status, terms, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
     // The rollback starts at once, and its plan writes the service.
     planService(builder, view, stopped);
@@ -137,6 +139,7 @@ function runUpdate(
   }
   if (stopped !== null) {
     updateService(builder, stopped);
+    withdrawNewTasks(builder, view, stopped);
     return;
   }
   builder.actions.push(...clearing.actions);

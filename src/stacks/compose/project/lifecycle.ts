@@ -6,7 +6,7 @@ import { SLOW_START_LABEL } from '../../../model/workload/slow-start.ts';
 import { get, optional, text } from '../yaml/reader.ts';
 import type { MappingNode } from '../yaml/tree.ts';
 import { VIRTUAL_IP_LABEL } from '../../../model/network/lasting-addresses.ts';
-import { SAFE_UPDATE_LABEL } from '../../../model/workload/safe-update.ts';
+import { SAFE_UPDATE_LABEL, PAUSE_LABEL } from '../../../model/workload/safe-update.ts';
 import { hasRoutes } from '../../../model/routes/task-ports.ts';
 import { CONTAINER_NAME_LABEL } from '../../../model/stack/compose-names.ts';
 
@@ -29,6 +29,7 @@ export function withProjectLifecycle(
       ...(!hasPolicy && { [DEFAULT_RESTART_LABEL]: 'true' }),
       ...(get(deploy, 'endpoint_mode') && spec.endpoint.mode === 'vip' && { [VIRTUAL_IP_LABEL]: 'true' }),
       ...(hasRoutes(spec) && { [SAFE_UPDATE_LABEL]: asksToStopFirst(spec, deploy) ? 'false' : 'auto' }),
+      ...(hasRoutes(spec) && asksToPause(spec, deploy) && { [PAUSE_LABEL]: 'true' }),
       ...(containerName ? { [CONTAINER_NAME_LABEL]: containerName } : {}),
       ...labels,
     },
@@ -43,4 +44,13 @@ function asksToStopFirst(spec: ServiceSpec, deploy: MappingNode): boolean {
       config?.kind === 'mapping' && get(config, 'order') !== undefined && spec[kind].order === 'stop-first'
     );
   });
+}
+
+function asksToPause({ update }: ServiceSpec, deploy: MappingNode): boolean {
+  const config = get(deploy, 'update_config');
+  return (
+    config?.kind === 'mapping' &&
+    get(config, 'failure_action') !== undefined &&
+    update.failureAction === 'pause'
+  );
 }

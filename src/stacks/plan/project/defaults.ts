@@ -13,12 +13,15 @@ import { PIN } from '../../../model/stack/project.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
-import { SAFE_UPDATE_LABEL, updatesSafely } from '../../../model/workload/safe-update.ts';
+import { SAFE_UPDATE_LABEL, updatesSafely, PAUSE_LABEL } from '../../../model/workload/safe-update.ts';
 import { policyFor } from '../../../model/workload/update-policy.ts';
 import { copiesIn } from './local-images.ts';
 import { type Member, memberOf, pinsOf, type ProjectFacts } from './members.ts';
 import { takes } from './stay-with-data.ts';
 import { asksForNodes, replicasOf, usesHostNetwork } from './ties.ts';
+
+/** The id of the node that the service prefers by default, and not because its file says so. */
+const HOME_LABEL = 'swarmd.preferred-node';
 
 /** @param services as `stayWithData` has placed them. */
 export function withNewDefaults(
@@ -41,7 +44,7 @@ export function withNewDefaults(
 }
 
 function withoutSafeUpdate(spec: ServiceSpec): ServiceSpec {
-  const { [SAFE_UPDATE_LABEL]: _label, ...labels } = spec.labels;
+  const { [SAFE_UPDATE_LABEL]: _label, [PAUSE_LABEL]: _pause, ...labels } = spec.labels;
   return { ...spec, labels };
 }
 
@@ -112,7 +115,7 @@ function commonNode(facts: ProjectFacts, services: readonly ServiceSpec[]): stri
     ?.id;
 }
 
-/** A deployed service keeps the preference that it has: from its first start, its volumes decide. */
+/** A deployed service keeps the default that it got: from its first start, its volumes decide. */
 function withPreference(
   spec: ServiceSpec,
   before: ServiceSpec | undefined,
@@ -122,10 +125,11 @@ function withPreference(
   const { preferredConstraints: own = [], affinities = [], preferences, strategy } = placement;
   const isPlaced = own.length + affinities.length + preferences.length + pinsOf(spec).length > 0;
   if (isPlaced || strategy !== undefined || replicasOf(spec) > 1) return spec;
-  const preferred =
-    before === undefined
-      ? home && PIN + home
-      : before.task.placement.preferredConstraints?.find((one) => one.startsWith(PIN));
-  if (preferred === undefined) return spec;
-  return { ...spec, task: { ...spec.task, placement: { ...placement, preferredConstraints: [preferred] } } };
+  const nodeId = before === undefined ? home : before.labels[HOME_LABEL];
+  if (nodeId === undefined) return spec;
+  return {
+    ...spec,
+    labels: { ...spec.labels, [HOME_LABEL]: nodeId },
+    task: { ...spec.task, placement: { ...placement, preferredConstraints: [PIN + nodeId] } },
+  };
 }

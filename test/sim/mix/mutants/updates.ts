@@ -1,9 +1,10 @@
 /** Mutants that stop or start too many tasks in updates and drains. */
 import type { SecretId } from '../../../../src/model/ids.ts';
-import type { UpdateConfig } from '../../../../src/model/spec.ts';
+import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';
 import { taskStateRank } from '../../../../src/model/task-state.ts';
 import { planWith, planWithSpecs, rewriteActions, together } from '../../patches.ts';
 import { calm, type Mutant } from './mutant.ts';
+import { SAFE_UPDATE_LABEL } from '../../../../src/model/workload/safe-update.ts';
 
 /** Has the updater misread the settings of updates and rollbacks. */
 function updateWith(change: (config: UpdateConfig) => Partial<UpdateConfig>): () => void {
@@ -36,6 +37,10 @@ function loseSecrets(): () => void {
     const task = { ...spec.task, container: { ...spec.task.container, secrets } };
     return { ...action, object: { ...action.object, spec: { ...spec, task } } };
   });
+}
+
+function withoutSafety(spec: ServiceSpec): ServiceSpec {
+  return { ...spec, labels: { ...spec.labels, [SAFE_UPDATE_LABEL]: 'false' } };
 }
 
 const ofRollouts = { promise: 'rollouts', skipsHealing: true } as const;
@@ -100,6 +105,25 @@ export const updateMutants = {
         update: { ...spec.update, maxSurge: 1 },
       })),
     stake: calm(['rolloutStrategy', 'remove']),
+  },
+  'trust-new-versions': {
+    defect: 'a safe update stops the old task as soon as the new one is up',
+    promise: 'safe-updates',
+    violation: /^safe update: .* has proved itself/,
+    skipsHealing: true,
+    patch: () => planWithSpecs(['updates'], withoutSafety),
+    stake: calm(['safeUpdate']),
+  },
+  'keep-failed-versions': {
+    defect: 'a safe update that fails leaves its new task beside the old one',
+    promise: 'safe-updates',
+    violation: /^safe update: the failed version stays/,
+    skipsHealing: true,
+    patch: () =>
+      planWithSpecs(['updates'], (spec) =>
+        spec.task.container.command[0] === 'run' ? spec : withoutSafety(spec),
+      ),
+    stake: calm(['safeUpdate']),
   },
   'overlap-in-slots': {
     defect: 'a stop-first update starts the new task first',

@@ -28,6 +28,7 @@ import { aNode } from '../../../support/fixtures/builders.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 import { aConnection } from '../../../support/fixtures/manager.ts';
 import { TASK_LABEL } from '../../../../src/model/slots/kept-container.ts';
+import { policyFor } from '../../../../src/model/workload/update-policy.ts';
 
 function anEngine() {
   /** Their labels, by name. */
@@ -553,6 +554,27 @@ test('no node is preferred for a service that is deployed, has no data or is spr
   await up();
   for (const { spec } of store.all('service'))
     assert.equal(spec.task.placement.preferredConstraints, undefined);
+});
+
+test("a file's own preference for a node can be removed again", async (t) => {
+  const { store, write, up } = await site(t);
+  write({ db: { ...DATA, deploy: { placement: { 'x-preferred-constraints': ['node.id==far'] } } } });
+  await up();
+  write({ db: DATA });
+  await up();
+  assert.equal(store.byName('service', 'shop_db')?.spec.task.placement.preferredConstraints, undefined);
+});
+
+test('a safe update pauses only if its file says so', async (t) => {
+  const { store, write, up } = await site(t);
+  for (const action of [undefined, 'pause']) {
+    write({
+      web: { 'x-routes': ['http://web.test=80'], deploy: { update_config: { failure_action: action } } },
+    });
+    await up();
+    const { spec } = store.byName('service', 'shop_web') ?? assert.fail();
+    assert.equal(policyFor(spec, 'update').undoesFailure, action === undefined);
+  }
 });
 
 test('--monitor sets the period of the services that change, and leaves the others alone', async (t) => {

@@ -9,12 +9,12 @@ import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts
 
 const TIMEOUT_MS = 4_000;
 
-async function redeploy(before: string, after: string) {
+async function redeploy(before: string, after: string, atomic = true) {
   const cluster = new StackCluster();
   await cluster.elect();
   await cluster.apply(target(`services: {${before}}`));
   await cluster.run(1);
-  await cluster.apply(target(`services: {${after}}`), { atomicTimeoutMs: TIMEOUT_MS });
+  await cluster.apply(target(`services: {${after}}`), atomic ? { atomicTimeoutMs: TIMEOUT_MS } : {});
   const clock = new ManualClock(cluster.log.nowMs);
   let printed = '';
   let printedAt = 0;
@@ -27,7 +27,7 @@ async function redeploy(before: string, after: string) {
     { ...cli, clock },
     { call: cluster.call.bind(cluster) } as never,
     { stack: 'shop', services, changed: new Set(['shop_w']), before: new Map(), revision: 2 },
-    { atomic: true, detach: false, timeoutMs: TIMEOUT_MS } as never,
+    { atomic, detach: false, timeoutMs: atomic ? TIMEOUT_MS : null } as never,
   );
   for (let second = 0; second < 30; second++) {
     await cluster.run(1);
@@ -52,6 +52,23 @@ test('a service that does not come up in time is rolled back', async () => {
   assert.deepEqual(outcome, [1, 'rolled-back']);
   assert.match(printed, /not up in time/);
   assert.doesNotMatch(printed, /did not settle/);
+});
+
+test('a safe update that is rolled back fails the command, unless its file asks for rollbacks', async () => {
+  for (const [action, exitCode] of [
+    ['pause', 1],
+    ['rollback', 0],
+  ] as const) {
+    const config = `update_config: {order: start-first, failure_action: ${action}}`;
+    const deploy = `deploy: {labels: [swarmd.safe-update=true], ${config}}`;
+    const { outcome, printed } = await redeploy(
+      `w: {image: a, ${deploy}}`,
+      `w: {image: crash, ${deploy}}`,
+      false,
+    );
+    assert.match(printed, /update rolled back/);
+    assert.equal(outcome[0], exitCode);
+  }
 });
 
 test('an unchanged service that is down fails the command, which says that the deployment stays', async () => {

@@ -350,7 +350,7 @@ for (const outcome of ['good', 'crash', 'loopback', 'hang'] as const) {
     cluster.advance(2 * UPDATE_START_DEADLINE_MS);
     assert.deepEqual(
       [cluster.service().updateStatus?.state, oldTasks()],
-      outcome === 'good' ? ['completed', 0] : ['paused', 2],
+      outcome === 'good' ? ['completed', 0] : ['rollback_completed', 2],
     );
     cluster.updateImage('fixed');
     cluster.settle();

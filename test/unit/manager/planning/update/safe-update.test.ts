@@ -3,10 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultUpdateConfig } from '../../../../../src/model/defaults.ts';
 import type { Task } from '../../../../../src/model/objects.ts';
+import type { ServiceSpec } from '../../../../../src/model/spec.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
-import { SAFE_UPDATE_LABEL } from '../../../../../src/model/workload/safe-update.ts';
+import { SAFE_UPDATE_LABEL, PAUSE_LABEL } from '../../../../../src/model/workload/safe-update.ts';
 import type { FakeCluster, TaskFate } from '../../../../support/fakes/cluster.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
+import { SLOW_START_LABEL, SLOW_START_MS } from '../../../../../src/model/workload/slow-start.ts';
+import { started, stopped } from '../../../../../src/model/stack/stopped.ts';
+import { AWAITS_PORT_MESSAGE, UNHEALTHY_ERROR } from '../../../../../src/model/status/texts.ts';
+import { dirtySetOf } from '../../../../../src/manager/state/dirty-set.ts';
 
 const imageOf = (task: Task): string => task.spec.container.image;
 const goodTasks = (cluster: FakeCluster): Task[] => cluster.up().filter((task) => imageOf(task) === 'app');
@@ -16,15 +21,22 @@ function deploy(cluster: FakeCluster, image: string): void {
   cluster.advance(12_000);
 }
 
-function failingSite(nodes: number, fate: TaskFate, images: readonly string[]): FakeCluster {
+function site(nodes: number, fate: TaskFate, spec: Partial<ServiceSpec> = {}): FakeCluster {
   const cluster = currentCluster(nodes);
   cluster.create({
     mode: replicated(1),
-    labels: { [PROJECT_LABEL]: 'shop', [SAFE_UPDATE_LABEL]: 'true' },
+    ...spec,
+    labels: { [PROJECT_LABEL]: 'true', [SAFE_UPDATE_LABEL]: 'true', ...spec.labels },
+    rollback: { ...defaultUpdateConfig, order: 'start-first' },
     update: { ...defaultUpdateConfig, order: 'start-first' },
   });
   cluster.advance(60_000);
   cluster.fate = (task) => (imageOf(task).startsWith('bad') ? fate : 'run');
+  return cluster;
+}
+
+function failingSite(nodes: number, fate: TaskFate, images: readonly string[]): FakeCluster {
+  const cluster = site(nodes, fate, { labels: { [PAUSE_LABEL]: 'true' } });
   for (const image of images) deploy(cluster, image);
   assert.equal(cluster.service().updateStatus?.state, fate === 'failed' ? 'paused' : 'updating');
   return cluster;
@@ -91,4 +103,109 @@ test('the good version outlasts a loss after an update that went on past its fai
   assert.equal(cluster.service().updateStatus?.state, 'completed');
   stay(cluster, goodTasks(cluster)[0] ?? assert.fail('no good task'), 'down', 50_000);
   assert.equal(goodTasks(cluster).length, 1);
+});
+
+const wanted = (cluster: FakeCluster): string[] => cluster.active().map(imageOf);
+const badTask = (cluster: FakeCluster): Task =>
+  cluster.active().find((task) => imageOf(task) === 'bad') ?? assert.fail('no bad task');
+
+for (const mode of [replicated(2), { kind: 'global' } as const])
+  test(`only the good version is left after bad ones, whatever follows: ${mode.kind}`, () => {
+    const cluster = site(2, 'failed', { mode });
+    const good = cluster.active();
+    for (const image of ['bad', 'bad2']) deploy(cluster, image);
+    cluster.rollback();
+    cluster.advance(12_000);
+    assert.deepEqual(cluster.active(), good);
+    cluster.report(good[0] as Task, 'failed');
+    cluster.advance(12_000);
+    assert.deepEqual(wanted(cluster), ['app', 'app']);
+    for (const change of [stopped, started]) {
+      cluster.update(change);
+      cluster.advance(12_000);
+    }
+    assert.deepEqual(wanted(cluster), ['app', 'app']);
+  });
+
+for (const fate of ['failed', 'unhealthy'] as const)
+  test(`a rollback passes over a version that never took over: ${fate}`, () => {
+    const cluster = failingSite(1, fate, ['bad', 'bad2']);
+    if (fate === 'failed') assert.deepEqual(wanted(cluster), ['app']);
+    cluster.rollback();
+    cluster.advance(12_000);
+    assert.equal(cluster.service().spec.task.container.image, 'app');
+    assert.deepEqual(wanted(cluster), ['app']);
+  });
+
+test('a crash after the monitor period counts while other replicas are being updated', () => {
+  const cluster = site(2, 'run', { mode: replicated(3) });
+  cluster.updateImage('bad');
+  cluster.advance(7_000);
+  cluster.report(badTask(cluster), 'failed');
+  cluster.advance(30_000);
+  assert.deepEqual(wanted(cluster), ['app', 'app', 'app']);
+});
+
+test('an old task that had to make room comes back', () => {
+  const cluster = site(1, 'failed');
+  cluster.update((spec) => ({
+    ...spec,
+    task: { ...spec.task, placement: { ...spec.task.placement, maxReplicasPerNode: 1 } },
+  }));
+  cluster.advance(12_000);
+  deploy(cluster, 'bad');
+  assert.match(cluster.notes.join(), /stopping the old one first/);
+  assert.deepEqual(cluster.up().map(imageOf), ['app']);
+});
+
+test('an update does not go back to a version that fails too', () => {
+  const cluster = site(1, 'failed');
+  cluster.fate = () => 'failed';
+  cluster.advance(12_000);
+  deploy(cluster, 'bad');
+  assert.equal(cluster.service().updateStatus?.state, 'paused');
+});
+
+for (const texts of [{ message: `${AWAITS_PORT_MESSAGE} 80` }, { error: UNHEALTHY_ERROR }])
+  test(`a late task gets the time of a slow starter: ${Object.values(texts).join()}`, () => {
+    const endpoint = { mode: 'vip', ports: [], routedPorts: [80] } as const;
+    const cluster = site(1, 'hang', { labels: { [SLOW_START_LABEL]: 'true' }, endpoint });
+    deploy(cluster, 'bad');
+    const { id, nodeId, status } = badTask(cluster);
+    assert.ok(nodeId !== '');
+    const { services } = cluster.store.derived(dirtySetOf);
+    services.clear();
+    cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'starting', ...texts } }]);
+    assert.equal(services.size, 1);
+    cluster.advance(SLOW_START_MS - 1_000);
+    assert.deepEqual(wanted(cluster), ['app', 'bad']);
+    cluster.advance(2_000);
+    assert.deepEqual(wanted(cluster), ['app']);
+  });
+
+test('the good container outlasts a stop, although a later one has run', () => {
+  const cluster = site(1, 'run');
+  const good = goodTasks(cluster)[0] ?? assert.fail();
+  const end = ({ id, nodeId, status }: Task, state: 'failed' | 'shutdown'): void => {
+    assert.ok(nodeId !== '');
+    const container = { containerId: id, pid: 0, exitCode: 1 };
+    cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state, container } }]);
+    cluster.advance(12_000);
+  };
+  cluster.updateImage('bad');
+  cluster.settle();
+  end(badTask(cluster), 'failed');
+  cluster.update(stopped);
+  cluster.turn();
+  end(good, 'shutdown');
+  assert.equal(cluster.store.get('task', good.id)?.kept, true);
+});
+
+test('a version that never got a container does not make the next update stop first', () => {
+  const cluster = site(1, 'hang');
+  const good = cluster.active();
+  deploy(cluster, 'bad');
+  cluster.fate = (task) => (imageOf(task) === 'bad2' ? 'failed' : 'hang');
+  deploy(cluster, 'bad2');
+  assert.deepEqual(cluster.active(), good);
 });

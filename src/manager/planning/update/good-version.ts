@@ -1,0 +1,62 @@
+/** How a safe update that fails gets back to the version that works (ADR 143). */
+import type { Service, Task } from '../../../model/objects.ts';
+import { portProblem } from '../../../model/status/port-wait.ts';
+import { crashingMember } from '../../../model/status/restarts.ts';
+import { isSameProgram } from '../../../model/task-currency.ts';
+import { hasFailed, hasRun, isActive, isUp } from '../../../model/task-state.ts';
+import { updatesSafely } from '../../../model/workload/safe-update.ts';
+import { isOverdue } from '../../../model/workload/slow-start.ts';
+import { updatePolicy } from '../../../model/workload/update-policy.ts';
+import type { StateView } from '../../state/view.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { restartCause } from '../orchestrator/restart.ts';
+import { isAvailable, slotsOf } from '../orchestrator/slots.ts';
+import { stopTask } from '../replacement/replace.ts';
+import type { Census } from './census.ts';
+import { dirtyCheck } from './dirty.ts';
+import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
+
+/** Whether the task shows a fault of its program, and not of its node. */
+function isBroken(task: Task): boolean {
+  const { status, origin } = task;
+  if (hasFailed(task) || isOverdue(task) || (!hasRun(task) && origin?.kind === 'ended')) return true;
+  return !isUp(task) && (crashingMember(status) !== undefined || portProblem(status) !== '');
+}
+
+/**
+ * Whether a failure would roll the update back. It pauses instead if the old version fails too, or if the new
+ * version takes over data, which it may have migrated.
+ */
+export function undoesFailure({ service, slots, isDirty }: Census): boolean {
+  const { previousSpec } = service;
+  if (!updatePolicy(service).undoesFailure || previousSpec === undefined) return false;
+  const isPrevious = (task: Task): boolean => isDirty(task) && isSameProgram(task.spec, previousSpec.task);
+  const old = slots.flatMap(
+    ({ active, tasks }) => active.find(isPrevious) ?? tasks.findLast(isPrevious) ?? [],
+  );
+  return old.some((task) => !isBroken(task) && !hasLastingVolumes(task));
+}
+
+/** Whether the previous spec is still the last that worked, and so stays the target of a rollback. */
+export function isOnTrial({ spec, previousSpec, updateStatus }: Service, tasks: Iterable<Task>): boolean {
+  if (previousSpec === undefined || !updatesSafely(spec) || spec.canary !== undefined) return false;
+  if (updateStatus?.state === 'updating') return true;
+  if (updateStatus?.state === 'rollback_started' || isSameProgram(spec.task, previousSpec.task)) return false;
+  return [...tasks].some(
+    (task) => isActive(task) && !isBroken(task) && isSameProgram(task.spec, previousSpec.task),
+  );
+}
+
+/** In a paused update, the failed version would restart and get traffic whenever it listens. */
+export function withdrawNewTasks(builder: PlanBuilder, view: StateView, service: Service): void {
+  if (service.updateStatus?.state !== 'paused' || !updatePolicy(service).withdrawsOnPause) return;
+  const isDirty = dirtyCheck(view, service);
+  const servesOn = (task: Task): boolean =>
+    isDirty(task) && isAvailable(view, task) && !isBroken(task) && restartCause(view, task) === null;
+  // Another planner would only create the successor of a move again.
+  const isTried = (task: Task): boolean =>
+    !isDirty(task) && (task.update !== undefined || task.origin?.kind === 'ended');
+  for (const { active } of slotsOf(view, service))
+    if (active.some(servesOn))
+      for (const task of active.filter(isTried)) stopTask(builder, view, task, 'surplus');
+}

@@ -1,0 +1,34 @@
+/**
+ * A safe update keeps each old task through the monitor period. Once the update has failed, its version does
+ * not stay beside a task that serves.
+ */
+import type { Service } from '../../../../src/model/objects.ts';
+import { isGuarded, isStoppedEarly, sharingTraffic } from '../../model/safe-updates.ts';
+import { isWanted, nameOf, readState } from '../../model/state.ts';
+import type { Ledger, PromiseCheck } from '../ledger.ts';
+import { stopCause } from '../stop-cause.ts';
+
+const hasPaused = (service: Service | null): boolean => service?.updateStatus?.state === 'paused';
+
+export function safeUpdates(ledger: Ledger): PromiseCheck {
+  return {
+    committed(store, changes, atMs) {
+      for (const { table, before, after } of changes) {
+        if (table === 'service' && after && isGuarded(after) && hasPaused(after) && !hasPaused(before))
+          for (const old of sharingTraffic(readState(store, atMs), after))
+            ledger.breach(`safe update: the failed version stays beside ${nameOf(old)}`, {
+              plannedBeforeStart: old.meta.version >= store.index - 1,
+            });
+        if (table !== 'task' || !before || !after || !isWanted(before) || isWanted(after)) continue;
+        const service = store.get('service', after.serviceId);
+        if (service?.updateStatus?.state !== 'updating' || !isGuarded(service)) continue;
+        if (stopCause(store, after, new Map()) !== 'update') continue;
+        ledger.count('check.safeUpdate');
+        if (isStoppedEarly(readState(store, atMs), service, after))
+          ledger.breach(`safe update: ${nameOf(after)} is stopped before its successor has proved itself`, {
+            plannedInOutage: ledger.wasPlannedInOutage(after),
+          });
+      }
+    },
+  };
+}
