@@ -18,6 +18,7 @@ import type { Action } from '../../state/actions.ts';
 import { dependencyIndex } from '../../state/dependency-index.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
+import { withDependencyStatus } from '../../../model/status/dependency-status.ts';
 
 /** The services that retrying changes, by name. `written` are those that the plan writes anyway. */
 export function retriedServices(
@@ -32,7 +33,7 @@ export function retriedServices(
   for (const change of plan.services) {
     if (change.kind === 'create') continue;
     const before = latest(change.existing);
-    const after = retried(view, before, nowMs);
+    const after = retried(view, acceptingRollbacks(view, before), nowMs);
     if (after === before) continue;
     changed.set(after.spec.name, after);
     for (const id of view.derived(dependencyIndex).watchers.get(after.spec.name)) {
@@ -83,6 +84,18 @@ function reopenSlots(view: StateView, service: Service): Action[] {
       ? []
       : [{ kind: 'patch-task', id: finished.id, patch: { finished: false }, expect: null }],
   );
+}
+
+/**
+ * A dependency's rollback holds the changes that were deployed with its update. If the user then reverts that
+ * update in the file, the dependency does not change again, so nothing else would end the hold.
+ */
+function acceptingRollbacks(view: StateView, service: Service): Service {
+  const { hold, wait } = service.dependencyStatus ?? {};
+  if (hold === undefined || wait?.state !== 'failed') return service;
+  if (view.byName('service', wait.service)?.updateStatus?.state !== 'rollback_completed') return service;
+  const { earlierRollbacks: _known, ...fresh } = hold;
+  return withDependencyStatus(service, { hold: fresh, wait: undefined });
 }
 
 function retried(view: StateView, service: Service, nowMs: number): Service {

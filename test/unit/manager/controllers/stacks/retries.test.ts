@@ -323,3 +323,18 @@ test('one-shots do not run again because their node was removed', async () => {
   await project.run(5);
   assert.deepEqual([project.states('seed'), project.states('job')], [['complete'], ['failed']]);
 });
+
+test('up releases a dependant once the file has the version to which its dependency went back', async () => {
+  const project = new Project(LEVEL_0_4);
+  const safe = 'deploy: {labels: [swarmd.safe-update=true], update_config: {order: start-first}}';
+  const problemAfter = async (api: string, web: string): Promise<string | undefined> => {
+    await project.up(
+      `api: {image: ${api}, ${safe}}, web: {image: ${web}, depends_on: {api: {condition: service_healthy}}}`,
+    );
+    return project.service('shop_web').dependencyStatus?.wait?.problem;
+  };
+  await problemAfter('a', 'a');
+  for (let round = 0; round < 2; round++)
+    assert.match((await problemAfter('crash', 'b')) ?? '', /rolled back/);
+  assert.equal(await problemAfter('a', 'b'), undefined);
+});
