@@ -67,8 +67,12 @@ test('that file sets every field of a service spec, so a new field needs an expo
     if (key && value && !irregular && !['list', 'map', 'options', 'target'].includes(value.kind))
       set.add(nameOf(path.at(-2) ?? '', path.at(-1) ?? ''));
   assert.ok(declared.size > 200, `${declared.size} fields`);
-  // A deployment keeps the echo, and a seccomp profile is a warning.
-  assert.deepEqual([...declared.difference(set)].sort(), ['.dockerEcho', 'seccomp.profile']);
+  // A deployment keeps the echo and the volumes' generation, and a seccomp profile is a warning.
+  assert.deepEqual([...declared.difference(set)].sort(), [
+    '.dockerEcho',
+    'seccomp.profile',
+    'task.volumeGeneration',
+  ]);
 });
 
 test('property: generated specs come back as they are', () => {
