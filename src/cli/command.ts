@@ -149,10 +149,10 @@ export class SwarmdCommand extends Command {
   }
 
   override parseOptions(args: string[]): ReturnType<Command['parseOptions']> {
-    return super.parseOptions(this.#withoutBooleanValues(args));
+    return super.parseOptions(this.#inCommanderSyntax(args));
   }
 
-  #withoutBooleanValues(args: readonly string[]): string[] {
+  #inCommanderSyntax(args: readonly string[]): string[] {
     const result: string[] = [];
     for (let i = 0; i < args.length; i++) {
       const token = args[i] as string;
@@ -174,9 +174,11 @@ export class SwarmdCommand extends Command {
   }
 
   #rewrite(token: string): string | null {
-    const match = /^-(?:-([a-z0-9-]+)|[a-zA-Z])=(.*)$/.exec(token);
+    const match = /^-(?:-([a-z0-9-]+)|[a-zA-Z])=(.*)$/s.exec(token);
     const short = this.options.find((option) => option.short === token.slice(0, 2));
     const name = match?.[1] ?? short?.name() ?? '';
+    // Commander would take the `=` of `-f=FILE` for a part of the value.
+    if (match?.[2] && short?.required === true) return `${short.short}${match[2]}`;
     if (match === null || !this.#booleans.has(name)) return token;
     const value = BOOLEAN_VALUES[(match[2] ?? '').toLowerCase()];
     if (value === undefined) {

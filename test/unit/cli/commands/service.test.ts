@@ -178,6 +178,13 @@ describe('service create', () => {
     assert.deepEqual([container.image, container.args], ['', ['node', '-e', '1']]);
   });
 
+  it('takes the value of a short flag after an equals sign', async () => {
+    const cli = new TestCli();
+    await cli.run('service', 'create', '-d', '-e=A=b', '-u', '-w=x', '--name', 'p', 'nginx', '-e=c');
+    const { env, user, args } = specOf(cli, 'p').task.container;
+    assert.deepEqual([env, user, args], [['A=b'], '-w=x', ['-e=c']]);
+  });
+
   it('passes --detach=false of the command to run on', async () => {
     const cli = new TestCli();
     await cli.run('service', 'create', '--tty=true', '-d=1', '--name', 'p', 'nginx', 'x', '--tty=false');
