@@ -25,6 +25,7 @@ import {
 import { ipamConfigKeys, ipamKeys, networkKeys, payloadKeys, volumeKeys } from './service/keys.ts';
 import type { MappingNode, Mark, YamlNode } from './yaml/tree.ts';
 import { PROJECT_LABEL } from '../../model/stack/project.ts';
+import { hasCode } from '../../base/errors.ts';
 import { compact } from '../../base/compact.ts';
 import { projectNetwork } from './project/networks.ts';
 import { readVolumePolicy } from './volume-policies.ts';
@@ -43,6 +44,8 @@ export interface DeclaredPayload extends NamedObject {
   readonly place: string;
   /** Whether the file sets `name`, which others may rely on. */
   readonly isNamed: boolean;
+  /** The command can do without it, so it need not exist. It has no `spec` if its content is missing. */
+  readonly isUnneeded: boolean;
 }
 
 /** The place of a declaration, as errors quote it. */
@@ -216,6 +219,7 @@ export function readPayloads(
   root: MappingNode,
   section: 'secrets' | 'configs',
   context: LoadContext,
+  unneeded: ReadonlySet<string>,
 ): Map<string, DeclaredPayload> {
   return readSection(root, section, (key, node, path, mark) => {
     checkKeys(node, path, payloadKeys, context.warnings);
@@ -223,29 +227,46 @@ export function readPayloads(
       ...readNaming(key, node, path, context),
       place: placeOf(mark, path),
       isNamed: get(node, 'name') !== undefined,
+      isUnneeded: unneeded.has(key),
     };
     if (naming.external) {
       warnOfExternalKeys(node, path, context);
       return naming;
     }
-    const content = readContent(node, path, context);
-    // An empty file or variable is what a failed step before the deployment leaves.
-    if (section === 'secrets' && content.byteLength === 0 && (get(node, 'file') ?? get(node, 'environment')))
-      throw composeError(node.mark, `${path} is empty; if that is intended, write content: ""`);
-    const limit = section === 'secrets' ? SECRET_BYTES_MAX : CONFIG_BYTES_MAX;
-    if (content.byteLength > limit) {
-      throw composeError(node.mark, `${path} has ${content.byteLength} bytes; the limit is ${limit}`);
-    }
     const labels = { ...(optional(node, path, 'labels', textMap) ?? {}), [STACK_LABEL]: context.stack };
-    const data = Buffer.from(content).toString('base64');
     const templating = optional(node, path, 'template_driver', choice(['golang']));
     const file = context.isProject === true ? optional(node, path, 'file', text) : undefined;
+    let data: string;
+    try {
+      data = readData(node, path, section, context);
+    } catch (error) {
+      if (naming.isUnneeded && hasCode(error, 'COMPOSE')) return naming;
+      throw error;
+    }
     return {
       ...naming,
       ...(file !== undefined && compact({ sourceMode: context.readMode?.(absolutePath(context, file)) })),
       spec: { name: naming.name, labels, ...payloadFields(data), ...compact({ templating }) },
     };
   });
+}
+
+/** The content in base64. */
+function readData(
+  node: MappingNode,
+  path: string,
+  section: 'secrets' | 'configs',
+  context: LoadContext,
+): string {
+  const content = readContent(node, path, context);
+  // An empty file or variable is what a failed step before the deployment leaves.
+  if (section === 'secrets' && content.byteLength === 0 && (get(node, 'file') ?? get(node, 'environment')))
+    throw composeError(node.mark, `${path} is empty; if that is intended, write content: ""`);
+  const limit = section === 'secrets' ? SECRET_BYTES_MAX : CONFIG_BYTES_MAX;
+  if (content.byteLength > limit) {
+    throw composeError(node.mark, `${path} has ${content.byteLength} bytes; the limit is ${limit}`);
+  }
+  return Buffer.from(content).toString('base64');
 }
 
 function readContent(node: MappingNode, path: string, context: LoadContext): Uint8Array {

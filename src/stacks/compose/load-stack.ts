@@ -4,6 +4,7 @@
  *
  * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
+import { keyOf } from '../../model/stack/compose-names.ts';
 import type { PlannedManifests } from '../../model/stack/manifests.ts';
 import { STACK_NAME, STACK_NAME_RULE } from '../../model/stack/definition.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
@@ -36,7 +37,7 @@ import { parseDocuments, resolveDocuments } from './includes.ts';
 import { formerPayloadsOf, formerValuesOf } from '../../compat/compose/values.ts';
 import { tracked, warnOfUnread } from './yaml/unread.ts';
 import { interpolateTree } from './interpolate.ts';
-import { activeProfiles, neededServices, withProfiles } from './profiles.ts';
+import { activeProfiles, neededServices, unneededPayloads, withProfiles } from './profiles.ts';
 import {
   checkKeys,
   get,
@@ -79,8 +80,10 @@ export interface LoadStackInput {
   readonly fallbackName?: string;
   /** The active profiles; `*` is all of them. If there are none, COMPOSE_PROFILES in `environment` applies. */
   readonly profiles?: readonly string[];
-  /** The keys of the services that a command names. Those that they do not need may lack their `env_file`. */
+  /** The keys of the services that a command names. Those that they do not need may lack files and external objects. */
   readonly selected?: readonly string[];
+  /** The command only builds or pulls images, so any secret or config may be missing. */
+  readonly startsNothing?: boolean;
   readonly environment: Lookup;
   /** The variables as 0.1.0 read them, if some come from files. */
   readonly formerEnvironment?: Lookup;
@@ -159,15 +162,15 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   checkVersion(root, warnings);
   const context = contextOf(input, { root, stack, environment, disabled }, warnings);
   const networks = readNetworks(root, context);
-  const secrets = readPayloads(root, 'secrets', context);
-  const configs = readPayloads(root, 'configs', context);
+  const started = input.startsNothing === true ? new Set<string>() : context.needed;
+  const secrets = readPayloads(root, 'secrets', context, unneededPayloads(tree, 'secrets', started));
+  const configs = readPayloads(root, 'configs', context, unneededPayloads(tree, 'configs', started));
   const declared: Declared = { networks, volumes: readVolumes(root, context), secrets, configs };
   const fallback = networks.get('default')?.spec ?? defaultNetwork(stack, context.isProject);
   const fallbackName = networks.get('default')?.name ?? fallback.name;
   const { services, binds, places } = readServices(root, context, declared, fallbackName, disabled.size > 0);
-  const used = new Set(
-    services.flatMap((service) => service.task.networks.map((network) => network.target as string)),
-  );
+  const used = networksOf(services);
+  const joined = networksOf(services.filter(({ name }) => started?.has(keyOf(stack, name)) ?? true));
   for (const [key, { name, spec }] of networks)
     if (spec !== undefined && used.has(name)) checkSpec(parseNetworkSpec(spec), root, ['networks', key]);
   checkPayloads(secrets, root, 'secrets');
@@ -195,7 +198,9 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
     secrets: ownPayloads(secrets),
     configs: ownPayloads(configs),
     external: {
-      networks: externalNames(networks).filter((name) => used.has(name) && predefinedNetwork(name) === null),
+      networks: externalNames(networks).filter(
+        (name) => joined.has(name) && predefinedNetwork(name) === null,
+      ),
       secrets: externalNames(secrets),
       configs: externalNames(configs),
     },
@@ -209,6 +214,10 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
     versioned: { secrets: unnamed(secrets), configs: unnamed(configs).difference(artifactConfigs(services)) },
     warnings,
   };
+}
+
+function networksOf(services: readonly ServiceSpec[]): Set<string> {
+  return new Set(services.flatMap(({ task }) => task.networks.map(({ target }) => target)));
 }
 
 function contextOf(
@@ -261,8 +270,12 @@ function ownPayloads(payloads: ReadonlyMap<string, DeclaredPayload>): (SecretSpe
   return [...payloads.values()].flatMap((payload) => (payload.spec === undefined ? [] : [payload.spec]));
 }
 
-function externalNames(objects: ReadonlyMap<string, NamedObject>): string[] {
-  return [...objects.values()].filter((object) => object.external).map((object) => object.name);
+function externalNames(
+  objects: ReadonlyMap<string, NamedObject & { readonly isUnneeded?: boolean }>,
+): string[] {
+  return [...objects.values()]
+    .filter(({ external, isUnneeded }) => external && !isUnneeded)
+    .map((object) => object.name);
 }
 
 /** The files as one mapping. */

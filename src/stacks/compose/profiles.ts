@@ -132,6 +132,18 @@ export function neededServices(root: MappingNode, keys: readonly string[]): Set<
   return needed;
 }
 
+/** The keys in `section` that none of the `needed` services refers to. */
+export function unneededPayloads(
+  root: MappingNode,
+  section: 'secrets' | 'configs',
+  needed: ReadonlySet<string> | undefined,
+): Set<string> {
+  const [services, declared] = [get(root, 'services'), get(root, section)];
+  if (needed === undefined || services?.kind !== 'mapping' || declared?.kind !== 'mapping') return new Set();
+  const users = new Map([...services.entries].filter(([key]) => needed.has(key)));
+  return new Set(declared.entries.keys()).difference(usedBy(users, section));
+}
+
 /** The keys in `section` that the services refer to anywhere: in their pods, builds, artifacts and routes too. */
 function usedBy(services: ReadonlyMap<string, MappingEntry>, section: 'secrets' | 'configs'): Set<string> {
   const used = new Set<string>();

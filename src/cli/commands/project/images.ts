@@ -39,7 +39,7 @@ export function registerProjectBuild(compose: SwarmdCommand, run: Run): void {
     .flag('-q, --quiet', 'show the output only of a build that fails');
   runWithApi(command, run, async (api, cli, keys) => {
     const flags = command.opts<BuildFlags>();
-    const { plan, names, input } = await loadSelection(cli, command, keys);
+    const { plan, names, input } = await loadSelection(cli, command, keys, { startsNothing: true });
     const args = keyValues('build-arg', withValues(input.environment, flags.buildArg));
     const part = partOf(
       plan,
@@ -91,7 +91,7 @@ async function pull(
   keys: readonly string[],
 ): Promise<number> {
   const flags = command.opts<PullFlags>();
-  const { plan, names } = await loadSelection(cli, command, keys);
+  const { plan, names } = await loadSelection(cli, command, keys, { startsNothing: true });
   const { services } = partOf(
     plan,
     flags.includeDeps === true ? withPrerequisites(plan.services, names) : names,

@@ -24,10 +24,10 @@ export async function loadSelection(
   cli: CliEnv,
   command: SwarmdCommand,
   keys: readonly string[],
-  isDeployed = false,
+  { isDeployed = false, startsNothing = false } = {},
 ): Promise<Selection> {
   const { input: whole, files } = await findProject(cli, command);
-  const input = keys.length === 0 ? whole : { ...whole, selected: keys };
+  const input = { ...whole, startsNothing, ...(keys.length > 0 && { selected: keys }) };
   const plan = await loadAnyFormat(cli, command, input, files, isDeployed);
   const enabled = plan.services.map(({ name }) => name);
   const known = [...enabled, ...plan.disabledServices];

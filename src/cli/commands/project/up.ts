@@ -127,7 +127,7 @@ function withCreationFlags(command: SwarmdCommand): SwarmdCommand {
 
 async function up(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]): Promise<number> {
   const flags = command.opts<UpFlags>();
-  const selection = await loadSelection(cli, command, keys, true);
+  const selection = await loadSelection(cli, command, keys, { isDeployed: true });
   const { plan: written, names, input } = selection;
   const ignoresOrphans = isOn(input.environment('COMPOSE_IGNORE_ORPHANS'));
   const prune =

@@ -129,6 +129,21 @@ test('a missing env_file stops only the commands that need its service', async (
   for (const line of ['up', 'up b', 'up c']) assert.match(await compose(line, 1), /no such file.*absent/);
 });
 
+test('a missing secret, config or external network stops only the commands that need it', async (t) => {
+  for (const [use, declaration] of [
+    ['secrets', '{environment: ABSENT, labels: {a: b}}'],
+    ['secrets', '{external: true, name: absent}'],
+    ['configs', '{file: absent}'],
+    ['networks', '{external: true, name: absent}'],
+  ]) {
+    const services = `{a: {image: a}, b: {image: b, ${use}: [x]}, c: {image: c, depends_on: [b]}}`;
+    const { compose } = await project(t, `{services: ${services}, ${use}: {x: ${declaration}}}`);
+    await compose('up --no-wait --strict a');
+    await compose('build');
+    for (const line of ['up', 'up b', 'up c']) assert.match(await compose(line, 1), /absent/i);
+  }
+});
+
 test('config prints the selected services and lists', async (t) => {
   const { compose } = await project(t);
   assert.equal(await compose('config --images web'), 'postgres\nnginx\n');
