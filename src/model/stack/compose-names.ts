@@ -16,7 +16,7 @@ import { containerIdOf, isKept } from '../slots/kept-container.ts';
 
 /** A service's `container_name`. It is a label of the service, so adding it replaces no task. */
 export const CONTAINER_NAME_LABEL = 'swarmd.container-name';
-/** `false` on a service: its containers are listed as Swarm's are. */
+/** `false` on a service: its containers are listed as Swarm's are. `v1`: as `shop_web_1`. */
 export const COMPOSE_NAMES_LABEL = 'swarmd.compose-names';
 
 /** How the keys of Compose's labels start. */
@@ -53,18 +53,25 @@ function projectOf({ labels }: Annotations): string {
   return labels[STACK_LABEL] ?? '';
 }
 
+function separatorOf({ labels }: Annotations): string {
+  return labels[COMPOSE_NAMES_LABEL] === 'v1' && !isOneOff({ labels }) ? '_' : '-';
+}
+
 /** `web-1`, `web-run-1` or the chosen name. A task without a number has the start of its node's id. */
 export function logName(task: Replica, service: Annotations = task.serviceAnnotations): string {
   const key = keyOf(projectOf(service), service.name);
   if (isOneOff(service)) return key;
   return (
-    chosenName(task.slot, service) ?? `${key}-${task.slot || task.nodeId.slice(0, SHORT_ID_LENGTH) || 0}`
+    chosenName(task.slot, service) ??
+    `${key}${separatorOf(service)}${task.slot || task.nodeId.slice(0, SHORT_ID_LENGTH) || 0}`
   );
 }
 
 /** `shop-web-1`, `shop-web-run-1` or the chosen name. */
 export function composeName(task: Replica, service: Annotations = task.serviceAnnotations): string {
-  return chosenName(task.slot, service) ?? `${projectOf(service)}-${logName(task, service)}`;
+  return (
+    chosenName(task.slot, service) ?? `${projectOf(service)}${separatorOf(service)}${logName(task, service)}`
+  );
 }
 
 /** There is no `config-hash`, by which Compose, and `up` too, recognize a container that Compose created. */

@@ -57,6 +57,8 @@ export interface LoadContext {
   readonly stack: string;
   /** Whether the files have Compose's meaning, and not Swarm's. */
   readonly isProject?: boolean;
+  /** Whether a project's containers are named as by Compose 1: `shop_web_1`. */
+  readonly hasV1Names?: boolean;
   /** Keys under top-level `services`. */
   readonly services: ReadonlySet<string>;
   /** The keys of the services that the command uses. Absent: all. */

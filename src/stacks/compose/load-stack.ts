@@ -84,6 +84,8 @@ export interface LoadStackInput {
   readonly selected?: readonly string[];
   /** The command only builds or pulls images, so any secret or config may be missing. */
   readonly startsNothing?: boolean;
+  /** Whether a project's containers are named as by Compose 1: `shop_web_1`. */
+  readonly hasV1Names?: boolean;
   readonly environment: Lookup;
   /** The variables as 0.1.0 read them, if some come from files. */
   readonly formerEnvironment?: Lookup;
@@ -228,6 +230,7 @@ function contextOf(
   return {
     stack,
     isProject: input.isProject === true,
+    hasV1Names: input.hasV1Names === true,
     services: new Set(optional(root, '', 'services', (node, path) => mapping(node, path).entries.keys())),
     warnings,
     environment,

@@ -28,12 +28,12 @@ export function registerCompose(program: SwarmdCommand, run: Run): void {
     .value('--project-directory <dir>', "base of relative paths (default: the first file's directory)")
     .value('--ansi <when>', 'has no effect: NO_COLOR turns colors off')
     .value('--progress <type>', 'has no effect: progress is plain without a terminal')
-    .flag('--compatibility', 'has no effect: `deploy` always applies');
+    .flag('--compatibility', 'name containers as Compose 1 did: shop_web_1');
   withConnectionFlags(compose).hook('preAction', (_group, verb) => {
     const [before, after] = [compose.opts<Record<string, string[]>>(), verb.opts<Record<string, string[]>>()];
     for (const key of ['file', 'envFile', 'profile'])
       verb.setOptionValue(key, [...(before[key] ?? []), ...(after[key] ?? [])]);
-    for (const key of ['projectName', 'projectDirectory'])
+    for (const key of ['projectName', 'projectDirectory', 'compatibility'])
       verb.setOptionValue(key, after[key] ?? before[key]);
   });
   registerUp(compose, run);

@@ -24,6 +24,7 @@ export interface ProjectFlags extends TraefikFlag {
   readonly file: readonly string[];
   readonly projectName?: string;
   readonly projectDirectory?: string;
+  readonly compatibility?: boolean;
   readonly envFile: readonly string[];
   readonly profile?: readonly string[];
 }
@@ -80,6 +81,7 @@ async function readProject(cli: CliEnv, flags: ProjectFlags, isFormer = false): 
       ...(flags.projectDirectory === undefined ? {} : { directory }),
       stack,
       isProject: true,
+      hasV1Names: flags.compatibility ?? isOn(input.environment('COMPOSE_COMPATIBILITY')),
       readMode,
       fallbackName: nameOfDirectory(directory),
     },

@@ -8,13 +8,14 @@ import type { MappingNode } from '../yaml/tree.ts';
 import { VIRTUAL_IP_LABEL } from '../../../model/network/lasting-addresses.ts';
 import { SAFE_UPDATE_LABEL, PAUSE_LABEL } from '../../../model/workload/safe-update.ts';
 import { hasRoutes } from '../../../model/routes/task-ports.ts';
-import { CONTAINER_NAME_LABEL } from '../../../model/stack/compose-names.ts';
+import { COMPOSE_NAMES_LABEL, CONTAINER_NAME_LABEL } from '../../../model/stack/compose-names.ts';
 
 /** The spec with a project's defaults. Compose's `no` would also leave a server down after a drain or a reboot. */
 export function withProjectLifecycle(
   spec: ServiceSpec,
   service: MappingNode,
   deploy: MappingNode,
+  hasV1Names: boolean,
 ): ServiceSpec {
   if (isJob(spec) || spec.selector !== undefined) return spec;
   const { labels, task } = spec;
@@ -31,6 +32,7 @@ export function withProjectLifecycle(
       ...(hasRoutes(spec) && { [SAFE_UPDATE_LABEL]: asksToStopFirst(spec, deploy) ? 'false' : 'auto' }),
       ...(hasRoutes(spec) && asksToPause(spec, deploy) && { [PAUSE_LABEL]: 'true' }),
       ...(containerName ? { [CONTAINER_NAME_LABEL]: containerName } : {}),
+      ...(hasV1Names && { [COMPOSE_NAMES_LABEL]: 'v1' }),
       ...labels,
     },
     task: hasPolicy ? task : { ...task, restart: { ...task.restart, condition: 'on-failure' } },

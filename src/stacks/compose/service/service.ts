@@ -125,7 +125,7 @@ export function readService(
   };
   if (context.isProject !== true) return spec;
   noteTemplates(context.warnings, service.mark, path, task.container);
-  return withProjectLifecycle(spec, service, deploy);
+  return withProjectLifecycle(spec, service, deploy, context.hasV1Names === true);
 }
 
 function readLogging(

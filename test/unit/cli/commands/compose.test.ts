@@ -144,6 +144,17 @@ test('a missing secret, config or external network stops only the commands that 
   }
 });
 
+test("--compatibility gives containers Compose 1's names, and replaces no task", async (t) => {
+  const { cli, compose } = await project(t, 'services: {a: {image: a}}');
+  await compose('up --no-wait');
+  const { task } = await specOf(cli, 'a');
+  await compose('--compatibility up --no-wait');
+  assert.equal(await compose('ps --format {{.Name}}'), 'app_a_1\n');
+  assert.deepEqual((await specOf(cli, 'a')).task, task);
+  writeFileSync(join(cli.cwd, '.env'), 'COMPOSE_COMPATIBILITY=true');
+  assert.match(await compose('up --no-wait'), /up to date/);
+});
+
 test('config prints the selected services and lists', async (t) => {
   const { compose } = await project(t);
   assert.equal(await compose('config --images web'), 'postgres\nnginx\n');
