@@ -5,6 +5,9 @@ import { STACK_LABEL } from '../objects.ts';
 /** On a one-off: the name of the service that it is a copy of. Workers also mark its main container. */
 export const ONE_OFF_LABEL = 'swarmd.one-off';
 
+/** On a one-off of `run -d --rm`: nobody reads its outcome, so the leader removes it when its command ends. */
+export const AUTO_REMOVE_LABEL = 'swarmd.auto-remove';
+
 /** How long a container waits for its client, and how long the client then has to read its outcome. */
 export const ONE_OFF_CLIENT_WAIT_MS = 30_000;
 

@@ -259,7 +259,12 @@ test("compose run has the service's volume on its node, all output and the exit 
   assert.equal(await succeeds('compose', 'ps', '-a', '--services'), 'db\nmigrate\nweb\n');
 });
 
-test('compose run -d outlasts its client', async () => {
+test('compose run -d outlasts its client, and takes the name of a command that has ended', async () => {
+  assert.equal(
+    (await swarmd('compose', 'run', '--name', 'bg', '--entrypoint', 'echo', 'db', 'kept')).code,
+    0,
+  );
+  assert.match(await succeeds('compose', 'logs', 'bg'), /kept/);
   const script = 'trap exit TERM; sleep 600 & wait';
   const { code, stdout } = await swarmd(
     'compose',

@@ -6,13 +6,14 @@ import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
+import { isOneOff, ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
 import { foundNoNode, hasEnded, isDesired, isLive } from '../../../model/task-state.ts';
 import { withSignal } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { POLL_MS } from '../../wait.ts';
+import { readDeployed } from './deployed.ts';
 import { predatesProjects } from '../../../model/stack/project.ts';
 
 /** The exit code of a shell's command after Ctrl-C. */
@@ -37,7 +38,7 @@ interface OneOffFlags {
   /** The job's name in its project; by default a numbered one. */
   readonly name?: string;
   /** The job stays if `use` succeeds. */
-  readonly detach?: boolean;
+  readonly stays?: boolean;
 }
 
 /** Calls `use` once the container exists and waits for its client. */
@@ -48,11 +49,12 @@ export async function withOneOff<T>(
   flags: OneOffFlags,
   use: (task: Task) => Promise<T>,
 ): Promise<T> {
+  if (flags.name !== undefined) await freeName(cli, api, spec.labels[STACK_LABEL] ?? '', flags.name);
   const service = await create(cli, api, spec, flags);
   let stays = false;
   try {
     const result = await use(await startingTask(cli, api, service));
-    stays = flags.detach === true;
+    stays = flags.stays === true && !cli.interrupt.aborted;
     return result;
   } finally {
     if (!stays)
@@ -63,6 +65,14 @@ export async function withOneOff<T>(
         ),
       );
   }
+}
+
+/** Removes an earlier one-off of that name, if it has ended. */
+async function freeName(cli: CliEnv, api: ApiConnection, stack: string, key: string): Promise<void> {
+  const { all, tasks } = await readDeployed(api, stack);
+  const earlier = all.find(({ spec }) => spec.name === `${stack}_${key}` && isOneOff(spec));
+  if (earlier !== undefined && tasks.some((task) => task.serviceId === earlier.id && hasEnded(task)))
+    await removeOneOff(cli, api, earlier);
 }
 
 /** Numbers are reused, because the records of volumes are kept by the names of services. */
@@ -150,6 +160,10 @@ export async function startDetached(cli: CliEnv, api: ApiConnection, { id: ref }
       const task = await api.call('task.inspect', { ref });
       if (task.status.state === 'running') return;
     }
+  } catch (error) {
+    // With --rm, a short command's job may be gone already.
+    if (!hasCode(error, 'NOT_FOUND')) throw error;
+    await ended;
   } finally {
     channel.destroy();
   }

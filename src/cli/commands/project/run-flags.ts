@@ -39,7 +39,7 @@ export interface RunFlags {
 
 export function withRunFlags(command: SwarmdCommand): SwarmdCommand {
   return withSessionFlags(command)
-    .flag('--rm', 'remove the container afterwards; it always is')
+    .flag('--rm', 'remove the container as soon as it ends (default, except with -d or --name)')
     .flag('-d, --detach', 'start the command in the background, and print the name of its job')
     .value('--name <name>', 'name of the job in the project and its networks')
     .oneOf('--pull <policy>', 'when to pull the image', ['always', 'missing', 'never'])

@@ -29,6 +29,8 @@ import { warnOfUnshared } from './binds/unshared.ts';
 import { requireUnpaused } from '../stack/paused.ts';
 import { replacedBy } from './recreate.ts';
 import { sparingOthers } from './no-deps.ts';
+import { AUTO_REMOVE_LABEL, ONE_OFF_CLIENT_WAIT_MS } from '../../../model/stack/one-off.ts';
+import { withLabels } from './change.ts';
 import { hasStarted } from './deployed.ts';
 import { INTERRUPTED, outcomeOf, requireProjectNodes, startDetached, withOneOff } from './one-off.ts';
 import { overridesOf, type RunFlags, variablesOf, withRunFlags } from './run-flags.ts';
@@ -80,22 +82,28 @@ async function runOnce(
   overridesOf(cli, command, specOf(plan, name), words, variables);
   reportWarnings(cli, plan, false);
   await requireProjectNodes(api);
-  if (flags.rm !== true)
-    printError(cli, 'note: the container and its logs are removed when the command ends, as with --rm');
   // Standard output belongs to the command.
   const aside = { ...cli, terminal: { ...cli.terminal, stdout: cli.terminal.stderr, isTty: false } };
   const spec = await prepare(aside, api, command, plan, name);
   const overrides = overridesOf(cli, command, spec, words, variables);
   const constraints = await nodeConstraints(api, plan.name, spec, flags.volume.length > 0);
   const job = oneOffSpec(flags.deps ? spec : { ...spec, dependsOn: [] }, { ...overrides, constraints });
+  // A script names the container to copy files from it afterwards. But a job also keeps its ports from the next command.
+  const stays =
+    flags.detach === true || (flags.rm !== true && flags.name !== undefined && overrides.ports.length === 0);
+  const when = stays
+    ? `${ONE_OFF_CLIENT_WAIT_MS / 1_000} seconds after the command ends`
+    : 'when the command ends, as with --rm';
+  if (flags.rm !== true) printError(cli, `note: the container and its logs are removed ${when}`);
+  const removal = flags.rm === true ? { [AUTO_REMOVE_LABEL]: 'true' } : {};
   if (flags.detach === true)
-    return await withOneOff(cli, api, job, flags, async (task) => {
+    return await withOneOff(cli, api, withLabels(job, removal), { ...flags, stays }, async (task) => {
       await startDetached(cli, api, task);
       printLine(cli, task.serviceAnnotations.name);
       return 0;
     });
   const { tty = false, openStdin: stdin = false } = overrides.container;
-  return await withOneOff(cli, api, job, flags, async (task) => {
+  return await withOneOff(cli, api, job, { ...flags, stays }, async (task) => {
     printWarnings(cli, warningsOf(task.status));
     const exitCode = await runTerminalSession(
       cli,

@@ -1,7 +1,19 @@
 /** Removes the one-offs that their clients have left behind. One stays while its first task is meant to run on a node. */
 import type { Service } from '../../../model/objects.ts';
-import { isOneOff, ONE_OFF_CLIENT_WAIT_MS, ONE_OFF_START_WAIT_MS } from '../../../model/stack/one-off.ts';
-import { hasEnded, holdsPlace, isDesired, isRecallable, isReleased } from '../../../model/task-state.ts';
+import {
+  AUTO_REMOVE_LABEL,
+  isOneOff,
+  ONE_OFF_CLIENT_WAIT_MS,
+  ONE_OFF_START_WAIT_MS,
+} from '../../../model/stack/one-off.ts';
+import {
+  hasEnded,
+  hasRun,
+  holdsPlace,
+  isDesired,
+  isRecallable,
+  isReleased,
+} from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import { surelyDueAt } from '../../state/deadline.ts';
 import { type PlanBuilder, updateService, wakeBy } from './plan-builder.ts';
@@ -18,6 +30,9 @@ export function reapOneOff(builder: PlanBuilder, view: StateView, service: Servi
     endedAt.length === 0
       ? surelyDueAt(service.meta.createdAt, ONE_OFF_START_WAIT_MS, builder.context)
       : surelyDueAt(Math.min(...endedAt), ONE_OFF_CLIENT_WAIT_MS, builder.context);
-  if (builder.context.nowMs < dueMs) wakeBy(builder, dueMs);
+  // The client still has to learn why a command did not start.
+  const isOver =
+    AUTO_REMOVE_LABEL in service.spec.labels && tasks.some((task) => hasEnded(task) && hasRun(task));
+  if (!isOver && builder.context.nowMs < dueMs) wakeBy(builder, dueMs);
   else updateService(builder, { ...service, pendingDelete: true });
 }
