@@ -12,6 +12,12 @@ const IGNORED: Readonly<Record<string, readonly string[]>> = {
   config: ['--no-normalize', '--no-path-resolution'],
 };
 
+/** Compose's earlier spellings, each with the present name. */
+const SPELLINGS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  run: { '--volumes <path>': 'volume', '--labels <label>': 'label' },
+  down: { '--volume': 'volumes' },
+};
+
 function each(flags: readonly string[], reason: string): Record<string, string> {
   return Object.fromEntries(flags.map((flag) => [flag, reason]));
 }
@@ -65,6 +71,13 @@ const REFUSED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 export function withOtherFlags(command: SwarmdCommand): SwarmdCommand {
   const verb = command.name();
   for (const flag of IGNORED[verb] ?? []) command.addOption(new Option(flag).hideHelp());
+  for (const [flag, name] of Object.entries(SPELLINGS[verb] ?? {})) {
+    const option = new Option(flag).hideHelp();
+    command.addOption(option).on(`option:${option.name()}`, (value?: string) => {
+      const before = command.getOptionValue(name) as readonly string[];
+      command.setOptionValue(name, option.required ? [...before, value] : true);
+    });
+  }
   if (verb !== 'up') command.refuses({ '--dry-run': 'only "up" has it, after its name' });
   return command.refuses(REFUSED[verb] ?? {}, ['false']);
 }

@@ -68,6 +68,7 @@ test('bad input changes nothing', async (t) => {
   assert.match(await compose('up cach', 1), /no such service: cach \(project app\).*cache/);
   assert.match(await compose('up --scale web=x', 125), /SERVICE=NUMBER/);
   assert.match(await compose('run -v data:/data web', 125), /--volume takes a path/);
+  assert.match(await compose('run --labels a=b --volumes data:/data web', 125), /--volume takes a path/);
   assert.match(await compose('exec --index 0 web sh', 125), /a number from 1/);
   assert.match(await compose('stop -t soon', 125), /--timeout takes 0 to/);
   assert.match(await compose('up --no-start --atomic', 125), /cannot be combined/);
