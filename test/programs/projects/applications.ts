@@ -2,6 +2,8 @@
 const python = (code: string): string => `python3 - <<'END'\n${code}\nEND`;
 const rabbit = (code: string): string =>
   python(`import pika; link = pika.BlockingConnection(); queue = link.channel(); ${code}; link.close()`);
+/** RabbitMQ 3.10 can lose a queue that was declared just before it is killed, also outside any container. */
+const FLUSH_QUEUES = "/usr/lib/rabbitmq/bin/rabbitmqctl eval 'mnesia:dump_log().'";
 const MONGO = `from pymongo import MongoClient
 def connect(host, **options): return MongoClient(host, serverSelectionTimeoutMS=5000, **options)
 notes = connect('one,two,three', replicaset='main', w=3, journal=True, wtimeoutMS=10000).app.notes`;
@@ -11,9 +13,9 @@ const SENTINEL = 'redis-cli -p 26379 sentinel';
 export const applications = {
   rabbitmq: {
     service: 'broker',
-    write: rabbit(
+    write: `${rabbit(
       "queue.confirm_delivery(); queue.queue_declare('orders', durable=True); queue.basic_publish('', 'orders', 'kept', pika.BasicProperties(delivery_mode=2))",
-    ),
+    )}\n${FLUSH_QUEUES}`,
     read: rabbit("print(queue.basic_get('orders')[2].decode())"),
     expected: 'kept',
   },
