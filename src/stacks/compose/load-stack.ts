@@ -82,7 +82,7 @@ export interface LoadStackInput {
   readonly profiles?: readonly string[];
   /** The keys of the services that a command names. Those that they do not need may lack files and external objects. */
   readonly selected?: readonly string[];
-  /** The command only builds or pulls images, so any secret or config may be missing. */
+  /** The command deploys no service, so any secret or config may be missing. */
   readonly startsNothing?: boolean;
   /** Whether a project's containers are named as by Compose 1: `shop_web_1`. */
   readonly hasV1Names?: boolean;

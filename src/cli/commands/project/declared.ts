@@ -10,7 +10,9 @@ import { findProject, type Project, type ProjectFlags } from './find-project.ts'
 export async function planIfLoadable(project: Project | Promise<Project> | null): Promise<StackPlan | null> {
   try {
     const found = await project;
-    return found && (await import('../../../stacks/compose/load-stack.ts')).loadStack(found.input);
+    if (found === null) return null;
+    const { loadStack } = await import('../../../stacks/compose/load-stack.ts');
+    return loadStack({ ...found.input, startsNothing: true });
   } catch (error) {
     if (error instanceof SwarmdError) return null;
     throw error;

@@ -50,7 +50,7 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
   const name = await projectName(cli, command, project);
   const plan =
     project && flags.volumes === true
-      ? await loadSources(cli, project.input, project.files)
+      ? await loadSources(cli, { ...project.input, startsNothing: true }, project.files)
       : await planIfLoadable(project);
   if (keys.length > 0)
     return await withApi(command, cli, (api) => downServices(cli, api, { stack: name, plan, keys }, flags));

@@ -140,7 +140,7 @@ test('a missing secret, config or external network stops only the commands that 
     const services = `{a: {image: a}, b: {image: b, ${use}: [x]}, c: {image: c, depends_on: [b]}}`;
     const { compose } = await project(t, `{services: ${services}, ${use}: {x: ${declaration}}}`);
     await compose('up --no-wait --strict a');
-    await compose('build');
+    for (const line of ['build', 'stop b', 'down --volume b']) await compose(line);
     for (const line of ['up', 'up b', 'up c']) assert.match(await compose(line, 1), /absent/i);
   }
 });
