@@ -49,3 +49,8 @@ export function parseFeatureLevel(value: unknown): number | undefined {
     ? value
     : undefined;
 }
+
+/** The highest level that the node last reported. */
+export function reportedLevel(node: { readonly description: { readonly featureLevel?: number } }): number {
+  return node.description.featureLevel ?? BASE_FEATURE_LEVEL;
+}

@@ -33,7 +33,7 @@ import { ImageKeeper } from './controllers/images/keeper.ts';
 import { finishRotation } from './api/root-rotation.ts';
 import { LevelRaiser } from './cluster/membership/feature-level-raiser.ts';
 import type { Change } from './state/actions.ts';
-import { clusterLevel, reportedLevel } from './state/feature-levels.ts';
+import { clusterLevel } from './state/feature-levels.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 import { KubernetesKeeper } from './controllers/kubernetes/keeper.ts';
 import { StackSupervisor } from './controllers/stacks/supervisor.ts';
@@ -47,6 +47,7 @@ import type { LogClock } from './state/log-clock.ts';
 import type { PlanTime } from './state/planner.ts';
 import { TrafficSampler } from './controllers/traffic/sampler.ts';
 import { NodeNoter } from './controllers/nodes/noter.ts';
+import { reportedLevel } from '../base/feature-level.ts';
 
 /** The part of the Raft node that the leader uses to confirm its term and to change membership. */
 export interface RaftCluster {

@@ -1,6 +1,6 @@
 /** The methods that the leader passes on to the node of a task: signals, pauses, processes and the image. */
 import { failedPrecondition, invalidArgument } from '../../base/errors.ts';
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import { LEVEL_0_4, reportedLevel } from '../../base/feature-level.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { NamedTask } from '../../model/api/services.ts';
 import type { Task } from '../../model/objects.ts';
@@ -22,10 +22,10 @@ async function callNode<T>(
   params: unknown,
   signal: AbortSignal,
 ): Promise<T> {
-  const { description } = context.view.get('node', task.nodeId) ?? {};
-  if (description !== undefined && (description.featureLevel ?? 0) < LEVEL_0_4)
+  const node = context.view.get('node', task.nodeId);
+  if (node !== undefined && reportedLevel(node) < LEVEL_0_4)
     throw failedPrecondition(
-      `task ${task.id} is on node ${description.hostname}, whose version cannot do this; upgrade the node`,
+      `task ${task.id} is on node ${node.description.hostname}, whose version cannot do this; upgrade the node`,
     );
   const { connection } = connectionTo(context.view, context, task);
   return (await connection.call(method, params, { signal, timeoutMs: NODE_TIMEOUT_MS })) as T;

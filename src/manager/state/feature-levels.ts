@@ -9,7 +9,12 @@
  * at the base level, where managers of 0.1.0 must reach the same state without these rules.
  */
 import { SwarmdError } from '../../base/errors.ts';
-import { BASE_FEATURE_LEVEL, LEVEL_0_3, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
+import {
+  BASE_FEATURE_LEVEL,
+  LEVEL_0_3,
+  SUPPORTED_FEATURE_LEVEL,
+  reportedLevel,
+} from '../../base/feature-level.ts';
 import { newerDataError } from '../../base/stored-format.ts';
 import type { Cluster, ClusterNode, TableName } from '../../model/objects.ts';
 import type { Action, Refusal } from './actions.ts';
@@ -79,11 +84,6 @@ export function levelOf(cluster: Cluster | undefined): number {
 export function clusterLevel(view: View): number {
   const [cluster] = view.all('cluster');
   return levelOf(cluster);
-}
-
-/** The highest level that the node last reported. */
-export function reportedLevel(node: ClusterNode): number {
-  return node.description.featureLevel ?? BASE_FEATURE_LEVEL;
 }
 
 /** Every node that is, or may still become, a member of the Raft cluster: down ones and learners too. */

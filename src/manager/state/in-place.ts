@@ -1,12 +1,12 @@
 /** Which tasks their nodes restart in place (ADR 139). */
-import { LEVEL_0_4 } from '../../base/feature-level.ts';
+import { LEVEL_0_4, reportedLevel } from '../../base/feature-level.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { type InPlace, keepsItsContainer } from '../../model/workload/in-place.ts';
 import { hasDefaultRestart, mayBeOneShot, oneShotOf } from '../../model/workload/one-shot.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
 import type { Change } from './actions.ts';
 import { runsOnce } from './dependency-index.ts';
-import { clusterLevel, levelOf, reportedLevel } from './feature-levels.ts';
+import { clusterLevel, levelOf } from './feature-levels.ts';
 import type { StateView } from './view.ts';
 
 /** What the task is sent with. An older node ignores it. */

@@ -1,10 +1,9 @@
 /** Which nodes accept connections from outside: for ports published in ingress mode, and for routes. */
-import { ROUTES_LEVEL } from '../../base/feature-level.ts';
+import { ROUTES_LEVEL, reportedLevel } from '../../base/feature-level.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import type { RouterConfig } from '../../model/routes/settings.ts';
 import { hasRoutes } from '../../model/routes/task-ports.ts';
-import { reportedLevel } from './feature-levels.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 

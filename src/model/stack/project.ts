@@ -1,7 +1,7 @@
 /** Stacks that have Compose's meaning, and what the nodes hold of their data (ADR 97). */
 import type { ClusterNode, Task } from '../objects.ts';
 import type { Annotations, ServiceSpec } from '../spec.ts';
-import { BASE_FEATURE_LEVEL, LEVEL_0_3 } from '../../base/feature-level.ts';
+import { LEVEL_0_3, reportedLevel } from '../../base/feature-level.ts';
 
 /** Marks a service that `up` deployed. It is a label of the service, so adding it replaces no task. */
 export const PROJECT_LABEL = 'swarmd.project';
@@ -19,14 +19,14 @@ export function keepInProject(target: ServiceSpec, current: ServiceSpec): Servic
 }
 
 /** Whether the node's version is too old to give a task Compose's meaning. */
-export function predatesProjects({ description }: ClusterNode): boolean {
-  return (description.featureLevel ?? BASE_FEATURE_LEVEL) < LEVEL_0_3;
+export function predatesProjects(node: ClusterNode): boolean {
+  return reportedLevel(node) < LEVEL_0_3;
 }
 
 /** Whether a cluster at `clusterLevel` has `level` on its managers and on all nodes that are ready. */
 export function isUpgradedTo(level: number, clusterLevel: number, nodes: readonly ClusterNode[]): boolean {
-  const isOlder = ({ status, description }: ClusterNode): boolean =>
-    status.state === 'ready' && (description.featureLevel ?? BASE_FEATURE_LEVEL) < level;
+  const isOlder = (node: ClusterNode): boolean =>
+    node.status.state === 'ready' && reportedLevel(node) < level;
   return clusterLevel >= level && !nodes.some(isOlder);
 }
 

@@ -1,5 +1,5 @@
 /** What `stop`, `start` and `restart` say where they differ from Compose. */
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
@@ -15,8 +15,8 @@ function warn(cli: CliEnv, services: readonly ServiceView[], text: string): void
   if (names !== '') printError(cli, `warning: unlike under Compose, ${names} ${text}`);
 }
 
-export function keepsNoContainer({ description }: Pick<ClusterNode, 'description'>): boolean {
-  return (description.featureLevel ?? 0) < LEVEL_0_4;
+export function keepsNoContainer(node: Pick<ClusterNode, 'description'>): boolean {
+  return reportedLevel(node) < LEVEL_0_4;
 }
 
 /** Managers and nodes of earlier releases keep no container. */

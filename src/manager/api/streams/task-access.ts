@@ -23,7 +23,7 @@ import type { StoreStateMachine } from '../../state/state-machine.ts';
 import { ReverseConnections } from './reverse-connections.ts';
 import type { Task } from '../../../model/objects.ts';
 import type { DispatcherServer } from '../../cluster/dispatcher/server.ts';
-import { BASE_FEATURE_LEVEL, LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
 
 /** What streams need of a term of leadership. */
 interface Leader {
@@ -162,9 +162,11 @@ export class TaskAccess {
   /** Connects to the engine of a task's node, for a request of the Docker API that was audited as such. */
   async openEngine({ id: ref, nodeId }: Task, signal: AbortSignal, caller: Caller): Promise<TaskChannel> {
     authorize(caller, 'engine.change');
-    const node = this.#dependencies.stateMachine.store.get('node', nodeId)?.description;
-    if (node !== undefined && (node.featureLevel ?? BASE_FEATURE_LEVEL) < LEVEL_0_4)
-      throw failedPrecondition(`swarmd on ${node.hostname} is too old to forward the request; upgrade it`);
+    const node = this.#dependencies.stateMachine.store.get('node', nodeId);
+    if (node !== undefined && reportedLevel(node) < LEVEL_0_4)
+      throw failedPrecondition(
+        `swarmd on ${node.description.hostname} is too old to forward the request; upgrade it`,
+      );
     const requestLink = async (isNew: boolean) => ({
       ...(await this.#link({ ref, isNew, caller }, signal)),
       request: null,

@@ -1,6 +1,6 @@
 /** Whether routes are served: by which nodes, and with which certificate. */
 import { deepEqual } from '../../../base/deep-equal.ts';
-import { LEVEL_0_3, ROUTES_LEVEL, WORKLOADS_LEVEL } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, ROUTES_LEVEL, WORKLOADS_LEVEL, reportedLevel } from '../../../base/feature-level.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
 import type { RouteCertificateView, RouteNodeProblem } from '../../../model/routes/api.ts';
@@ -19,7 +19,6 @@ import { redirectLoopOf } from '../../../model/routes/redirects.ts';
 import { authTargetOf, routeWorldOf } from '../../state/auth-targets.ts';
 import { certificateStatusOf } from '../../state/certificates/sources.ts';
 import { routerConfigOf } from '../../state/ingress-nodes.ts';
-import { reportedLevel } from '../../state/feature-levels.ts';
 import { type RouteClaim, routeIndex, routesOf } from '../../state/route-index.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ApiContext, NodeApiContext } from '../context.ts';

@@ -10,7 +10,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../../../base/abort.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, reportedLevel } from '../../../base/feature-level.ts';
 import type { Logger } from '../../../base/log.ts';
 import { randomBase36, type Random } from '../../../base/random.ts';
 import { leaseFloorMs } from '../../../model/session/lease.ts';
@@ -28,7 +28,7 @@ import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '
 import { trustOf } from '../membership/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
 import type { Change, Proposer } from '../../state/actions.ts';
-import { clusterLevel, reportedLevel } from '../../state/feature-levels.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import type { Store } from '../../state/store.ts';
 import {
   digestsNeeded,

@@ -6,7 +6,7 @@
  *   can reach the managers, while a worker's port may be closed.
  */
 import { earliestMs, latestMs } from '../../../base/steady-time.ts';
-import { CLUSTER_IMAGES_LEVEL } from '../../../base/feature-level.ts';
+import { CLUSTER_IMAGES_LEVEL, reportedLevel } from '../../../base/feature-level.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterImage } from '../../../model/images/objects.ts';
 import { clusterDigestsOf } from '../../../model/images/reference.ts';
@@ -15,7 +15,6 @@ import type { TaskSpec } from '../../../model/spec.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { hasEnded } from '../../../model/task-state.ts';
 import type { Action } from '../../state/actions.ts';
-import { reportedLevel } from '../../state/feature-levels.ts';
 import { earlier } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 

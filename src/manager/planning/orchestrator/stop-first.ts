@@ -2,7 +2,7 @@
  * Tells when a ready task may stop for a successor that starts after it.
  * Invariant: a task is never kept for a successor that cannot get any further until that task has stopped.
  */
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, reportedLevel } from '../../../base/feature-level.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { attachesAtCreate, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isPaused } from '../../../model/status/service-status.ts';
@@ -29,7 +29,7 @@ import {
   possibleNode,
 } from '../scheduler/successor-fit.ts';
 import { claimIndex } from '../../state/claim-index.ts';
-import { clusterLevel, reportedLevel } from '../../state/feature-levels.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';

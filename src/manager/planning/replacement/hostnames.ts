@@ -3,7 +3,7 @@
  * under that name.
  */
 import { hash } from 'node:crypto';
-import { LEVEL_0_4 } from '../../../base/feature-level.ts';
+import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
 import { earlyHostname, HOSTNAME_LENGTH } from '../../../model/network/endpoint-names.ts';
 import { usesNodeKernel } from '../../../model/network/engine-runtimes.ts';
 import type { Service, Task, VolumeLocation } from '../../../model/objects.ts';
@@ -14,7 +14,7 @@ import { compareTaskStates, hasRun, keepsRunning } from '../../../model/task-sta
 import { hasPlaceholder } from '../../../model/variables/node-ports.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { clusterLevel, reportedLevel } from '../../state/feature-levels.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import {

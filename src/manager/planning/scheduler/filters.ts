@@ -10,6 +10,7 @@ import {
   CLUSTER_IMAGES_LEVEL,
   ROUTES_LEVEL,
   WORKLOADS_LEVEL,
+  reportedLevel,
 } from '../../../base/feature-level.ts';
 import { type Constraint, constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
 import { engineRequirements, unmetRequirement } from '../../../model/placement/engine-requirements.ts';
@@ -23,7 +24,6 @@ import { claimFits, isEmptyClaim, resourceClaim } from '../../../model/placement
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { anonymousPrefix } from '../../../model/stack/project.ts';
 import { type FilterName, filterPhrases as phrases } from '../../../model/status/texts.ts';
-import { reportedLevel } from '../../state/feature-levels.ts';
 import type { PreparedTerm } from './affinity.ts';
 import type { PreparedLimit } from './limits.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';

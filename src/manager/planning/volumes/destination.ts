@@ -1,5 +1,5 @@
 /** Decides whether a node can take a group of volumes with all their users, and chooses one that can. */
-import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { LEVEL_0_3, reportedLevel } from '../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
@@ -9,7 +9,6 @@ import { withPins } from '../../../model/stack/project.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
-import { reportedLevel } from '../../state/feature-levels.ts';
 import { liveVolumes, openOperationOf } from '../../state/managed-volumes.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedFor, mayHaveCurrentCopy, mountKey, mountKeysOn } from '../../state/volume-holds.ts';

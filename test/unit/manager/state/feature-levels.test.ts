@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
-import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
+import { LEVEL_0_4, reportedLevel } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { isNewerDataError } from '../../../../src/base/stored-format.ts';
 import { LevelRaiser } from '../../../../src/manager/cluster/membership/feature-level-raiser.ts';
@@ -15,7 +15,6 @@ import {
   type FeatureTable,
   featureTable,
   planRaise,
-  reportedLevel,
 } from '../../../../src/manager/state/feature-levels.ts';
 import { StoreStateMachine } from '../../../../src/manager/state/state-machine.ts';
 import type { ConfigId } from '../../../../src/model/ids.ts';

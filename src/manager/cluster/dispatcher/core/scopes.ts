@@ -5,7 +5,7 @@
  * record's networks that these common scopes reveal.
  * Invariant: a record's scopes and a node's scopes are functions of the state.
  */
-import { SCHEDULING_LEVEL } from '../../../../base/feature-level.ts';
+import { SCHEDULING_LEVEL, reportedLevel } from '../../../../base/feature-level.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../model/ids.ts';
 import { allPorts } from '../../../../model/network/port-addresses.ts';
 import type { ClusterNode, Service, Task } from '../../../../model/objects.ts';
@@ -13,7 +13,6 @@ import { hasRoutes, unpublishedPorts } from '../../../../model/routes/task-ports
 import type { AssignmentItem, PeerRecord, ServiceRecord } from '../../../../model/session/messages.ts';
 import type { PortConfig } from '../../../../model/spec.ts';
 import { peerServices } from '../../../../model/network/network-policy.ts';
-import { reportedLevel } from '../../../state/feature-levels.ts';
 import { isEntryNode, servesPorts, servesRoutes } from '../../../state/ingress-nodes.ts';
 import { selectorsOfTask } from '../../../state/selector-index.ts';
 import type { StateView } from '../../../state/view.ts';

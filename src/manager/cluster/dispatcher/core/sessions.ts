@@ -54,8 +54,8 @@ import {
 } from './grace-period.ts';
 import { SelfDoubt } from './self-doubt.ts';
 import { sentFiles } from './assignments.ts';
-import { reportedLevel } from '../../../state/feature-levels.ts';
 import { HEARTBEAT_PERIODS_MAX, RESTART_PERIODS_MAX } from '../../../../model/session/lease.ts';
+import { reportedLevel } from '../../../../base/feature-level.ts';
 
 export interface DispatcherCoreOptions {
   readonly heartbeatMs: number;

@@ -1,5 +1,5 @@
 /** Decides who asks a registry about a tag, and what its answer means for a service. */
-import { LOOKUP_LEVEL } from '../../../../base/feature-level.ts';
+import { LOOKUP_LEVEL, reportedLevel } from '../../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../../base/result.ts';
 import {
   digestOf,
@@ -16,7 +16,6 @@ import { isUpdating } from '../../../../model/status/service-status.ts';
 import { isJob } from '../../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import { runsOnce } from '../../../state/dependency-index.ts';
-import { reportedLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 
 /**

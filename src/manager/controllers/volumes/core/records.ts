@@ -1,6 +1,6 @@
 /** What the volume controller's cores share: lookups, and writes that check versions. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
-import { LEVEL_0_3 } from '../../../../base/feature-level.ts';
+import { LEVEL_0_3, reportedLevel } from '../../../../base/feature-level.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { TableName, Tables } from '../../../../model/objects.ts';
 import {
@@ -11,7 +11,6 @@ import {
 import type { VolumeRef } from '../../../../model/volumes/steps.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
 import type { Action } from '../../../state/actions.ts';
-import { reportedLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
 import { hostnameOf } from '../../../state/hostname.ts';
 
