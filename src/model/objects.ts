@@ -94,6 +94,11 @@ export interface Cluster {
   readonly joinSecrets: { readonly manager: string; readonly worker: string };
   /** Removed nodes, whose certificates are rejected at least until they would have expired. */
   readonly blockedNodes: readonly { readonly id: NodeId; readonly until: number }[];
+  /** The `formerHostnames` of removed services, for later ones of the same names. */
+  readonly leftHostnames?: readonly {
+    readonly service: string;
+    readonly names: NonNullable<Service['formerHostnames']>;
+  }[];
   /** Restricts writes to what every manager can apply. It never decreases. Absent: the base level. */
   readonly featureLevel?: number;
 }
@@ -515,9 +520,9 @@ export interface VolumeLocation {
     readonly slot: number;
     readonly createdAt: number;
     readonly constraints: readonly string[];
+    /** The generations of the slot's anonymous volumes that have had data, in the order of their last use. */
+    readonly generations?: readonly number[];
   };
-  /** The entry of `formerHostnames` that the slot had when its service was removed. */
-  readonly formerHostname?: string;
   /** No task has started on the volume yet, so it has no data. */
   readonly unused?: true;
   /** The last task that was placed away from its data. */

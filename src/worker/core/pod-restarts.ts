@@ -10,7 +10,8 @@ import { type MemberRun, type MemberStatus, outlastsEngine } from '../../model/p
 import { RESTART_NOTICE_MS } from '../../model/status/restarts.ts';
 import type { PodShape, RunHistory, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
-import { hasSucceeded, holderOf, type MemberStates, memberTitle, PAUSE } from './pod.ts';
+import { hasSucceeded, holderOf, type MemberStates, memberTitle } from './pod.ts';
+import { PAUSE } from '../../model/workload/member-id.ts';
 
 /** The kubelet's back-off. */
 export const RESTART_DELAY_MS = 10_000;

@@ -7,27 +7,20 @@
  * - No container is started twice, unless all of them have been revived (task-restarts.ts).
  * - A pod has not exited while any of its containers runs.
  */
-import { hash } from 'node:crypto';
 import { compact } from '../../base/compact.ts';
 import { defaultContainerSpec } from '../../model/defaults.ts';
-import { ID_LENGTH, type TaskId } from '../../model/ids.ts';
+import type { TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { barePath, earlySidecars, isPod, sharedMount } from '../../model/pod.ts';
 import type { ContainerSpec, Mount, PodContainer, TaskSpec } from '../../model/spec.ts';
 import { isOneOff } from '../../model/stack/one-off.ts';
+import { memberId, PAUSE } from '../../model/workload/member-id.ts';
 import { withVolumeSettings } from '../../model/workload/volumes.ts';
 import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
 
-/** The name of the container that only holds a pod's namespaces. No container of a spec can have it. */
-export const PAUSE = '_pause';
 /** No registry has this name; the runtime makes the image. */
 export const PAUSE_IMAGE = 'swarmd.invalid/pause:1';
-
-/** The runtime's id for a container of a pod. The main container, named '', has the task's id. */
-export function memberId({ taskId }: PodShape, name: string): TaskId {
-  return name === '' ? taskId : (hash('sha256', `${taskId}/${name}`).slice(0, ID_LENGTH) as TaskId);
-}
 
 /** Names of all containers, the main one last. */
 export function memberNames({ init, sidecars, hasPause }: PodShape): string[] {

@@ -2,7 +2,8 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { LogBatch, LogRequest } from '../../model/task-io.ts';
-import { memberId, memberTitle } from '../core/pod.ts';
+import { memberTitle } from '../core/pod.ts';
+import { memberId } from '../../model/workload/member-id.ts';
 import type { GraceOf, PodShape, RunHistory, Runtime } from '../types.ts';
 
 export interface Containers extends Runtime {

@@ -15,14 +15,13 @@ import {
   dueToStart,
   hasOwnNetwork,
   holderOf,
-  memberId,
   memberNames,
   type MemberStates,
-  PAUSE,
   PAUSE_IMAGE,
   podState,
   sidecarsOf,
 } from '../core/pod.ts';
+import { memberId, PAUSE } from '../../model/workload/member-id.ts';
 import type {
   GraceOf,
   Interruption,

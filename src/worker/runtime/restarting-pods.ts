@@ -7,7 +7,8 @@ import { type Clock, sleep, type Timer } from '../../base/clock.ts';
 import { hasCode, SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { LogBatch, LogRequest } from '../../model/task-io.ts';
-import { memberId, type MemberStates, PAUSE } from '../core/pod.ts';
+import type { MemberStates } from '../core/pod.ts';
+import { memberId, PAUSE } from '../../model/workload/member-id.ts';
 import {
   dueToBegin,
   dueToBeginAnew,

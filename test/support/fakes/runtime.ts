@@ -20,7 +20,7 @@ import type {
   TaskChannel,
   TaskStats,
 } from '../../../src/model/task-io.ts';
-import { PAUSE } from '../../../src/worker/core/pod.ts';
+import { PAUSE } from '../../../src/model/workload/member-id.ts';
 import { FrameChannel } from '../../../src/worker/runtime/frame-channel.ts';
 import type {
   RunHistory,

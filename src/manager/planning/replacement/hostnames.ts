@@ -4,14 +4,17 @@
  */
 import { hash } from 'node:crypto';
 import { LEVEL_0_4, reportedLevel } from '../../../base/feature-level.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
 import { earlyHostname, HOSTNAME_LENGTH } from '../../../model/network/endpoint-names.ts';
 import { usesNodeKernel } from '../../../model/network/engine-runtimes.ts';
-import type { Service, Task, VolumeLocation } from '../../../model/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
 import { networkProvider } from '../../../model/placement/sharing.ts';
+import { earlySidecars, sharedMount } from '../../../model/pod.ts';
 import { byCreation, placeOf } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { compareTaskStates, hasRun, keepsRunning } from '../../../model/task-state.ts';
 import { hasPlaceholder } from '../../../model/variables/node-ports.ts';
+import { memberId, PAUSE } from '../../../model/workload/member-id.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
@@ -25,7 +28,6 @@ import {
   type PlanBuilder,
   updateService,
 } from '../orchestrator/plan-builder.ts';
-import { reverseIndex } from '../../state/reverse-index.ts';
 
 type Place = Pick<Task, 'slot' | 'nodeId'>;
 
@@ -87,30 +89,44 @@ function nameOf(view: StateView, service: Service, task: Task): string | undefin
 }
 
 /**
- * Stands in for the report of a node that still runs 0.3.0, in case the task is replaced meanwhile. It is
- * wrong for a container in another's network namespace, and on a kernel without nft's socket match.
+ * Stands in for the report of a node that still runs 0.3.0, in case the task is replaced meanwhile. Such a
+ * node tells neither whether its kernel has nft's socket match, which this assumes, nor the id of any
+ * container but the main one.
  */
 function likelyName(view: StateView, task: Task): string | undefined {
   const { id, spec, networks, nodeId, status } = task;
+  if (hasPlaceholder(task, /\.Hostname\b/)) return id.slice(0, HOSTNAME_LENGTH);
+  const node = view.get('node', nodeId)?.description;
   const isPaired =
     usesNodeKernel(spec.engineRuntime) &&
     networks.slice(1).some(({ address }) => address !== '') &&
-    view.get('node', nodeId)?.description.serviceRung?.virtualIps !== 'none';
-  const isNamedEarly =
-    (isPaired && earlyHostname(task) !== undefined) || hasPlaceholder(task, /\.Hostname\b/);
-  return (isNamedEarly ? id : status.container?.containerId)?.slice(0, HOSTNAME_LENGTH);
+    node?.networkRung !== 'host-ports' &&
+    node?.serviceRung?.virtualIps !== 'none';
+  const early = isPaired ? earlyHostname(networkHolder(task)) : undefined;
+  return early ?? status.container?.containerId.slice(0, HOSTNAME_LENGTH);
+}
+
+/** The task with the id and the mounts of the container whose host name its main container shares. */
+function networkHolder(task: Task): Task {
+  const { id: taskId, spec } = task;
+  const holder = spec.pod ? { name: PAUSE, container: { mounts: [] } } : earlySidecars(spec)[0];
+  if (holder === undefined) return task;
+  const mounts = holder.container.mounts.map((one) => sharedMount(one, spec.container) ?? one);
+  const container = { ...spec.container, mounts };
+  return { ...task, id: memberId({ taskId }, holder.name), spec: { ...spec, container } };
 }
 
 /** Records the names of the tasks that began without a lasting one, so that their successors get them. */
 export function planFormerHostnames(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
+  const removed: Service[] = [];
   for (const service of eachService(builder, view)) {
     if (!keepsHostnames(view, service)) continue;
     if (service.pendingDelete) {
-      leaveWithVolumes(builder, view, service);
+      removed.push(service);
       continue;
     }
-    const found = namesFromVolumes(view, service);
+    const found = inheritedNames(view, service);
     const all = [...view.tasksOfService(service.id)].sort(byCreation);
     for (const [key, tasks] of Map.groupBy(all, placeOf)) {
       const task = namingTask(tasks);
@@ -125,6 +141,7 @@ export function planFormerHostnames(view: StateView, context: PlanContext): Plan
     if (Object.keys(found).length > 0)
       updateService(builder, { ...service, formerHostnames: { ...service.formerHostnames, ...found } });
   }
+  leaveNames(builder, view, removed);
   return finishPlan(builder);
 }
 
@@ -143,36 +160,27 @@ function namingTask(oldestFirst: readonly Task[]): Task | undefined {
   return started.find(keepsRunning) ?? started.at(-1);
 }
 
-const recordsByUser = reverseIndex('volume', ({ user }) => (user === undefined ? [] : [user.service]));
-
-/** The records of the volumes that services of this name have used, each with the key of its slot. */
-function recordsOf(view: StateView, { spec }: Service): (readonly [string, VolumeLocation])[] {
-  return [...view.derived(recordsByUser).ids.get(spec.name)]
-    .sort()
-    .flatMap((id) => view.get('volume', id) ?? [])
-    .map((record) => [placeOf({ slot: record.user?.slot ?? 0, nodeId: record.nodeId }), record]);
+/** Data in volumes and binds outlasts `down`, and so must the name under which it was written. */
+function leaveNames({ actions }: PlanBuilder, view: StateView, removed: readonly Service[]): void {
+  const [cluster] = view.all('cluster');
+  const added = removed.flatMap(({ spec: { name }, formerHostnames: names }) =>
+    names === undefined || deepEqual(names, leftBy(view, name)) ? [] : { service: name, names },
+  );
+  if (cluster === undefined || added.length === 0) return;
+  const others = cluster.leftHostnames?.filter(
+    (one) => !added.some(({ service }) => service === one.service),
+  );
+  const object = { ...cluster, leftHostnames: [...(others ?? []), ...added] };
+  actions.push({ kind: 'update', table: 'cluster', object, expect: cluster.meta.version });
 }
 
-/** The data outlasts `down`, and so must the name under which it was written. */
-function leaveWithVolumes({ actions }: PlanBuilder, view: StateView, service: Service): void {
-  for (const [key, record] of recordsOf(view, service)) {
-    const formerHostname = service.formerHostnames?.[key];
-    if (formerHostname === undefined || record.formerHostname !== undefined) continue;
-    actions.push({
-      kind: 'update',
-      table: 'volume',
-      object: { ...record, formerHostname },
-      expect: record.meta.version,
-    });
-  }
+function leftBy(view: StateView, name: string): Service['formerHostnames'] {
+  const [cluster] = view.all('cluster');
+  return cluster?.leftHostnames?.find(({ service }) => service === name)?.names;
 }
 
 /** The names that a removed service has left for a new one. */
-function namesFromVolumes(view: StateView, service: Service): Record<string, string> {
-  const names: Record<string, string> = {};
-  const [task] = view.tasksOfService(service.id);
-  if (task !== undefined || service.formerHostnames !== undefined) return names;
-  for (const [key, { formerHostname }] of recordsOf(view, service))
-    if (formerHostname !== undefined) names[key] = formerHostname;
-  return names;
+function inheritedNames(view: StateView, { id, spec, formerHostnames }: Service): Record<string, string> {
+  const [task] = view.tasksOfService(id);
+  return task === undefined && formerHostnames === undefined ? { ...leftBy(view, spec.name) } : {};
 }

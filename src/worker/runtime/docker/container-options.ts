@@ -29,7 +29,7 @@ import { isolationSettings } from './security.ts';
 import { withDirectories } from './storage/directories.ts';
 import { CONCEALED_LABEL } from '../../../model/variables/concealed.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
-import { PAUSE } from '../../core/pod.ts';
+import { PAUSE } from '../../../model/workload/member-id.ts';
 import { isOnHostNetwork } from '../../core/variables/start-facts.ts';
 import type { TaskNetworking, TaskSetup } from '../../types.ts';
 import { earlyHostname } from '../../../model/network/endpoint-names.ts';

@@ -46,7 +46,8 @@ import {
   firstTaskOf,
   inheritedName,
 } from './ownership.ts';
-import { holderOf, memberId } from '../../core/pod.ts';
+import { holderOf } from '../../core/pod.ts';
+import { memberId } from '../../../model/workload/member-id.ts';
 import { EARLY_CHECKS_LABEL, EarlyChecks } from './early-checks.ts';
 import { runProbe } from '../../tasks/probe-actions.ts';
 import { heldImages } from './held-images.ts';

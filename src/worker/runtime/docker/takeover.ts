@@ -7,7 +7,8 @@ import type { Labels } from '../../../model/meta.ts';
 import type { Task } from '../../../model/objects.ts';
 import { type DockerContainers, PARTIAL } from './containers.ts';
 import type { TaskSetup } from '../../types.ts';
-import { memberId, holderOf } from '../../core/pod.ts';
+import { holderOf } from '../../core/pod.ts';
+import { memberId } from '../../../model/workload/member-id.ts';
 import { firstTaskOf } from './ownership.ts';
 import { PORTS_LABEL } from './container-options.ts';
 

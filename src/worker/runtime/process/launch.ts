@@ -10,7 +10,7 @@ import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { readOrEmpty } from '../../../system/read-or-empty.ts';
 import type { TaskCgroups } from './sandbox/cgroup.ts';
-import { memberId } from '../../core/pod.ts';
+import { memberId } from '../../../model/workload/member-id.ts';
 import { holderId, type ProcessRecord, type ProcessRun, writeRun } from './task-directory.ts';
 import { withHiddenFiles } from './sandbox/hidden-paths.ts';
 import { logPath } from './logs.ts';

@@ -18,7 +18,8 @@ import type { PortMapping } from '../../../model/objects.ts';
 import type { ContainerSpec, HealthCheck, ResourceAmount } from '../../../model/spec.ts';
 import type { ProcessIdentity } from './shim.ts';
 import type { Sandbox } from './sandbox/namespaces.ts';
-import { holderOf, memberId } from '../../core/pod.ts';
+import { holderOf } from '../../core/pod.ts';
+import { memberId } from '../../../model/workload/member-id.ts';
 import type { PodShape, TaskNamespace } from '../../types.ts';
 import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
 

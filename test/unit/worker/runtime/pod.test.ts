@@ -5,11 +5,11 @@ import type { TaskId } from '../../../../src/model/ids.ts';
 import {
   dueToStart,
   isSettled,
-  memberId,
   type MemberStates,
   parseShape,
   podState,
 } from '../../../../src/worker/core/pod.ts';
+import { memberId } from '../../../../src/model/workload/member-id.ts';
 import type { RuntimeTaskState } from '../../../../src/worker/types.ts';
 
 const shape = { taskId: 't1' as TaskId, init: ['first', 'second'], sidecars: ['proxy'] };

@@ -8,6 +8,7 @@ import { FakeCluster } from '../../../../support/fakes/cluster.ts';
 import { makeNetwork, makeTaskSpec } from '../../../../support/fixtures/planner.ts';
 import { currentCluster, replicated } from '../../../../support/fixtures/rollout.ts';
 import { planFormerHostnames } from '../../../../../src/manager/planning/replacement/hostnames.ts';
+import { splitPod } from '../../../../../src/worker/core/pod.ts';
 
 function deploy(cluster: FakeCluster, spec = {}, networks = [makeNetwork('a')]): FakeCluster {
   cluster.apply(networks.map((object) => ({ kind: 'create', table: 'network', object })));
@@ -72,23 +73,27 @@ test("a stack, a stated name, the engine's socket and the host's network keep th
     assert.deepEqual(namesIn(cluster), [undefined]);
 });
 
-test('a name from before the upgrade outlasts the service, with its volume', () => {
-  const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly: false }];
-  const task = makeTaskSpec({ container: { mounts }, placement: { volumeAffinity: 'required' } });
-  const cluster = deploy(currentCluster(), { task, labels: {} });
-  const [{ id, nodeId, status }] = cluster.up();
-  const container = { containerId: '0123456789abcdef', pid: 7 };
-  cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, container } }]);
-  cluster.update((spec) => ({ ...spec, labels: { [PROJECT_LABEL]: 'true' } }));
-  cluster.settle();
-  const { spec } = cluster.service();
-  for (let round = 0; round < 2; round++) {
-    cluster.remove();
-    cluster.advance(60_000);
-    cluster.create(spec);
-    assert.deepEqual(namesIn(cluster), ['0123456789ab']);
-  }
-});
+for (const mount of [
+  { type: 'volume', source: 'data' },
+  { type: 'bind', source: '/srv/data' },
+])
+  test(`a name from before the upgrade outlasts the service, as its ${mount.type} does`, () => {
+    const mounts = [{ ...mount, target: '/data', readOnly: false }];
+    const task = makeTaskSpec({ container: { mounts }, placement: { volumeAffinity: 'required' } });
+    const cluster = deploy(currentCluster(), { task, labels: {} });
+    const [{ id, nodeId, status }] = cluster.up();
+    const container = { containerId: '0123456789abcdef', pid: 7 };
+    cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, container } }]);
+    cluster.update((spec) => ({ ...spec, labels: { [PROJECT_LABEL]: 'true' } }));
+    cluster.settle();
+    const { spec } = cluster.service();
+    for (let round = 0; round < 2; round++) {
+      cluster.remove();
+      cluster.advance(60_000);
+      cluster.create(spec);
+      assert.deepEqual(namesIn(cluster), ['0123456789ab']);
+    }
+  });
 
 const REAL = 'fedcba987654';
 
@@ -162,4 +167,26 @@ test('a container that a later task has taken over still gives the name', () => 
   const cluster = deploy(currentCluster());
   reportName(cluster, cluster.up()[0].id, REAL);
   assertLasting(cluster, [REAL]);
+});
+
+test('a pod on a node of 0.3.0 is named after the container that holds its network', () => {
+  const { container } = makeTaskSpec();
+  for (const more of [
+    { pod: { restart: 'always' } },
+    {
+      initContainers: [
+        { name: 'a', container },
+        { name: 'b', container, sidecar: true },
+      ],
+    },
+    { initContainers: [{ name: 'a', container }], sidecars: [{ name: 'b', container }] },
+  ]) {
+    const cluster = deploy(new FakeCluster(), {}, [makeNetwork('a'), makeNetwork('b')]);
+    const [task] = cluster.up();
+    const object = { ...task, spec: { ...task.spec, ...more } };
+    cluster.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+    cluster.apply([{ kind: 'update', table: 'task', object, expect: task.meta.version }]);
+    cluster.apply(planFormerHostnames(cluster.store, { nowMs: 0 }).actions);
+    assert.deepEqual(cluster.service().formerHostnames, { 1: splitPod(object)[0].task.id.slice(0, 12) });
+  }
 });
