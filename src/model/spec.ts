@@ -181,7 +181,7 @@ export interface TaskSpec {
   readonly forceUpdate: number;
   /**
    * Part of the names of a project's anonymous volumes, so a new value gives empty ones, and a rollback the
-   * former ones. A deployment that states none keeps it.
+   * former ones. An update that states none keeps it.
    */
   readonly volumeGeneration?: number;
   /**

@@ -18,6 +18,7 @@ import { mapRouteFiles } from '../../model/routes/files.ts';
 import { required } from './required.ts';
 import { keptSettings } from '../../model/settings/kept.ts';
 import { serviceSettings } from '../../model/settings/service.ts';
+import { taskSettings } from '../../model/settings/task.ts';
 import { mountsOfVolume, withImpliedSettings } from '../../model/volumes/policy-rules.ts';
 
 /** Parses the spec that a client sent for a new service, or for one that has the spec `current`. */
@@ -49,8 +50,14 @@ export function withPushedImages(view: StateView, spec: ServiceSpec, current?: S
 /** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */
 function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): ServiceSpec {
   if (!isObject(requested)) return requested;
-  const kept = Object.entries(keptSettings('older', serviceSettings, current));
-  return { ...requested, ...Object.fromEntries(kept.filter(([field]) => requested[field] === undefined)) };
+  const task = withAbsent(requested.task, keptSettings('older', taskSettings, current.task));
+  return withAbsent({ ...requested, task }, keptSettings('older', serviceSettings, current));
+}
+
+function withAbsent<T>(requested: T, kept: Partial<T>): T {
+  if (!isObject(requested)) return requested;
+  const absent = Object.entries(kept).filter(([field]) => requested[field] === undefined);
+  return { ...requested, ...Object.fromEntries(absent) };
 }
 
 /** Validates a spec, and resolves the images, networks and files that it names. */

@@ -68,10 +68,15 @@ export function requiresAnonymous(view: StateView, task: Task): boolean {
   return volumeAffinity !== 'preferred' && !hasAbandonedRecord(view, localVolumes(task));
 }
 
+/** False for the first task after `up -V`, which is to get empty volumes. */
+export function hasGeneration({ user }: VolumeLocation, { spec }: Task): boolean {
+  return (user?.generations ?? [0]).includes(spec.volumeGeneration ?? 0);
+}
+
 /** Whether the task's node must find the slot's anonymous volumes, and may not create them. */
 export function hasAnonymousData(view: StateView, task: Task): boolean {
   if (!traitsOf(task.serviceAnnotations).keepsAnonymousVolumes) return false;
   const record = anonymousRecord(view, anonymousPrefix(task));
   if (record === undefined || record.abandoned === true || !requiresAnonymous(view, task)) return false;
-  return nodesOfMachine(view, record).some((id) => id === task.nodeId);
+  return hasGeneration(record, task) && nodesOfMachine(view, record).some((id) => id === task.nodeId);
 }

@@ -6,8 +6,9 @@ import { type ClusterNode, type Service, type Task, type VolumeLocation } from '
 import { isPod } from '../../model/pod.ts';
 import { byCreation } from '../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { anonymousPrefix, parseAnonymous } from '../../model/stack/project.ts';
-import { hasRun, holdsPlace, isDesired, isServing, mayHaveStarted } from '../../model/task-state.ts';
+import { anonymousPrefix, isOfOtherGeneration, parseAnonymous } from '../../model/stack/project.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
+import { hasRun, holdsPlace, isDesired, isLive, isServing, mayHaveStarted } from '../../model/task-state.ts';
 import { classifyMount, isAnonymousVolume } from '../../model/volumes/mounts.ts';
 import type { ManagedVolume } from '../../model/volumes/objects.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
@@ -212,4 +213,12 @@ export function hasSlotLeft(view: StateView, { name, nodeId, left }: ManagedVolu
   const last = lastUserOf(view, parseAnonymous(name)?.prefix ?? '');
   if (last === undefined || last.meta.createdAt <= (left?.lastTaskAt ?? 0)) return false;
   return (lastNodeOf(view, name)?.id ?? nodeId) !== nodeId;
+}
+
+/** Whether it is an anonymous volume that `up -V` has replaced. */
+export function isUnusedGeneration(view: StateView, name: string): boolean {
+  const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
+  if (service === undefined) return false;
+  const running = [...view.tasksOfService(service.id)].filter(isLive).map(({ spec }) => spec);
+  return [...taskSpecsInUse(service), ...running].every((one) => isOfOtherGeneration(name, one));
 }

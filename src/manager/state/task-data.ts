@@ -22,7 +22,7 @@ import { anonymousPrefix } from '../../model/stack/project.ts';
 import { holdsTasks, type ManagedVolume, type OperationKind } from '../../model/volumes/objects.ts';
 import { isGlobal } from '../../model/workload/service-mode.ts';
 import { traitsOf } from '../../model/workload/traits.ts';
-import { bindingRecord, requiresAnonymous } from './anonymous-records.ts';
+import { bindingRecord, hasGeneration, requiresAnonymous } from './anonymous-records.ts';
 import { anonymousHolders, mayHaveStartedAnew } from './anonymous-volumes.ts';
 import { liveVolumes, liveVolumesOn, openOperationOf } from './managed-volumes.ts';
 import type { StateView } from './view.ts';
@@ -194,7 +194,9 @@ function anonymousData(
   const record = bindingRecord(view, task);
   const isAbandoned = record?.abandoned === true;
   if (record !== undefined && !isAbandoned) {
-    const place = withHold(view, locate(view, task, record, nowMs), managed);
+    // A new generation does not miss the earlier ones.
+    const recorded = locate(view, task, record, hasGeneration(record, task) ? nowMs : -Infinity);
+    const place = withHold(view, recorded, managed);
     return [{ kind: 'anonymous', name, place, isRequired, record }];
   }
   const places = anonymousHolders(view, task)

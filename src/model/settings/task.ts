@@ -118,6 +118,7 @@ export const taskSettings = {
     value: integer(1),
     since: { level: LEVEL_0_4, name: 'renewing anonymous volumes', workers: true },
     access: 'safe',
+    keptIfAbsent: true,
   },
   whenCutOff: {
     value: choice('keep', 'stop'),

@@ -88,6 +88,11 @@ export function isOfOtherGeneration(name: string, spec: ServiceSpec['task']): bo
   );
 }
 
+/** Whether it is an anonymous volume of the task's slot and generation. */
+export function isAnonymousOf(name: string, task: Pick<Task, 'serviceId' | 'slot' | 'spec'>): boolean {
+  return parseAnonymous(name)?.prefix === anonymousPrefix(task) && !isOfOtherGeneration(name, task.spec);
+}
+
 /** The service of an {@link anonymousPrefix}; null for any other name. */
 export function serviceOfPrefix(name: string): string | null {
   return /^swarmd-anonymous-([^-]+)-\d+$/.exec(name)?.[1] ?? null;

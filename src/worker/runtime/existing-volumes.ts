@@ -19,7 +19,7 @@ export async function requireExistingVolumes(
 /** The same for the anonymous volumes of the task's slot, which go by their common prefix. */
 export async function requireAnonymousVolumes(
   task: TaskWithVolumes,
-  exist: (prefix: string) => Promise<boolean>,
+  exist: () => Promise<boolean>,
 ): Promise<void> {
   if (task.hasAnonymousData === true)
     await requireExistingVolumes({ existingVolumes: [anonymousPrefix(task)] }, exist);

@@ -3,7 +3,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { Mount, RuntimeKind } from '../../../src/model/spec.ts';
-import { anonymousPrefix, isOfProject } from '../../../src/model/stack/project.ts';
+import { anonymousPrefix, isAnonymousOf, isOfProject } from '../../../src/model/stack/project.ts';
 import type { ContainerAction } from '../../../src/model/task-io.ts';
 import {
   requireAnonymousVolumes,
@@ -316,8 +316,8 @@ export class Engine {
         source.startsWith(anonymousPrefix(member)),
       )
     )
-      await requireAnonymousVolumes(member, (prefix) =>
-        Promise.resolve(this.volumes.keys().some((name) => name.startsWith(`${prefix}-`))),
+      await requireAnonymousVolumes(member, () =>
+        Promise.resolve(this.volumes.keys().some((name) => isAnonymousOf(name, member))),
       );
     await this.fake.create(member, setup, signal);
     if (this.fake.starts(member.id) > 0) return;

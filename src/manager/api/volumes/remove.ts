@@ -3,7 +3,7 @@ import { errorMessage, failedPrecondition, type SwarmdError, hasCode } from '../
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
-import { isOfOtherGeneration, parseAnonymous, REMOVE_VOLUME_METHOD } from '../../../model/stack/project.ts';
+import { parseAnonymous, REMOVE_VOLUME_METHOD } from '../../../model/stack/project.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { hasEnded, isLive, keepsRunning } from '../../../model/task-state.ts';
 import { keptFrom } from '../../../model/volumes/kept.ts';
@@ -24,6 +24,7 @@ import {
   REMOVAL_TIMEOUT_MS,
 } from '../../controllers/volumes/core/records.ts';
 import { planFailure } from '../../controllers/volumes/core/outcomes.ts';
+import { isUnusedGeneration } from '../../state/anonymous-volumes.ts';
 import { holderOf } from '../../state/volume-locations.ts';
 import type { Action } from '../../state/actions.ts';
 import { backupsOf, isRoutine, managedVolumesNamed, openOperationOf } from '../../state/managed-volumes.ts';
@@ -70,14 +71,6 @@ function doesWithout(view: StateView, service: Service, name: string, nodeId: No
   );
 }
 
-/** Whether it is an anonymous volume that `up -V` has replaced. */
-function isSuperseded(view: StateView, name: string): boolean {
-  const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
-  if (service === undefined) return false;
-  const running = [...view.tasksOfService(service.id)].filter(isLive).map(({ spec }) => spec);
-  return [...taskSpecsInUse(service), ...running].every((one) => isOfOtherGeneration(name, one));
-}
-
 function operationsOn(view: StateView, name: string, nodeId: NodeId): VolumeOperation[] {
   return managedVolumesNamed(view, name)
     .flatMap(({ id }) => openOperationOf(view, id) ?? [])
@@ -91,7 +84,7 @@ function obstacleOf(view: StateView, name: string, nodeId: NodeId, isChosen: boo
       .volumeUses()(name)
       .filter(({ volume }) => fits(volume, name))
       .map(({ service }) => service),
-    isSuperseded(view, name) ? undefined : view.get('service', parseAnonymous(name)?.serviceId ?? ''),
+    isUnusedGeneration(view, name) ? undefined : view.get('service', parseAnonymous(name)?.serviceId ?? ''),
   ].find((one) => one?.pendingDelete === false && !(isChosen && doesWithout(view, one, name, nodeId)));
   if (user !== undefined) return `service ${user.spec.name} mounts it`;
   const open = operationsOn(view, name, nodeId).find((one) => !isRoutine(one));
@@ -150,7 +143,7 @@ export async function removeVolume(
   };
   await commitLatest(context, endRoutines, signal);
   // The slot's record also stands for its current anonymous volumes.
-  const records = (isSuperseded(view, name) ? [] : [...view.all('volume')]).filter(
+  const records = (isUnusedGeneration(view, name) ? [] : [...view.all('volume')]).filter(
     (one) => volumeName(one) === mountKey(name) && (holderOf(view, one)?.id ?? one.nodeId) === nodeId,
   );
   const managed = managedVolumesNamed(view, name).filter(

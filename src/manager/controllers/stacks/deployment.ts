@@ -17,6 +17,7 @@ import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
+import { withOwnGeneration } from '../../../stacks/plan/project/volume-generations.ts';
 import { keepInProject } from '../../../model/stack/project.ts';
 import { keepRetention } from '../../../model/volumes/retention.ts';
 import { undeployable } from '../../../stacks/plan/diff.ts';
@@ -251,16 +252,19 @@ export function findRevision(view: StateView, stack: string, number: number | nu
 }
 
 function restored(view: StateView, stack: string, number: number | null): StackDefinition {
-  const definition = definitionOf(view, findRevision(view, stack, number));
+  const revision = findRevision(view, stack, number);
+  const definition = definitionOf(view, revision);
   const newestFirst = [
     ...objectsOf(view, stack).services.map(({ spec }) => spec),
     ...revisionsOf(view, stack)
       .reverse()
       .flatMap((one) => servicesOf(view, one)),
   ];
-  const services = definition.services.map((spec) =>
-    keepRetention(keepInProject(spec, view.byName('service', spec.name)?.spec ?? spec), newestFirst),
-  );
+  const services = definition.services.map((spec) => {
+    const service = view.byName('service', spec.name);
+    const own = withOwnGeneration(spec, revision.meta.createdAt, service);
+    return keepRetention(keepInProject(own, service?.spec ?? spec), newestFirst);
+  });
   return { ...definition, services };
 }
 

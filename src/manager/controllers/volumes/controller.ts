@@ -132,7 +132,7 @@ export class VolumeController {
     if (this.#dependencies.isReady?.() === false) return;
     this.#beginRuns();
     for (const { id } of view.all('managedVolume'))
-      await this.#writeVolume(id, (volume) => planUpkeep(view, volume));
+      await this.#writeVolume(id, (volume) => planUpkeep(view, volume, clock.nowMs()));
     await this.#write(() => planAdoptions(view, clock.nowMs(), random));
     await this.#write(() => planPruning(view, clock.nowMs()));
     await this.#write(() => planForgetting(view));

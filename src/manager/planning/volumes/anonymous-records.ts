@@ -41,6 +41,9 @@ import { requiredOf } from '../../../model/placement/requirements.ts';
 /** An update may stay paused for weeks. A task that has been up this long has data worth keeping. */
 const OPEN_UPDATE_MS = 10 * 60_000;
 
+/** How many generations a record remembers for rollbacks. */
+const GENERATIONS_MAX = 100;
+
 export function planAnonymousRecords(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   for (const service of clusterLevel(view) >= LEVEL_0_4 ? servicesOf(view, context) : []) {
@@ -73,9 +76,12 @@ function follow(builder: PlanBuilder, view: StateView, service: Service, task: T
     return;
   }
   if (isMoveUndone(view, service, task)) cancelReturn(builder, view, task);
+  const generation = task.spec.volumeGeneration ?? 0;
+  const earlier = record?.user?.generations?.filter((one) => one !== generation) ?? [];
+  const generations = [...earlier, generation].slice(-GENERATIONS_MAX);
   if (hasAny)
     builder.actions.push(
-      ...recordAnonymous(view, prefix, task.nodeId as NodeId, { ...userOf(task), constraints }),
+      ...recordAnonymous(view, prefix, task.nodeId as NodeId, { ...userOf(task), constraints, generations }),
     );
   else if (record !== undefined) builder.actions.push(deleteRecord(record));
 }

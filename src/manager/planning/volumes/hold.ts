@@ -7,7 +7,7 @@
 import type { Task } from '../../../model/objects.ts';
 import { localVolumes, writtenVolumes } from '../../../model/placement/local-volumes.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
-import { anonymousPrefix } from '../../../model/stack/project.ts';
+import { anonymousPrefix, isAnonymousOf } from '../../../model/stack/project.ts';
 import { holdsPlace, isDesired, isReleased, keepsRunning } from '../../../model/task-state.ts';
 import { holdsTasks, type VolumeOperation } from '../../../model/volumes/objects.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
@@ -113,7 +113,8 @@ export function holdObstacle(
     if (operation.kind === 'move' && keepsRunning(task) && !isPulled)
       return `the destination is pulling the image of ${name}`;
     const isUnnamed =
-      task.status.container?.hasLastingVolumes === true && !keysOf(operation).includes(anonymousPrefix(task));
+      task.status.container?.hasLastingVolumes === true &&
+      !operation.volumes.some((one) => isAnonymousOf(one.name, task));
     if (operation.kind === 'move' && isUnnamed)
       return `the anonymous volumes of ${name} are not reported yet`;
   }

@@ -13,8 +13,9 @@ import { mountKey, mountKeys } from '../../state/volume-holds.ts';
 import { hasSlotLeft, isSlotPlaced } from '../../state/anonymous-volumes.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { locatesData, ownerOf } from '../../state/volume-locations.ts';
-import { parseAnonymous } from '../../../model/stack/project.ts';
+import { isOfOtherGeneration, parseAnonymous } from '../../../model/stack/project.ts';
 import { anonymousRecord } from '../../state/anonymous-records.ts';
+import { backupsOf, liveVolumes } from '../../state/managed-volumes.ts';
 import { nodesOfMachine } from '../../state/volume-index.ts';
 import { recordAnonymous } from './anonymous-records.ts';
 import { deleteRecord, writeRecord } from './records.ts';
@@ -82,7 +83,19 @@ function switchAnonymous(
     if (record?.user === undefined) return [];
     const isCurrent = record.abandoned !== true && nodesOfMachine(view, record).includes(fromNode);
     if (!isCurrent && (kind === 'move' || isSlotPlaced(view, name))) return [];
-    return recordAnonymous(view, prefix, toNode, { ...record.user, createdAt: lastTaskAt });
+    const saved = liveVolumes(view, prefix).filter(
+      ({ id }) => volumes.some((one) => one.id === id) || backupsOf(view, id).length > 0,
+    );
+    const spec = ownerOf(view, record)?.spec.task;
+    // Only data from before `up -V` is left, and the command has said that the current volumes start empty.
+    const isGivenUp =
+      kind !== 'move' &&
+      fromNode !== toNode &&
+      spec &&
+      saved.every((one) => isOfOtherGeneration(one.name, spec));
+    const { generations: known = [0] } = record.user;
+    const generations = isGivenUp ? known.filter((one) => one !== (spec.volumeGeneration ?? 0)) : known;
+    return recordAnonymous(view, prefix, toNode, { ...record.user, createdAt: lastTaskAt, generations });
   });
 }
 

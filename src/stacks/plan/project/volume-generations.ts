@@ -4,7 +4,9 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 
 function withGeneration(spec: ServiceSpec, volumeGeneration: number | undefined): ServiceSpec {
-  return volumeGeneration === undefined ? spec : { ...spec, task: { ...spec.task, volumeGeneration } };
+  if (volumeGeneration === spec.task.volumeGeneration) return spec;
+  const { volumeGeneration: _replaced, ...task } = spec.task;
+  return { ...spec, task: volumeGeneration === undefined ? task : { ...task, volumeGeneration } };
 }
 
 /** The generation is a time. A counter would return to used volumes after a rollback. */
@@ -27,4 +29,10 @@ export function keepVolumeGenerations(
     withGeneration(spec, spec.task.volumeGeneration ?? deployed.get(spec.name)),
   );
   return { ...definition, services };
+}
+
+/** A revision from before `rm` names the volumes of the removed service, which this one would find empty. */
+export function withOwnGeneration(spec: ServiceSpec, revisedAt: number, service?: Service): ServiceSpec {
+  const isLater = service !== undefined && service.meta.createdAt > revisedAt;
+  return isLater ? withGeneration(spec, service.spec.task.volumeGeneration) : spec;
 }

@@ -11,6 +11,7 @@ import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import {
   anonymousPrefix,
   generationSuffix,
+  isAnonymousOf,
   parseAnonymous,
   TARGET_DIGEST_LENGTH,
 } from '../../../model/stack/project.ts';
@@ -62,7 +63,7 @@ export async function lastingMounts(
   const nameOf = (mount: Dockerode.MountSettings): string =>
     `${anonymousPrefix(task)}-${digestOf(mount)}${generationSuffix(task.spec)}`;
   const names = mounts.filter(isAnonymous).map(nameOf);
-  if (names.length > 0) await requireAnonymousVolumes(task, (prefix) => hasData(engine, prefix, names));
+  if (names.length > 0) await requireAnonymousVolumes(task, () => hasData(engine, task, names));
   const lasting = mounts.map(async (mount): Promise<Dockerode.MountSettings[]> => {
     if (!isAnonymous(mount)) return [mount];
     const name = nameOf(mount);
@@ -90,10 +91,10 @@ function digestOf(mount: Dockerode.MountSettings): string {
 /** An update may add a target, so not every one of `names` has to exist. */
 async function hasData(
   engine: AnonymousVolumeEngine,
-  prefix: string,
+  task: Task,
   names: readonly string[],
 ): Promise<boolean> {
-  const existing = (await engine.search(prefix)).filter((name) => parseAnonymous(name)?.prefix === prefix);
+  const existing = (await engine.search(anonymousPrefix(task))).filter((name) => isAnonymousOf(name, task));
   for (const name of names.filter((one) => existing.includes(one)))
     if ((await dataVolumeOf(await engine.find(name), (one) => engine.find(one))) === null) return false;
   return existing.length > 0;

@@ -8,7 +8,7 @@ import { utcText } from '../../../../model/cron.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import { formatDuration } from '../../../../model/quantities.ts';
-import { anonymousPrefix, parseAnonymous } from '../../../../model/stack/project.ts';
+import { isAnonymousOf, parseAnonymous } from '../../../../model/stack/project.ts';
 import type { ManagedVolume, VolumeBackup, VolumeOperation } from '../../../../model/volumes/objects.ts';
 import { foreignVolume } from '../../../admission/names.ts';
 import { ProposedState } from '../../../admission/proposed-state.ts';
@@ -165,7 +165,7 @@ function formerPartnerNotes(drafting: Drafting, taken: readonly ManagedVolume[])
 function unreportedNotes({ view, volume, cause }: Drafting): string[] {
   const { names, users } = volumeGroup(view, [volume.name], volume.nodeId);
   return users.flatMap(({ service, task }) => {
-    const isNamed = names.some((name) => parseAnonymous(name)?.prefix === anonymousPrefix(task));
+    const isNamed = names.some((name) => isAnonymousOf(name, task));
     const anonymous = dataOf(view, task).filter(({ kind }) => kind === 'anonymous');
     if (isNamed || !anonymous.some((data) => homeOf(data)?.id === volume.nodeId)) return [];
     const lead = `the anonymous volumes of ${service.spec.name} on node ${volume.hostname} have no copy or backup`;

@@ -1,9 +1,10 @@
 /** Keeps an idle volume's record true, and finds what is left to tidy on nodes. */
-import type { NodeId } from '../../../../model/ids.ts';
+import type { NodeId, VolumeId } from '../../../../model/ids.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import type { FormerMachine, ManagedVolume } from '../../../../model/volumes/objects.ts';
 import { isLost } from '../../../planning/orchestrator/node-fit.ts';
-import { ownerOf } from '../../../state/volume-locations.ts';
+import { isUnusedGeneration } from '../../../state/anonymous-volumes.ts';
+import { isDeleted, ownerOf } from '../../../state/volume-locations.ts';
 import { volumeGroup } from '../../../planning/volumes/group.ts';
 import type { Action } from '../../../state/actions.ts';
 import { backupsOf, managedVolumesNamed, openOperationOf } from '../../../state/managed-volumes.ts';
@@ -29,7 +30,7 @@ import { hostnameOf } from '../../../state/hostname.ts';
 /** Removed nodes whose machines are still expected back. */
 const REMOVED_NODES_MAX = 8;
 
-export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
+export function planUpkeep(view: StateView, volume: ManagedVolume, nowMs: number): Action[] {
   if (openOperationOf(view, volume.id) !== undefined) return [];
   const { awaitsRecovery, ...settled } = volume;
   if (awaitsRecovery && !needsRecovery(view, volume)) return [put('managedVolume', settled)];
@@ -38,7 +39,10 @@ export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
   const owner = rejoinedOwner(view, volume);
   if (owner !== undefined)
     return changeVolume(volume, { nodeId: owner.id, hostname: owner.description.hostname });
-  if (volume.removed !== true && (isSuperseded(view, volume) || isLeftBehind(view, volume)))
+  if (
+    volume.removed !== true &&
+    (isSuperseded(view, volume) || isLeftBehind(view, volume) || isPruned(view, volume, nowMs))
+  )
     return changeVolume(volume, {
       removed: true,
       failures: {},
@@ -76,6 +80,15 @@ export function planUpkeep(view: StateView, volume: ManagedVolume): Action[] {
     ...((volume.scratchNodes ?? scratchNodes[0]) && { scratchNodes }),
     ...(volume.formerMachines && { formerMachines: Object.fromEntries<FormerMachine>(machines) }),
   });
+}
+
+/** A prune deletes the volumes from before `up -V`. The backups and moves of their group must go on. */
+function isPruned(view: StateView, { name, meta, nodeId, failures }: ManagedVolume, nowMs: number): boolean {
+  const node = view.get('node', nodeId);
+  if (node === undefined || isLost(node) || !isUnusedGeneration(view, name)) return false;
+  // Each failed attempt would renew the time that the node has for its report.
+  const hasFailed = Object.keys(failures).length > 0;
+  return isDeleted({ id: name as VolumeId, meta, nodeId }, node, hasFailed ? Infinity : nowMs);
 }
 
 /** Copies outlive a service. They go only while it runs on the data without asking for any. */

@@ -28,6 +28,9 @@ import {
 } from '../../../../support/fixtures/volumes.ts';
 import { volumeWarnings } from '../../../../../src/manager/planning/volumes/records.ts';
 import { assignedTask } from '../../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { hasAnonymousData } from '../../../../../src/manager/state/anonymous-records.ts';
+import { planUpkeep } from '../../../../../src/manager/controllers/volumes/core/upkeep.ts';
+import { switchOwner } from '../../../../../src/manager/planning/volumes/switch-owner.ts';
 
 const PREFIX = 'swarmd-anonymous-svc-1';
 
@@ -397,5 +400,60 @@ test('the record ends with its service, or with the last anonymous mount', () =>
     end(cluster);
     cluster.advance(60_000);
     assert.equal(cluster.store.count('volume'), 0);
+  }
+});
+
+test('a new generation starts after a prune, and only those that had data are guarded', () => {
+  const { cluster } = stoppedWithTwoCopies();
+  report(cluster, 'n3', listing([]));
+  cluster.advance(60_000);
+  cluster.scale(1);
+  assertEndsOn(cluster, []);
+  const node = cluster.store.get('node', 'n3');
+  const object = { ...node, description: { ...node.description, featureLevel: LEVEL_0_4 } };
+  cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  cluster.update((spec) => ({ ...spec, task: { ...spec.task, volumeGeneration: 7 } }));
+  assertEndsOn(cluster, ['n3']);
+  const task = current(cluster);
+  const isGuarded = (volumeGeneration?: number) =>
+    hasAnonymousData(cluster.store, { ...task, spec: { ...task.spec, volumeGeneration } });
+  assert.deepEqual([undefined, 7, 8].map(isGuarded), [true, true, false]);
+});
+
+/** After `up -V`, with only the earlier volume managed and reported. */
+function renewed() {
+  const task = makeTaskSpec({ container: { mounts: [{ type: 'volume', target: '/a', readOnly: false }] } });
+  const site = new Site({ svc: { task, labels: { [PROJECT_LABEL]: 'true' } } });
+  const old = `${PREFIX}-${'a'.repeat(12)}`;
+  site.apply([{ kind: 'raise-level', level: LEVEL_0_4 }]);
+  for (const { id, description } of [...site.store.all('node')])
+    site.change('node', id, { description: { ...description, featureLevel: LEVEL_0_4 } });
+  report(site, 'n3', listing([old]));
+  site.manage(old);
+  site.update((spec) => ({ ...spec, task: { ...spec.task, volumeGeneration: 7 } }));
+  site.advance(60_000);
+  return { site, old };
+}
+
+test('a pruned volume leaves its group only if a new generation has replaced it', () => {
+  const { site, old } = renewed();
+  site.manage(`${old}7`);
+  for (const reported of [[old], []]) {
+    report(site, 'n3', listing(reported));
+    for (const one of [...site.store.all('managedVolume')])
+      site.apply(planUpkeep(site.store, one, site.nowMs + 60_000));
+    assert.deepEqual(volumeGroup(site.store, [`${old}7`], 'n3').names, [...reported, `${old}7`]);
+  }
+});
+
+test('a failover gives up a generation that has no copy, and a move does not', () => {
+  for (const [kind, expected] of [
+    ['failover', [0]],
+    ['move', [0, 7]],
+  ]) {
+    const { site, old } = renewed();
+    const volumes = [{ id: old, name: old }];
+    site.apply(switchOwner(site.store, { kind, volumes, fromNode: 'n3', toNode: 'n2' }));
+    assert.deepEqual(site.store.get('volume', PREFIX).user.generations, expected);
   }
 });

@@ -92,3 +92,18 @@ test('each generation has its own volumes, and a new one adopts none', async () 
     [true, true, false],
   );
 });
+
+test('another generation does not stand in for deleted volumes', async () => {
+  const renewed = { ...task, spec: { ...task.spec, volumeGeneration: 7 } };
+  for (const [present, deleted] of [
+    [task, renewed],
+    [renewed, task],
+  ]) {
+    const engine = anEngine();
+    await lastingMounts(engine, present, {}, ['/data']);
+    await assert.rejects(
+      lastingMounts(engine, { ...deleted, hasAnonymousData: true }, {}, ['/data']),
+      /was deleted/,
+    );
+  }
+});
