@@ -7,6 +7,7 @@ import { isPod } from '../../model/pod.ts';
 import { byCreation } from '../../model/slots/slot.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { anonymousPrefix, isOfOtherGeneration, parseAnonymous } from '../../model/stack/project.ts';
+import { isPaused, isUpdating } from '../../model/status/service-status.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { hasRun, holdsPlace, isDesired, isLive, isServing, mayHaveStarted } from '../../model/task-state.ts';
 import { classifyMount, isAnonymousVolume } from '../../model/volumes/mounts.ts';
@@ -215,10 +216,13 @@ export function hasSlotLeft(view: StateView, { name, nodeId, left }: ManagedVolu
   return (lastNodeOf(view, name)?.id ?? nodeId) !== nodeId;
 }
 
-/** Whether it is an anonymous volume that `up -V` has replaced. */
+/** Whether it is an anonymous volume that `up -V` has replaced, and to which no open update may return. */
 export function isUnusedGeneration(view: StateView, name: string): boolean {
   const service = view.get('service', parseAnonymous(name)?.serviceId ?? '');
   if (service === undefined) return false;
   const running = [...view.tasksOfService(service.id)].filter(isLive).map(({ spec }) => spec);
-  return [...taskSpecsInUse(service), ...running].every((one) => isOfOtherGeneration(name, one));
+  const { previousSpec, updateStatus } = service;
+  const target =
+    previousSpec && (isUpdating(updateStatus) || isPaused(updateStatus)) ? [previousSpec.task] : [];
+  return [...taskSpecsInUse(service), ...target, ...running].every((one) => isOfOtherGeneration(name, one));
 }

@@ -256,6 +256,7 @@ export function statusAtLevel(reported: TaskStatus, level: number): TaskStatus {
   if (level >= LEVEL_0_4) return reported;
   const { startedAt: _at, exposedPorts: _ports, ...known } = reported;
   if (known.container === undefined) return known;
+  // The host name stays: the managers need it as soon as the level rises, and may get no further report.
   const { paused: _, ...container } = known.container;
   return { ...known, container };
 }

@@ -10,6 +10,7 @@ import { usesNodeKernel } from '../../../model/network/engine-runtimes.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { networkProvider } from '../../../model/placement/sharing.ts';
 import { earlySidecars, sharedMount } from '../../../model/pod.ts';
+import { containerIdOf } from '../../../model/slots/kept-container.ts';
 import { byCreation, placeOf } from '../../../model/slots/slot.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { compareTaskStates, hasRun, keepsRunning } from '../../../model/task-state.ts';
@@ -76,16 +77,26 @@ export function lastingHostname(
 function nameOf(view: StateView, service: Service, task: Task): string | undefined {
   const { id, hostname, status, nodeId } = task;
   const { hostname: reported, containerId = '' } = status.container ?? {};
-  // Others resolve the name, so a node must not choose it freely.
-  if (reported !== undefined) return DEFAULT_HOSTNAME.test(reported) ? reported : hostname;
-  if (hostname !== undefined) return hostname;
   const recorded = service.formerHostnames?.[placeOf(task)];
+  // Others resolve the name, so a node must not choose it freely.
+  if (reported !== undefined && reported !== hostname) {
+    const mayDiffer = hostname === undefined || reported === recorded || hasInherited(view, task);
+    return mayDiffer && DEFAULT_HOSTNAME.test(reported) ? reported : hostname;
+  }
+  if (hostname !== undefined) return hostname;
   if (recorded === undefined) return likelyName(view, task);
   const node = view.get('node', nodeId);
   const isOfTask = id.startsWith(recorded) || containerId.startsWith(recorded);
   return isOfTask || node === undefined || reportedLevel(node) >= LEVEL_0_4
     ? undefined
     : likelyName(view, task);
+}
+
+/** Whether the task has the container of one that got no name from the managers. */
+function hasInherited(view: StateView, task: Task): boolean {
+  return [...view.tasksOfService(task.serviceId)].some(
+    (one) => one.hostname === undefined && containerIdOf(one) === containerIdOf(task),
+  );
 }
 
 /**

@@ -163,9 +163,19 @@ test('of two tasks in a slot, the one whose data is current gives the name', () 
   }
 });
 
-test('a container that a later task has taken over still gives the name', () => {
-  const cluster = deploy(currentCluster());
+test('a container that a later task has taken over still gives the name, and a new one does not', () => {
+  const fresh = deploy(currentCluster());
+  const assigned = namesIn(fresh);
+  reportName(fresh, fresh.up()[0].id, REAL);
+  assertLasting(fresh, assigned);
+
+  const { cluster, id } = halfUpgraded();
+  const { nodeId, status } = cluster.store.get('task', id);
+  cluster.apply([{ kind: 'report-task', id, nodeId, status: { ...status, state: 'failed' } }]);
+  assert.deepEqual(namesIn(cluster), ['0123456789ab']);
   reportName(cluster, cluster.up()[0].id, REAL);
+  cluster.apply([{ kind: 'delete', table: 'task', id, expect: null }]);
+  cluster.settle();
   assertLasting(cluster, [REAL]);
 });
 

@@ -31,6 +31,7 @@ import { assignedTask } from '../../../../../src/manager/cluster/dispatcher/core
 import { hasAnonymousData } from '../../../../../src/manager/state/anonymous-records.ts';
 import { planUpkeep } from '../../../../../src/manager/controllers/volumes/core/upkeep.ts';
 import { switchOwner } from '../../../../../src/manager/planning/volumes/switch-owner.ts';
+import { isUnusedGeneration } from '../../../../../src/manager/state/anonymous-volumes.ts';
 
 const PREFIX = 'swarmd-anonymous-svc-1';
 
@@ -456,4 +457,11 @@ test('a failover gives up a generation that has no copy, and a move does not', (
     site.apply(switchOwner(site.store, { kind, volumes, fromNode: 'n3', toNode: 'n2' }));
     assert.deepEqual(site.store.get('volume', PREFIX).user.generations, expected);
   }
+});
+
+test('the earlier generation is in use while the update is open', () => {
+  const { site, old } = renewed();
+  assert.equal(isUnusedGeneration(site.store, old), true);
+  site.change('service', 'svc', { updateStatus: { ...site.service().updateStatus, state: 'paused' } });
+  assert.equal(isUnusedGeneration(site.store, old), false);
 });
