@@ -21,10 +21,11 @@ import { promotionHint } from '../presentation/canary.ts';
 import { FailureOutput } from './failure-output.ts';
 import { crashingMember, restartsOf } from '../model/status/restarts.ts';
 import { hasEnded, isLive, isUnreachable, isUp } from '../model/task-state.ts';
-import { policyFor } from '../model/workload/update-policy.ts';
+import { policyFor, rollsBack } from '../model/workload/update-policy.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { formatDuration } from '../model/quantities.ts';
 import { portProblem } from '../model/status/port-wait.ts';
+import { isUpdating } from '../model/status/service-status.ts';
 
 export const POLL_MS = 200;
 const FAST_POLL_MS = 50;
@@ -252,9 +253,7 @@ export function pollDelayMs(waitedMs: number, readMs: number): number {
 
 /** A failed hook or health check fails the command that started its task, unless a rollback is to follow. */
 function survivedFailure({ service, tasks }: PollResult, known: ReadonlySet<string>): WaitOutcome | null {
-  const { failureAction, undoesFailure } = policyFor(service.spec, 'update');
-  const { state } = service.updateStatus ?? {};
-  const isUndone = undoesFailure ? state === 'updating' : state !== undefined && failureAction === 'rollback';
+  const isUndone = isUpdating(service.updateStatus) && rollsBack(policyFor(service.spec, 'update'));
   const task = tasks.find((one) => survivesFailure(one) && isUpToDate(service, one) && !known.has(one.id));
   if (task === undefined || isUndone) return null;
   const unhealthy = `service ${service.spec.name} does not stay healthy: ${task.status.error}`;

@@ -20,6 +20,7 @@ import {
 } from '../model/network/name-claims.ts';
 import type { NameTarget } from './record-names.ts';
 import type { Asker, KnownClient, NameScope, Names } from './table.ts';
+import { placeOf } from '../model/slots/slot.ts';
 
 /** TTL of cluster DNS records, seconds. It is short because an address disappears with its task. */
 export const ANSWER_TTL_S = 1;
@@ -277,8 +278,7 @@ function resolveService(
         return addresses.includes(endpoint.nodeAddress) ? (mapped ?? targetPort) : targetPort;
       });
     if (numbers.length === 0) continue;
-    const suffix = endpoint.slot > 0 ? String(endpoint.slot) : endpoint.nodeId;
-    const target = `${service.base}.${suffix}`;
+    const target = `${service.base}.${placeOf(endpoint)}`;
     for (const port of numbers) {
       // During a replacement a slot has two tasks with one name; return one record for both.
       const recordKey = `${target} ${port}`;

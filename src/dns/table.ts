@@ -29,6 +29,7 @@ import { addressesIn, addressesOf, containerNames, containersOn, type NameTarget
 import { primaryName, SelectorNames } from './selector-names.ts';
 import type { OwnNames } from './settings.ts';
 import { ownerOf } from '../model/canary/endpoints.ts';
+import { placeOf } from '../model/slots/slot.ts';
 
 /** The networks and stack of a task or container that sends queries. */
 export interface KnownClient {
@@ -86,11 +87,6 @@ export interface Names {
   readonly subnets: readonly IpPrefix[];
 }
 
-/** The slot, or for tasks of global services the node. */
-function taskSuffix(endpoint: EndpointRecord): string {
-  return endpoint.slot > 0 ? String(endpoint.slot) : endpoint.nodeId;
-}
-
 /** One interpretation of a name: a service (`tasks` is ''), all its tasks ('tasks'), or one task (its suffix). */
 interface Reading {
   readonly base: string;
@@ -108,7 +104,7 @@ function readingsOf(name: string): Reading[] {
 }
 
 function isMeant(endpoint: EndpointRecord, tasks: string): boolean {
-  return tasks === '' || tasks === 'tasks' || tasks === taskSuffix(endpoint);
+  return tasks === '' || tasks === 'tasks' || tasks === placeOf(endpoint);
 }
 
 function hasAlias(endpoint: EndpointRecord, networkId: string, name: string): boolean {
@@ -380,7 +376,7 @@ export class NameTable implements Names {
   /** `web.1`; undefined while the service is unknown. */
   #slotName(endpoint: EndpointRecord): string | undefined {
     const service = this.#routing.services.get(endpoint.serviceId);
-    return service === undefined ? undefined : `${service.name.toLowerCase()}.${taskSuffix(endpoint)}`;
+    return service === undefined ? undefined : `${service.name.toLowerCase()}.${placeOf(endpoint)}`;
   }
 
   #targets(networkId: string, { base, tasks }: Reading, asker: Asker | undefined): NameTarget[] {

@@ -29,7 +29,7 @@ import { taskSettings } from '../model/settings/task.ts';
 import { type Line, line, pairsText, withPlainLines } from './setting-lines.ts';
 import { volumePolicyText } from './volume-policy.ts';
 import { currentConditions } from '../model/summary/node.ts';
-import { policyFor } from '../model/workload/update-policy.ts';
+import { policyFor, rollsBack } from '../model/workload/update-policy.ts';
 import { type NodeUsage, usageLines } from './host-usage.ts';
 import { manifestName } from './stack-changes.ts';
 
@@ -57,7 +57,7 @@ function updateLine(kind: 'update' | 'rollback', spec: ServiceSpec): Line {
   const parallelism = policy.parallelism === 0 ? 'all at once' : `${policy.parallelism} at a time`;
   const delay = config.delayMs === 0 ? '' : `, ${formatDuration(config.delayMs)} between`;
   const isPatient = policy.awaitsAvailability && policy.failureAction !== 'rollback';
-  const action = policy.undoesFailure ? 'rollback' : policy.failureAction;
+  const action = rollsBack(policy) ? 'rollback' : policy.failureAction;
   const onFailure = isPatient ? 'wait' : `${action} (ratio ${policy.maxFailureRatio})`;
   const watch = `monitor ${formatDuration(policy.monitorMs)}, on failure ${onFailure}`;
   return line(serviceSettings[kind], `${limitsText(policy) ?? parallelism}${delay}${order}, ${watch}`);

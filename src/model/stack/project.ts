@@ -30,6 +30,9 @@ export function isUpgradedTo(level: number, clusterLevel: number, nodes: readonl
   return clusterLevel >= level && !nodes.some(isOlder);
 }
 
+/** The id of the node that the service prefers by default, and not because its file says so. */
+export const HOME_LABEL = 'swarmd.preferred-node';
+
 /** How the constraint starts that keeps a service on one node. */
 export const PIN = 'node.id==';
 

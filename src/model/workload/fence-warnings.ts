@@ -4,16 +4,14 @@ import type { Cluster, ClusterNode } from '../objects.ts';
 import { leaseFloorMs } from '../session/lease.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { isFenced } from './exclusivity.ts';
+import { reportedLevel } from '../../base/feature-level.ts';
 
 /** Whether leases are long enough for a restart of the only manager. */
 export function outlastsRestarts(
   { spec, featureLevel = 0 }: Pick<Cluster, 'spec' | 'featureLevel'>,
   nodes: readonly Pick<ClusterNode, 'description'>[],
 ): boolean {
-  const level = nodes.reduce(
-    (least, { description }) => Math.min(least, description.featureLevel ?? 0),
-    featureLevel,
-  );
+  const level = nodes.reduce((least, node) => Math.min(least, reportedLevel(node)), featureLevel);
   return leaseFloorMs(spec.heartbeatMs, level) > 0;
 }
 

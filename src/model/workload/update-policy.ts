@@ -56,12 +56,13 @@ interface Failures {
   readonly awaitsAvailability: boolean;
   /** Whether a container that restarts inside its pod counts as a failed task. */
   readonly countsRestarts: boolean;
-  /** Whether a new task that routers cannot reach counts as failed, and replaces no old task. */
-  readonly needsRoutablePorts: boolean;
+  /**
+   * Whether new tasks must prove themselves. One that routers cannot reach fails and replaces no old task,
+   * and a pause stops those that have an old task serving beside them.
+   */
+  readonly provesNewTasks: boolean;
   /** Whether the update rolls back in place of a pause, if that brings back a version that works. */
   readonly undoesFailure: boolean;
-  /** Whether a pause stops the new tasks that have an old task serving beside them. */
-  readonly withdrawsOnPause: boolean;
 }
 
 /** Which slots the update reaches, and what becomes of the old tasks meanwhile. */
@@ -142,9 +143,8 @@ function resolveFailures({ rollout }: ServiceSpec, config: UpdateConfig): Failur
     maxFailureRatio,
     awaitsAvailability: isRollout,
     countsRestarts: !isRollout,
-    needsRoutablePorts: false,
+    provesNewTasks: false,
     undoesFailure: false,
-    withdrawsOnPause: false,
   };
 }
 
@@ -181,9 +181,8 @@ function resolveSafeUpdate(
   return {
     settlingMs: monitorMs,
     restMs: Math.max(delayMs, monitorMs),
-    needsRoutablePorts: true,
+    provesNewTasks: true,
     undoesFailure: failureAction === 'pause' && canary === undefined && labels[PAUSE_LABEL] !== 'true',
-    withdrawsOnPause: true,
     ...(mode.kind === 'replicated' && { keepsOldTasks: true, guardsOldVersion: true }),
   };
 }
@@ -213,6 +212,11 @@ export function policyFor(spec: ServiceSpec, kind: 'update' | 'rollback'): Updat
   let policy = resolved[kind].get(spec);
   if (policy === undefined) resolved[kind].set(spec, (policy = resolvePolicy(spec, kind)));
   return policy;
+}
+
+/** Whether a failure rolls the update back, because the spec says so or by default. */
+export function rollsBack({ failureAction, undoesFailure }: UpdatePolicy): boolean {
+  return failureAction === 'rollback' || undoesFailure;
 }
 
 interface Updatable {

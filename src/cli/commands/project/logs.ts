@@ -18,7 +18,7 @@ import { hasEnded } from '../../../model/task-state.ts';
 import { containerTask } from './containers.ts';
 import { sleep } from '../../../base/clock.ts';
 import type { ServiceView, TaskOrigin } from '../../../model/api.ts';
-import { chosenName, currentTasks, hasComposeNames } from '../../../model/stack/compose-names.ts';
+import { currentTasks, hasComposeNames, logName } from '../../../model/stack/compose-names.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 
 /** How often `--follow` looks for services that were deployed since. */
@@ -69,12 +69,13 @@ async function logs(
   const sources = sourcesOf(project, keys);
   const labelOf = (
     { spec }: ServiceView,
-    { slot, hostname }: Pick<TaskOrigin, 'slot' | 'hostname'>,
+    { slot, nodeId, hostname }: Pick<TaskOrigin, 'slot' | 'nodeId' | 'hostname'>,
   ): string =>
-    (hasComposeNames(spec) ? chosenName(slot, spec) : undefined) ??
-    `${keyOf(stack, spec.name)}-${slot || hostname}`;
+    hasComposeNames(spec)
+      ? logName({ slot, nodeId, serviceAnnotations: spec })
+      : `${keyOf(stack, spec.name)}-${slot || hostname}`;
   const width = Math.max(
-    ...sources.values().map((service) => labelOf(service, { slot: 1, hostname: '' }).length),
+    ...sources.values().map((service) => labelOf(service, { slot: 1, nodeId: '', hostname: '' }).length),
   );
   // A prune may have removed their containers, which Compose would not have kept at all.
   const current = new Set(currentTasks(project.tasks));

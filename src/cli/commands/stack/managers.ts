@@ -1,6 +1,11 @@
 /** Whether the managers store stacks. Until all of them are upgraded, stack commands fall back to older-clusters/. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { BASE_FEATURE_LEVEL, STACKS_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../../../base/feature-level.ts';
+import {
+  BASE_FEATURE_LEVEL,
+  STACKS_LEVEL,
+  SUPPORTED_FEATURE_LEVEL,
+  reportedLevel,
+} from '../../../base/feature-level.ts';
 import type { ApiConnection } from '../../context.ts';
 
 /** A level never falls, so a command that has seen this version's level need not ask again. */
@@ -24,7 +29,7 @@ export async function requireStacks(api: ApiConnection, what: string): Promise<v
   if (await storesStacks(api)) return;
   const behind = (await api.call('node.list', {}))
     .filter(({ managerStatus }) => managerStatus !== undefined)
-    .filter(({ description }) => (description.featureLevel ?? BASE_FEATURE_LEVEL) < STACKS_LEVEL)
+    .filter((node) => reportedLevel(node) < STACKS_LEVEL)
     .map(({ description }) => description.hostname);
   const advice =
     behind.length === 0

@@ -6,6 +6,7 @@ import { DockerError } from '../errors.ts';
 import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from '../filters.ts';
 import { type DockerResponse, type DockerRequest, param, type SwarmCalls } from '../request.ts';
 import { type NetworkText, networkTexts, taskText } from '../convert/task-json.ts';
+import { taskName } from '../../../model/task-template.ts';
 
 const filterKeys = [
   '_up-to-date',
@@ -52,15 +53,10 @@ export async function listTasks(swarm: SwarmCalls, request: DockerRequest): Prom
     .map((task) => taskText(task, network));
 }
 
-/** Docker's name of a task: `service.slot.id`, or the node in place of the slot. */
-function nameOf({ serviceAnnotations, slot, nodeId, id }: Task): string {
-  return `${serviceAnnotations.name}.${slot === 0 ? nodeId : slot}.${id}`;
-}
-
 function matchesFilters(task: Task, filters: Filters): boolean {
   return (
     matchesPrefix(filters, 'id', task.id) &&
-    (!filters.has('name') || matchesPrefix(filters, 'name', nameOf(task))) &&
+    (!filters.has('name') || matchesPrefix(filters, 'name', taskName(task))) &&
     matchesLabels(filters, 'label', task.serviceAnnotations.labels) &&
     matchesOne(filters, 'desired-state', task.desiredState) &&
     matchesOne(filters, 'runtime', 'container')

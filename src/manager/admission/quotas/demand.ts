@@ -14,7 +14,7 @@ import { isLive } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import { canaryCount, stableService } from '../../../model/canary/status.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
-import { policyFor } from '../../../model/workload/update-policy.ts';
+import { policyFor, rollsBack } from '../../../model/workload/update-policy.ts';
 
 /** The resources that containers have limits for. */
 export const limitedResources = ['nanoCpus', 'memoryBytes'] as const;
@@ -111,8 +111,7 @@ function runningAmounts(live: readonly Task[], slots: number): QuotaAmounts {
 /** The previous spec keeps its room while a failure of the update would restore it, so that this is never refused. */
 function rollbackAmounts(view: StateView, service: Service, live: readonly Task[]): QuotaAmounts {
   const { spec, previousSpec, updateStatus } = service;
-  const { failureAction, undoesFailure } = policyFor(spec, 'update');
-  if (previousSpec === undefined || (failureAction !== 'rollback' && !undoesFailure)) return NOTHING;
+  if (previousSpec === undefined || !rollsBack(policyFor(spec, 'update'))) return NOTHING;
   if (spec.mode.kind !== 'replicated' && spec.mode.kind !== 'global') return NOTHING;
   const isUpdating =
     updateStatus === undefined

@@ -19,8 +19,8 @@ import { listensOnLoopback } from '../../../model/workload/safe-update.ts';
  */
 export function settlesAt(service: Service, task: Task, nowMs: number): number {
   if (!isUp(task)) return Infinity;
-  const { settlingMs, needsRoutablePorts } = updatePolicy(service);
-  if (needsRoutablePorts && listensOnLoopback(task.status)) return Infinity;
+  const { settlingMs, provesNewTasks } = updatePolicy(service);
+  if (provesNewTasks && listensOnLoopback(task.status)) return Infinity;
   if (settlingMs > 0 && hasFailedStartHook(task)) return Infinity;
   const { updatedAt } = task.meta;
   return isDue(updatedAt, settlingMs, nowMs) ? nowMs : updatedAt + settlingMs;

@@ -1,7 +1,7 @@
 /** Applies an update's failure action. */
 import { assertDefined } from '../../../base/assert.ts';
 import { isRollback, type Service, type UpdateStatus } from '../../../model/objects.ts';
-import type { UpdatePolicy } from '../../../model/workload/update-policy.ts';
+import { rollsBack, type UpdatePolicy } from '../../../model/workload/update-policy.ts';
 import { updateFailureText } from '../../../model/status/texts.ts';
 import { automaticRefusal } from '../../admission/spec-checks.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
@@ -45,7 +45,7 @@ export function failureAction(
   const task = assertDefined(progress.lastFailed, 'an update that counts failures knows one').id;
   const fields = { service: service.spec.name, task, failures: progress.failures, slots };
   const rollback = isRollback(status);
-  if ((policy.failureAction === 'rollback' || policy.undoesFailure) && !rollback) {
+  if (rollsBack(policy) && !rollback) {
     const rolledBack = automaticRollback(service, task, builder.context.nowMs);
     if (rolledBack !== null) {
       const next = rollBackOrPause(view, service, rolledBack, {

@@ -49,7 +49,7 @@ export function isOnTrial({ spec, previousSpec, updateStatus }: Service, tasks: 
 
 /** In a paused update, the failed version would restart and get traffic whenever it listens. */
 export function withdrawNewTasks(builder: PlanBuilder, view: StateView, service: Service): void {
-  if (service.updateStatus?.state !== 'paused' || !updatePolicy(service).withdrawsOnPause) return;
+  if (service.updateStatus?.state !== 'paused' || !updatePolicy(service).provesNewTasks) return;
   const isDirty = dirtyCheck(view, service);
   const servesOn = (task: Task): boolean =>
     isDirty(task) && isAvailable(view, task) && !isBroken(task) && restartCause(view, task) === null;

@@ -128,7 +128,7 @@ function nextMark(
 ): TaskUpdateMark {
   const { nowMs } = context;
   if (mark.failedAt !== undefined) return mark;
-  if (policy.needsRoutablePorts && isUp(task) && listensOnLoopback(task.status))
+  if (policy.provesNewTasks && isUp(task) && listensOnLoopback(task.status))
     return { ...mark, failedAt: nowMs };
   const hasExited =
     endedByItself(task) ||

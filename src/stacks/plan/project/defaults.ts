@@ -9,7 +9,7 @@ import { providerNames } from '../../../model/placement/sharing.ts';
 import { containersOf } from '../../../model/pod.ts';
 import { hasRoutes } from '../../../model/routes/task-ports.ts';
 import type { Mount, ServiceSpec } from '../../../model/spec.ts';
-import { PIN } from '../../../model/stack/project.ts';
+import { PIN, HOME_LABEL } from '../../../model/stack/project.ts';
 import { sharedBundles } from '../../../model/stack/sent-files.ts';
 import { classifyMount } from '../../../model/volumes/mounts.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
@@ -19,9 +19,6 @@ import { copiesIn } from './local-images.ts';
 import { type Member, memberOf, pinsOf, type ProjectFacts } from './members.ts';
 import { takes } from './stay-with-data.ts';
 import { asksForNodes, replicasOf, usesHostNetwork } from './ties.ts';
-
-/** The id of the node that the service prefers by default, and not because its file says so. */
-const HOME_LABEL = 'swarmd.preferred-node';
 
 /** @param services as `stayWithData` has placed them. */
 export function withNewDefaults(

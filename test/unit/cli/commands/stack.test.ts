@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { composePath } from '../../../../src/presentation/stack-changes.ts';
+import { composePath, withoutInternalLabels } from '../../../../src/presentation/stack-changes.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 
@@ -314,4 +314,11 @@ test('several problems that the managers find are printed one per line', async (
     await refuses('stack deploy -c - shop', file),
     /cannot be deployed:\n {2}.*secret not found: a .*\n {2}.*secret not found: b .*\n$/,
   );
+});
+
+test('a diff leaves out the labels that no file has', () => {
+  const labels = ['tier', 'swarmd.pause-on-failure', 'swarmd.preferred-node'];
+  const fields = labels.map((label) => ({ path: ['labels', label], new: 'x' }));
+  const shown = withoutInternalLabels({ kind: 'service', name: 'web', action: 'update', fields });
+  assert.deepEqual(shown.fields, fields.slice(0, 1));
 });
