@@ -8,10 +8,12 @@ import {
 import { type Filters, matchesLabels, matchesPrefix } from '../filters.ts';
 import { type PortFields, withPublishedPorts } from './ports.ts';
 import { TASK_LABEL } from '../../../model/slots/kept-container.ts';
+import { type HealthFields, withEarlyHealth } from './health.ts';
 
 /** A container as the engine lists it, or as it inspects it. */
-export interface Description extends PortFields {
+export interface Description extends PortFields, HealthFields {
   readonly Id: string;
+  readonly State?: NonNullable<PortFields['State'] & HealthFields['State']>;
   readonly Created?: number | string;
   readonly Names?: readonly string[];
   readonly Name?: string;
@@ -31,7 +33,7 @@ export function withComposeNames(
     const container = byId.get(one.Id) ?? byId.get(labels?.[TASK_LABEL] ?? '');
     if (container === undefined) return one;
     const [Name, Labels] = [`/${container.name}`, { ...labels, ...composeLabels(container) }];
-    const shown = withPublishedPorts(one, container.ports);
+    const shown = withEarlyHealth(withPublishedPorts(one, container.ports), container.task.status);
     return one.Config === undefined
       ? { ...shown, Names: [Name], Labels }
       : { ...shown, Name, Config: { ...one.Config, Labels } };

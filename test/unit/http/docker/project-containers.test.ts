@@ -12,6 +12,7 @@ import { dial } from '../../../../src/worker/tasks/streams.ts';
 import { startApiNode } from '../../../support/api-node.ts';
 import { projectTask } from '../../../support/fixtures/project-tasks.ts';
 import { withPublishedPorts } from '../../../../src/http/docker/projects/ports.ts';
+import { withEarlyHealth } from '../../../../src/http/docker/projects/health.ts';
 
 const idOf = (hex: string): string => ''.padEnd(64, hex);
 const LARGE = '9223372036854775807';
@@ -175,4 +176,22 @@ test('a container that runs has the ports that swarmd publishes', () => {
   });
   for (const State of ['exited', { Running: false }])
     assert.deepEqual(withPublishedPorts({ State }, ports), { State });
+});
+
+test('a container whose run has passed its early checks is shown as healthy', () => {
+  const status = { ...projectTask('shop_web.1', '1').status, healthy: true, at: 2_000 };
+  const listed = { Status: 'Up 1 second (health: starting)', Health: { Status: 'starting' } };
+  assert.deepEqual(withEarlyHealth(listed, status), {
+    Status: 'Up 1 second (healthy)',
+    Health: { Status: 'healthy' },
+  });
+  assert.deepEqual(withEarlyHealth(listed, { ...status, healthy: false }), listed);
+  for (const [Status, startMs, shown] of [
+    ['starting', 1_000, 'healthy'],
+    ['starting', 3_000, 'starting'],
+    ['unhealthy', 1_000, 'unhealthy'],
+  ] as const) {
+    const State = { StartedAt: new Date(startMs).toISOString(), Health: { Status } };
+    assert.equal(withEarlyHealth({ State }, status).State.Health.Status, shown);
+  }
 });
